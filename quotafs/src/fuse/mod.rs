@@ -35,8 +35,9 @@ const BACKGROUND_MAX: u16 = 64;
 
 /// What is asked of the kernel, where it has it.
 ///
-/// Not among it: the writeback cache, for with it `write(2)` succeeds before the quota is asked; and the
-/// forwarding of locks, which the kernel does right by itself for a filesystem with one mount.
+/// Not among it: the writeback cache, for with it `write(2)` succeeds before the quota is asked; the
+/// forwarding of locks, which the kernel does right by itself for a filesystem with one mount; and
+/// `FUSE_ATOMIC_O_TRUNC`, with which a file is emptied before the kernel has decided that it may be.
 const CAPABILITIES: [InitFlags; 9] = [
     InitFlags::FUSE_ASYNC_DIO,
     InitFlags::FUSE_CACHE_SYMLINKS,

@@ -59,8 +59,9 @@ impl Filesystem for Server {
         });
     }
 
-    fn forget(&self, _: &Request, number: INodeNo, lookups: u64) {
+    fn forget(&self, request: &Request, number: INodeNo, lookups: u64) {
         self.volume.forget(inode(number), lookups);
+        self.turns.end_part(request.unique().0);
     }
 
     fn getattr(&self, request: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
@@ -348,6 +349,7 @@ impl Filesystem for Server {
         _: bool,
         reply: ReplyEmpty,
     ) {
+        let _turn = self.turns.take();
         // Nobody waits for this or hears how it went, so no fault can be seen in it.
         self.volume.release(handle(fh));
         reply.ok();
@@ -467,6 +469,7 @@ impl Filesystem for Server {
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, fh: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
+        let _turn = self.turns.take();
         self.volume.release_directory(handle(fh));
         reply.ok();
     }

@@ -16,6 +16,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// How long a thread looks out: a little longer than a program takes from one answer to its next call.
 const LOOKOUT: Duration = Duration::from_micros(30);
+/// It looks out longer by what the last request took, up to this: a program takes about as long for its part of the next.
+const LOOKOUT_MAX: Duration = Duration::from_micros(100);
 /// How often it pauses between two looks: whoever shares its processor core works meanwhile.
 const PAUSES: usize = 16;
 /// Looking out pays if so many of the last 32 times were rewarded.
@@ -38,6 +40,8 @@ pub(crate) struct Turns {
     /// Threads that sleep until a request comes, or look out for one.
     listening: AtomicUsize,
     served: AtomicU64,
+    /// The last request that may have several parts.
+    in_parts: AtomicU64,
     /// Whether a request took long and another waited for it.
     backlogs: Recent,
     /// Whether looking out was rewarded.
@@ -78,6 +82,7 @@ impl Turns {
             device: OnceLock::new(),
             listening: AtomicUsize::new(threads),
             served: AtomicU64::new(0),
+            in_parts: AtomicU64::new(0),
             backlogs: Recent::default(),
             rewards: Recent::default(),
             aside: Mutex::default(),
@@ -97,6 +102,15 @@ impl Turns {
         Turn { turns: self, began: Instant::now() }
     }
 
+    /// A thread has served a part of a request, and cannot know whether it was the last: so it is with inodes that are
+    /// forgotten. Mostly there is one, of a file that was just removed. So it looks out after the first, and never stands aside.
+    pub(super) fn end_part(&self, request: u64) {
+        let is_first = self.in_parts.swap(request, Ordering::Relaxed) != request;
+        if is_first && self.rewards.count() >= REWARDS && self.listening.load(Ordering::Acquire) == 1 {
+            self.rewards.note(self.look_out(LOOKOUT));
+        }
+    }
+
     fn end(&self, took: Duration) {
         let is_pending = self.is_pending();
         let was_busy = self.is_busy();
@@ -111,7 +125,7 @@ impl Turns {
         }
         self.listening.fetch_add(1, Ordering::AcqRel);
         if next == Next::LookOut {
-            self.rewards.note(self.look_out());
+            self.rewards.note(self.look_out(LOOKOUT_MAX.min(LOOKOUT + took)));
         }
     }
 
@@ -137,9 +151,9 @@ impl Turns {
         !matches!(poll(&mut [PollFd::new(device, PollFlags::IN)], Some(&at_once)), Ok(0))
     }
 
-    fn look_out(&self) -> bool {
+    fn look_out(&self, patience: Duration) -> bool {
         let began = Instant::now();
-        while began.elapsed() < LOOKOUT {
+        while began.elapsed() < patience {
             if self.is_pending() {
                 return true;
             }
@@ -237,6 +251,16 @@ mod tests {
         (0..32).for_each(|_| turns.rewards.note(false));
         let tries = (0..10 * TRIAL).filter(|_| turns.next(false) == Next::LookOut);
         assert_eq!(tries.count(), 10);
+    }
+
+    #[test]
+    fn a_request_of_many_parts_is_looked_out_after_once() {
+        let (reader, _writer) = rustix::pipe::pipe().unwrap();
+        let turns = eager(reader);
+        turns.rewards.0.store(u32::MAX, Ordering::Relaxed);
+        let _other = turns.take();
+        [2, 2, 2, 4].into_iter().for_each(|request| turns.end_part(request));
+        assert_eq!(turns.rewards.count(), 30);
     }
 
     #[test]

@@ -64,7 +64,7 @@ impl Volume {
                 (self.backing.id(&stat), Account::new(parent.account.quota(), Extents::default()));
             let account = self.accounts.insert(id, account);
             self.made_name(&parent, &directory, name, id);
-            Ok(self.remember(&parent, name, &made, &stat, account))
+            Ok(self.remember(&parent, name, Some(&made), &stat, account))
         })
     }
 
@@ -148,7 +148,7 @@ impl Volume {
         self.accounts.link(id, &inode.account);
         self.made_name(&parent, &directory, name, id);
         let stat = fstat(&*found)?;
-        Ok(self.remember(&parent, name, &found, &stat, inode.account.clone()))
+        Ok(self.remember(&parent, name, Some(&found), &stat, inode.account.clone()))
     }
 
     /// A name that was not there before is not durable until its directory is synced.

@@ -31,7 +31,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{RwLock, RwLockReadGuard};
-use rustix::fs::{FileType, Mode, OFlags, Stat, fstat, open};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, fstat, open, statat};
 use rustix::io::Errno;
 
 use crate::durability::Record;
@@ -112,9 +112,11 @@ impl Volume {
             OpenError { operation: "scan", path: root.join(error.path), source: error.errno.into() }
         })?;
         let account = accounts.get(InodeId::ROOT).ok_or(Errno::NOENT).map_err(failed("scan"))?;
+        let descriptors_max = descriptors_max();
+        make_room_for(descriptors_max, &directory);
         Ok(Self {
             root: root.to_owned(),
-            inodes: Inodes::new(directory, account, descriptors_max()),
+            inodes: Inodes::new(directory, account, descriptors_max),
             backing,
             tree,
             accounts,
@@ -181,9 +183,16 @@ impl Volume {
     /// Look a name up.
     pub fn lookup(&self, parent: InodeId, name: &OsStr) -> Result<Entry> {
         let parent = self.inode(parent)?;
-        let found = Arc::new(open_path(&*parent.descriptor(&self.backing)?, name)?);
-        let stat = fstat(&found)?;
-        self.entry(&parent, name, &found, &stat)
+        let directory = parent.descriptor(&self.backing)?;
+        let stat = statat(&*directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
+        // Of most files nobody wants more than their attributes: they get a descriptor when one is needed.
+        if FileType::from_raw_mode(stat.st_mode) != FileType::Directory
+            && let Some(account) = self.accounts.get(self.backing.id(&stat))
+        {
+            return Ok(self.remember(&parent, name, None, &stat, account));
+        }
+        let found = Arc::new(open_path(&directory, name)?);
+        self.entry(&parent, name, &found, &fstat(&found)?)
     }
 
     /// The kernel forgets that it was told `lookups` times of an inode.
@@ -201,21 +210,21 @@ impl Volume {
                 self.adopt(id, parent.account.quota(), kind, found)?
             }
         };
-        Ok(self.remember(parent, name, found, stat, account))
+        Ok(self.remember(parent, name, Some(found), stat, account))
     }
 
     fn remember(
         &self,
         parent: &Arc<Inode>,
         name: &OsStr,
-        found: &Arc<OwnedFd>,
+        found: Option<&Arc<OwnedFd>>,
         stat: &Stat,
         account: Arc<Account>,
     ) -> Entry {
         let id = self.backing.id(stat);
         let attributes = Attributes::new(id, stat, &account);
         let known = (id, FileType::from_raw_mode(stat.st_mode), account);
-        self.inodes.remember(&self.backing, known, Some(found), Some((parent, name)));
+        self.inodes.remember(&self.backing, known, found, Some((parent, name)));
         Entry { attributes }
     }
 
@@ -240,4 +249,13 @@ fn descriptors_max() -> usize {
         Err(_) => limit.current,
     };
     current.map_or(usize::MAX, |current| usize::try_from(current / 2).unwrap_or(usize::MAX))
+}
+
+/// Have the kernel make its table of descriptors large at once. Each time that it doubles the table of a process with threads,
+/// it waits for all processors (`synchronize_rcu` in `expand_fdtable`), and a request with it: for as long as hundreds take.
+fn make_room_for(descriptors: usize, any: &OwnedFd) {
+    /// Half a mebibyte of the kernel's memory.
+    const MOST: u16 = u16::MAX;
+    // Without it the table grows as it is needed.
+    let _ = rustix::io::fcntl_dupfd_cloexec(any, u16::try_from(descriptors).unwrap_or(MOST).into());
 }
