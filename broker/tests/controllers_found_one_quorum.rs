@@ -68,7 +68,10 @@ async fn controllers_found_one_quorum() {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
     let listener =
         Listener::default().with_name(text("CONTROLLER")).with_host(text(&hosts[4])).with_port(PORT);
-    let request = AddRaftVoterRequest::default().with_voter_id(4).with_listeners(vec![listener]);
+    let request = AddRaftVoterRequest::default()
+        .with_voter_id(4)
+        .with_timeout_ms(30_000)
+        .with_listeners(vec![listener]);
     until("the fourth is added", async || {
         let (leader, _) = quorum(&hosts[1]).await;
         let Ok(leader) = usize::try_from(leader) else { return false };

@@ -121,7 +121,7 @@ async fn every_version_is_answered() {
         ShareGroupDescribeRequest ShareFetchRequest ShareAcknowledgeRequest DescribeShareGroupOffsetsRequest
         AlterShareGroupOffsetsRequest DeleteShareGroupOffsetsRequest InitializeShareGroupStateRequest
         ReadShareGroupStateRequest WriteShareGroupStateRequest DeleteShareGroupStateRequest
-        ReadShareGroupStateSummaryRequest
+        ReadShareGroupStateSummaryRequest AddRaftVoterRequest RemoveRaftVoterRequest
         LogDirsReportRequest RestoreLogDirsRequest
     }
     assert_eq!(caller.failed, [""; 0]);

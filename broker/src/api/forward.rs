@@ -6,12 +6,15 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest};
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, DefaultPrincipalData, EnvelopeRequest, RemoveRaftVoterRequest,
+};
 use kafka_protocol::protocol::{Encodable, Request, StrBytes};
 use tokio::time::Instant;
 use wire::request::{CodecError, RequestHeader, decode_response, encode};
 
 use crate::broker::Broker;
+use crate::controller::VOTER_CHANGE_MAX;
 use crate::lifecycle::ControllerError;
 use crate::server::{Answer, Principal, RequestContext};
 
@@ -59,8 +62,13 @@ async fn forward<R: Request>(
         .with_client_host_address(address(context.peer.ip()));
     let deadline = Instant::now() + PATIENCE;
     loop {
+        let answer = if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&R::KEY) {
+            broker.controllers.call_apart(envelope.clone(), VOTER_CHANGE_MAX).await
+        } else {
+            broker.controllers.call(envelope.clone()).await
+        };
         // Only what the controller has surely not begun may be sent again.
-        match broker.controllers.call(envelope.clone()).await {
+        match answer {
             Ok(response) if response.error_code == 0 => {
                 return Ok(decode_response::<R>(response.response_data.unwrap_or_default(), version)?);
             }

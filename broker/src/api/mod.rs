@@ -101,6 +101,8 @@ apis! { Broker, permits, share::left:
     AlterPartitionReassignmentsRequest 0..=1 => forward,
     ListPartitionReassignmentsRequest 0..=0 => forward,
     DescribeQuorumRequest 0..=2 => forward,
+    AddRaftVoterRequest 0..=0 => forward,
+    RemoveRaftVoterRequest 0..=0 => forward,
     UpdateFeaturesRequest 0..=2 => forward,
     UnregisterBrokerRequest 0..=0 => forward,
 

@@ -31,8 +31,9 @@ use crate::config::{BrokerConfig, Properties};
 use crate::server::{RequestContext, apis};
 use broker_heartbeat::BrokerHeartbeat;
 use describe_quorum::Observer;
-use quorum_call::{Network, QuorumCallRequest};
+use quorum_call::{Addressee, Network, QuorumCallRequest};
 use rules::ConfigRules;
+pub(crate) use voters::VOTER_CHANGE_MAX;
 
 /// What the log and a snapshot may take at first; they grow with the metadata.
 const FILE_BYTES: u64 = 4 << 20;
@@ -75,6 +76,7 @@ fn permits(_node: &ControllerNode, _context: &RequestContext) -> bool {
 /// One running controller. It leads, or knows who does.
 pub struct ControllerNode {
     cluster_id: String,
+    addressee: Addressee,
     member: Arc<Member>,
     controller: Controller,
     /// The brokers that follow the metadata log from here.
@@ -110,8 +112,11 @@ impl ControllerNode {
             disk: Arc::new(folder.clone()),
             file_bytes: FILE_BYTES,
             heartbeat: (election / HEARTBEATS).max(Duration::from_millis(10)),
+            seed: rand::random(),
         };
-        let member = Member::start(quorum, settings.voters, Network::new(config.node_id)).await?;
+        let addressee = Addressee::new(quorum.id, settings.own.clone().unwrap_or_default());
+        let network = Network::new(config.node_id, &settings.cluster_id);
+        let member = Member::start(quorum, settings.voters, network).await?;
         let balance = milliseconds(config.leader_imbalance_check_interval_seconds.saturating_mul(1000));
         let controller = ControllerConfig {
             session_timeout: milliseconds(config.broker_session_timeout_ms.into()),
@@ -122,7 +127,8 @@ impl ControllerNode {
         let (cluster_id, observers) = (settings.cluster_id, Mutex::default());
         let stop = CancellationToken::new();
         tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder)));
-        let node = Arc::new(Self { cluster_id, member, controller, observers, stop: stop.clone() });
+        let node =
+            Arc::new(Self { cluster_id, addressee, member, controller, observers, stop: stop.clone() });
         if let Some(own) = settings.own {
             let tell = own_address::tell(Arc::clone(&node), NodeId(config.node_id), own);
             tokio::spawn(stop.clone().run_until_cancelled_owned(tell));

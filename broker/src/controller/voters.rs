@@ -1,112 +1,124 @@
 //! AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter: controllers come, go and move while the cluster runs (KIP-853).
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::update_raft_voter_response::CurrentLeader;
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
+    UpdateRaftVoterRequest, UpdateRaftVoterResponse,
+};
 use kafka_protocol::protocol::StrBytes;
-use metadata::quorum::MembershipError;
+use metadata::quorum::{MembershipError, Voter};
+use uuid::Uuid;
+use wire::ids::BrokerId;
+
+use super::{ControllerNode, milliseconds};
+use crate::server::RequestContext;
+
+/// The longest that a change waits for other controllers. Kafka's tools give a request up after 30 s, and would not hear why
+/// it failed. What a new controller has copied by then counts for the next attempt.
+pub(crate) const VOTER_CHANGE_MAX: Duration = Duration::from_secs(20);
+/// A voter that has not taken one entry by then is down.
+const ROLL_CALL_MAX: Duration = Duration::from_secs(3);
+
+/// Why the voters stay as they are.
+#[derive(Debug, thiserror::Error)]
+enum ChangeError {
+    #[error("the request is for cluster {asked}, this is cluster {own}")]
+    OtherCluster { asked: String, own: String },
+    #[error("a controller needs an id from 0 on, and a listener")]
+    Incomplete,
+    #[error(transparent)]
+    Membership(#[from] MembershipError),
+}
 
 /// The answer's error and its text.
-fn refused(error: &MembershipError) -> (i16, Option<StrBytes>) {
+fn outcome(changed: Result<(), ChangeError>) -> (i16, Option<StrBytes>) {
+    use MembershipError::{Absent, Busy, Duplicate, Last, Needed, NotLeading, Unknown};
+    let Err(error) = changed else { return (0, None) };
     let code = match error {
-        MembershipError::NotLeading => ResponseError::NotController,
-        MembershipError::Duplicate(_) => ResponseError::DuplicateVoter,
-        MembershipError::Unknown(_) => ResponseError::VoterNotFound,
-        MembershipError::Last | MembershipError::Busy => ResponseError::InvalidRequest,
+        ChangeError::OtherCluster { .. } => ResponseError::InconsistentClusterId,
+        ChangeError::Incomplete | ChangeError::Membership(Last | Needed(_)) => ResponseError::InvalidRequest,
+        ChangeError::Membership(NotLeading) => ResponseError::NotController,
+        ChangeError::Membership(Duplicate(_)) => ResponseError::DuplicateVoter,
+        ChangeError::Membership(Unknown(_)) => ResponseError::VoterNotFound,
+        ChangeError::Membership(Absent { .. } | Busy) => ResponseError::RequestTimedOut,
     };
     (code.code(), Some(StrBytes::from_string(error.to_string())))
 }
 
+/// The controller that a request is about, if it is about this cluster.
+fn subject(node: &ControllerNode, cluster_id: Option<&str>, id: i32) -> Result<BrokerId, ChangeError> {
+    match cluster_id.filter(|asked| !asked.is_empty() && *asked != node.cluster_id) {
+        Some(asked) => {
+            Err(ChangeError::OtherCluster { asked: asked.to_owned(), own: node.cluster_id.clone() })
+        }
+        None if id < 0 => Err(ChangeError::Incomplete),
+        None => Ok(BrokerId(id)),
+    }
+}
+
+fn voter(directory: Uuid, listener: &str, host: &str, port: u16) -> Voter {
+    Voter { directory, listener: listener.to_owned(), host: host.to_owned(), port }
+}
+
 /// AddRaftVoter.
 pub(super) mod add {
-    use std::sync::Arc;
-
-    use kafka_protocol::ResponseError;
-    use kafka_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
-    use metadata::quorum::Voter;
-    use wire::ids::BrokerId;
-
-    use crate::controller::ControllerNode;
-    use crate::server::RequestContext;
+    use super::*;
 
     pub(in crate::controller) async fn handle(
         node: &Arc<ControllerNode>,
         _context: &RequestContext,
         request: AddRaftVoterRequest,
     ) -> AddRaftVoterResponse {
-        let Some(listener) = request.listeners.first() else {
-            return AddRaftVoterResponse::default().with_error_code(ResponseError::InvalidRequest.code());
+        let added = async {
+            let id = subject(node, request.cluster_id.as_deref(), request.voter_id)?;
+            let at = request.listeners.first().ok_or(ChangeError::Incomplete)?;
+            let voter = voter(request.voter_directory_id, &at.name, &at.host, at.port);
+            let patience = milliseconds(request.timeout_ms.into()).min(VOTER_CHANGE_MAX);
+            Ok(node.member.add_voter(id, voter, patience).await?)
         };
-        let voter = Voter {
-            directory: request.voter_directory_id,
-            listener: listener.name.to_string(),
-            host: listener.host.to_string(),
-            port: listener.port,
-        };
-        match node.member.add_voter(BrokerId(request.voter_id), voter).await {
-            Ok(()) => AddRaftVoterResponse::default(),
-            Err(error) => {
-                let (code, text) = super::refused(&error);
-                AddRaftVoterResponse::default().with_error_code(code).with_error_message(text)
-            }
-        }
+        let (code, text) = outcome(added.await);
+        AddRaftVoterResponse::default().with_error_code(code).with_error_message(text)
     }
 }
 
 /// RemoveRaftVoter.
 pub(super) mod remove {
-    use std::sync::Arc;
-
-    use kafka_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
-    use wire::ids::BrokerId;
-
-    use crate::controller::ControllerNode;
-    use crate::server::RequestContext;
+    use super::*;
 
     pub(in crate::controller) async fn handle(
         node: &Arc<ControllerNode>,
         _context: &RequestContext,
         request: RemoveRaftVoterRequest,
     ) -> RemoveRaftVoterResponse {
-        match node.member.remove_voter(BrokerId(request.voter_id), request.voter_directory_id).await {
-            Ok(()) => RemoveRaftVoterResponse::default(),
-            Err(error) => {
-                let (code, text) = super::refused(&error);
-                RemoveRaftVoterResponse::default().with_error_code(code).with_error_message(text)
-            }
-        }
+        let removed = async {
+            let id = subject(node, request.cluster_id.as_deref(), request.voter_id)?;
+            Ok(node.member.remove_voter(id, request.voter_directory_id, ROLL_CALL_MAX).await?)
+        };
+        let (code, text) = outcome(removed.await);
+        RemoveRaftVoterResponse::default().with_error_code(code).with_error_message(text)
     }
 }
 
 /// UpdateRaftVoter.
 pub(super) mod update {
-    use std::sync::Arc;
-
-    use kafka_protocol::ResponseError;
-    use kafka_protocol::messages::update_raft_voter_response::CurrentLeader;
-    use kafka_protocol::messages::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
-    use kafka_protocol::protocol::StrBytes;
-    use metadata::quorum::Voter;
-    use wire::ids::BrokerId;
-
-    use crate::controller::ControllerNode;
-    use crate::server::RequestContext;
+    use super::*;
 
     pub(in crate::controller) async fn handle(
         node: &Arc<ControllerNode>,
         _context: &RequestContext,
         request: UpdateRaftVoterRequest,
     ) -> UpdateRaftVoterResponse {
-        let Some(listener) = request.listeners.first() else {
-            return UpdateRaftVoterResponse::default().with_error_code(ResponseError::InvalidRequest.code());
+        let updated = async {
+            let id = subject(node, request.cluster_id.as_deref(), request.voter_id)?;
+            let at = request.listeners.first().ok_or(ChangeError::Incomplete)?;
+            let voter = voter(request.voter_directory_id, &at.name, &at.host, at.port);
+            Ok(node.member.update_voter(id, voter).await?)
         };
-        let voter = Voter {
-            directory: request.voter_directory_id,
-            listener: listener.name.to_string(),
-            host: listener.host.to_string(),
-            port: listener.port,
-        };
-        let updated = node.member.update_voter(BrokerId(request.voter_id), voter).await;
-        let error_code = updated.map_or_else(|error| super::refused(&error).0, |()| 0);
-        let response = UpdateRaftVoterResponse::default().with_error_code(error_code);
+        let response = UpdateRaftVoterResponse::default().with_error_code(outcome(updated.await).0);
         let leadership = node.member.leadership().borrow().clone();
         match leadership.leader {
             None => response,

@@ -68,13 +68,25 @@ impl Controllers {
     /// When there is no answer. Whether the request was carried out is then unknown.
     pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, ControllerError> {
         let (address, client) = self.connected().await?;
-        match tokio::time::timeout(TIMEOUT, client.call(request)).await {
-            Ok(answer) => answer.map_err(|source| ControllerError::Call { address, source }),
-            Err(_) => {
-                *self.connection.lock().await = None;
-                Err(ControllerError::Timeout(address))
-            }
+        let answer = ask(address, &client, request, TIMEOUT).await;
+        if matches!(answer, Err(ControllerError::Timeout(_))) {
+            *self.connection.lock().await = None;
         }
+        answer
+    }
+
+    /// Asks it what may take up to `patience`, over a connection of its own: no heartbeat waits behind it.
+    ///
+    /// # Errors
+    /// As [`call`](Self::call).
+    pub async fn call_apart<R: Request>(
+        &self,
+        request: R,
+        patience: Duration,
+    ) -> Result<R::Response, ControllerError> {
+        let address = self.address().await.ok_or(ControllerError::Unknown)?;
+        let client = connect(&address, &self.client_id).await?;
+        ask(address, &client, request, patience + TIMEOUT).await
     }
 
     /// Where the active controller is, once one is known.
@@ -98,6 +110,18 @@ impl Controllers {
         let client = Arc::new(connect(&address, &self.client_id).await?);
         *connection = Some((Arc::clone(&address), Arc::clone(&client)));
         Ok((address, client))
+    }
+}
+
+async fn ask<R: Request>(
+    address: Arc<str>,
+    client: &Client,
+    request: R,
+    patience: Duration,
+) -> Result<R::Response, ControllerError> {
+    match tokio::time::timeout(patience, client.call(request)).await {
+        Ok(answer) => answer.map_err(|source| ControllerError::Call { address, source }),
+        Err(_) => Err(ControllerError::Timeout(address)),
     }
 }
 

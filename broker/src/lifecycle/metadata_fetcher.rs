@@ -77,12 +77,16 @@ pub(super) struct MetadataFetcher {
 impl MetadataFetcher {
     /// Runs until dropped.
     pub(super) async fn run(mut self) {
-        let mut others = self.bootstrap.clone().into_iter().cycle();
+        let mut others = BTreeSet::new();
         let mut next = None;
         // Each is said once, not at every one of many attempts.
         let mut said = BTreeSet::new();
         loop {
-            let Some(address) = next.take().or_else(|| others.next()) else { return };
+            if others.is_empty() {
+                // All that it was started with may have been replaced since.
+                others.extend(self.bootstrap.iter().cloned().chain(self.replay.controllers()));
+            }
+            let Some(address) = next.take().or_else(|| others.pop_first()) else { return };
             match self.follow(&address).await {
                 FetchError::Moved(to) => {
                     said.clear();

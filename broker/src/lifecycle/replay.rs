@@ -7,7 +7,7 @@ use bytes::Bytes;
 use metadata::MetadataImage;
 use wire::batch::{Batch, BatchError, Batches, RecordError};
 use wire::ids::{LeaderEpoch, Offset};
-use wire::records::metadata::MetadataRecord;
+use wire::records::metadata::{MetadataRecord, VotersRecord};
 use wire::records::schema::SchemaError;
 
 /// Metadata records are small, and written by controllers: no batch of them inflates to more.
@@ -44,6 +44,7 @@ pub(super) struct Replay {
     before_transaction: Option<MetadataImage>,
     /// Fetched, not yet known to be committed.
     pending: VecDeque<Batch>,
+    voters: VotersRecord,
 }
 
 impl Replay {
@@ -63,6 +64,12 @@ impl Replay {
     /// The image to show: that before an open transaction.
     pub(super) fn image(&self) -> Arc<MetadataImage> {
         Arc::new(self.before_transaction.as_ref().unwrap_or(&self.image).clone())
+    }
+
+    /// Where the log says that controllers are: `host:port`.
+    pub(super) fn controllers(&self) -> impl Iterator<Item = Arc<str>> {
+        let endpoints = self.voters.voters.iter().filter_map(|voter| voter.endpoints.first());
+        endpoints.map(|endpoint| wire::address::join(&endpoint.host, endpoint.port).into())
     }
 
     /// Takes in what was fetched, and applies what is committed.
@@ -115,6 +122,8 @@ impl Replay {
                     .map_err(|source| ReplayError::Record { offset: record.offset, source })?;
                 self.apply_record(record);
             }
+        } else if let Some(voters) = VotersRecord::in_batch(batch) {
+            self.voters = voters;
         }
         self.applied = Position { offset: batch.header.next_offset(), epoch: batch.header.leader_epoch };
         Ok(())

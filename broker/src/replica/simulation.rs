@@ -1,5 +1,5 @@
-//! Brokers, their controller and the network between them, without I/O: messages are late, lost and out of order, processes
-//! die, disks fill and lose what was not synced. What was acknowledged stays, whoever leads.
+//! Brokers, their controller and the network between them, without I/O: messages are late, lost and out of order, brokers
+//! are cut off and die, disks fill and lose what was not synced. What was acknowledged stays, whoever leads.
 //!
 //! A failing seed is run alone by `SEED=n cargo nextest run -p broker brokers_keep_what_they_acknowledge`.
 
@@ -29,7 +29,7 @@ use super::role::{Event, Leadership, Outcome, Role};
 const BROKERS: i32 = 3;
 const MIN_ISR: usize = 2;
 const STEPS: usize = 600;
-const SEEDS: u64 = 500;
+const SEEDS: u64 = 1_000;
 const SESSION: Duration = Duration::from_secs(9);
 const LAG_MAX: Duration = Duration::from_secs(30);
 
@@ -60,6 +60,10 @@ struct World {
     produced: Vec<(i32, LeaderEpoch, usize, u64)>,
     acknowledged: BTreeMap<usize, u64>,
     next_record: u64,
+    /// Who has taken records in each epoch.
+    leaders: BTreeMap<LeaderEpoch, i32>,
+    /// The broker that reaches no other, and no controller.
+    cut_off: Option<i32>,
     /// The replica that has lost records in a power loss, until it is in sync again.
     robbed: Option<i32>,
 }
@@ -78,6 +82,8 @@ impl World {
             produced: Vec::new(),
             acknowledged: BTreeMap::new(),
             next_record: 0,
+            leaders: BTreeMap::new(),
+            cut_off: None,
             robbed: None,
         };
         world.decide(metadata::controller::bootstrap);
@@ -151,6 +157,8 @@ impl World {
         else {
             return;
         };
+        let first = *self.leaders.entry(epoch).or_insert(id);
+        assert_eq!(first, id, "two brokers take records in epoch {epoch}");
         self.next_record += 1;
         self.produced.push((id, epoch, broker.log.records.len(), self.next_record));
         broker.log.append((epoch, self.next_record));
@@ -205,6 +213,7 @@ impl World {
         self.now += Duration::from_millis(self.random.random_range(0..400));
         let (id, now) = (self.random.random_range(1..=BROKERS), self.instant());
         let (is_alive, is_full) = (self.brokers[&id].is_alive, self.brokers[&id].is_full);
+        let is_heard = is_alive && self.cut_off != Some(id);
         match self.random.random_range(0..100) {
             0 if self.may_end(id) => self.end(id, false),
             1 if self.may_end(id) => self.end(id, true),
@@ -227,17 +236,21 @@ impl World {
                 let broker = self.brokers.get_mut(&id).unwrap();
                 broker.log.synced = broker.log.records.len();
             }
-            10..25 if is_alive => self.heartbeat(id),
-            25..35 if is_alive => self.settle(id),
+            10..25 if is_heard => self.heartbeat(id),
+            25..35 if is_heard => self.settle(id),
             35..50 if is_alive => self.produce(id),
             50..70 if is_alive => self.fetch(id),
             70 => self.decide(|draft| draft.fence_expired()),
             71 if is_alive => self.step(id, Event::Ticked { now, lag_max: LAG_MAX }),
+            72 => self.cut_off = self.cut_off.xor(Some(id)),
             _ if !self.messages.is_empty() => {
                 let index = self.random.random_range(0..self.messages.len());
                 let message = self.messages.swap_remove(index);
                 let may_be_lost = matches!(message, Message::Fetch { .. } | Message::Answer { .. });
-                if !may_be_lost || self.random.random_bool(0.9) {
+                let is_cut = self.cut_off.is_some_and(|id| message.concerns(id));
+                if is_cut && !may_be_lost {
+                    self.messages.push(message);
+                } else if !is_cut && (!may_be_lost || self.random.random_bool(0.9)) {
                     self.deliver(message);
                 }
             }
@@ -245,7 +258,7 @@ impl World {
         }
     }
 
-    /// Acknowledges what is committed, and looks whether whoever leads has all that ever was.
+    /// Acknowledges what is committed, and looks whether whoever leads or is in sync has all that ever was.
     fn check(&mut self) {
         for (id, epoch, at, record) in std::mem::take(&mut self.produced) {
             let Some(leader) = self.brokers[&id].role.leadership().filter(|it| it.epoch() == epoch) else {
@@ -259,6 +272,10 @@ impl World {
             }
         }
         let partition = self.partition();
+        // The controller learns of a power loss when the broker is back.
+        for BrokerId(id) in partition.isr.iter().filter(|id| self.brokers[&id.0].is_alive) {
+            assert!(self.has_all(*id), "broker {id} is in the ISR, and lacks acknowledged records");
+        }
         if let Some(leader) = partition.leader {
             let role = self.brokers[&leader.0].role.leadership().map(Leadership::epoch);
             let leads = role == Some(partition.leader_epoch);

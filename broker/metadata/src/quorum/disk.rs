@@ -20,6 +20,15 @@ pub trait Disk: Send + Sync + 'static {
     }
 }
 
+/// Does `work` where it may wait for the disk: on a thread of its own, unless the disk answers at once, as a simulated one
+/// does, whose runs a second thread would make differ. Fails where `work` panics.
+pub(super) async fn unblock<T: Send + 'static>(
+    is_slow: bool,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, tokio::task::JoinError> {
+    if is_slow { tokio::task::spawn_blocking(work).await } else { Ok(work()) }
+}
+
 /// One file. What is written is certain to stay only after a sync.
 #[expect(clippy::missing_errors_doc, reason = "every error is the disk's")]
 pub trait DiskFile: Send {

@@ -6,10 +6,9 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use wire::batch::{Batches, ControlType};
+use wire::batch::Batches;
 use wire::ids::BrokerId;
 use wire::records::metadata::VotersRecord;
-use wire::records::schema::{Field as _, Versioned as _};
 
 use super::metadata_log::{Snapshot, SnapshotId};
 use super::voters::control_records;
@@ -20,7 +19,6 @@ use crate::image::MetadataImage;
 const FILE: &str = "00000000000000000000-0000000000.checkpoint";
 /// The quorum's own log, which is there once a member has been started.
 const LOG: &str = "log.0";
-const INFLATED_BYTES_MAX: usize = 1 << 20;
 
 /// Records who founds the quorum; nobody, where the controller is to wait until it is added to one.
 ///
@@ -64,10 +62,8 @@ fn voters_record(bytes: Vec<u8>) -> Option<VotersRecord> {
     for batch in Batches::new(bytes.into()) {
         let batch = batch.ok()?;
         batch.verify_crc().ok()?;
-        for record in batch.records(INFLATED_BYTES_MAX).ok()? {
-            if record.key.and_then(|key| ControlType::from_key(&key)) == Some(ControlType::KRaftVoters) {
-                return VotersRecord::decode(VotersRecord::layout(0), &mut &*record.value?).ok();
-            }
+        if let Some(voters) = VotersRecord::in_batch(&batch) {
+            return Some(voters);
         }
     }
     None

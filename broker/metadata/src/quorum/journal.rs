@@ -52,12 +52,9 @@ impl Journal {
         let entries = read_entries(&log.read_additions()?, log.generation());
         let vote: Option<Vote> = vote.and_then(|vote| postcard::from_bytes(&vote).ok());
         let mut journal = Self { log, votes, ends: Vec::new(), first: 0 };
-        // What was read may not be on the disk, when the last life ended at a failed sync. Nobody may hear of a vote
-        // or an entry that could be forgotten again.
+        // What was read may not be on the disk, when the last life ended at a failed sync. Nobody may hear of an
+        // entry that could be forgotten again.
         journal.rewrite(base.purged, &entries)?;
-        if let Some(vote) = &vote {
-            journal.vote(vote)?;
-        }
         Ok((journal, Recovered { vote, purged: base.purged, entries }))
     }
 

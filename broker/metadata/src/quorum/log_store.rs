@@ -12,11 +12,12 @@ use openraft::{
     ErrorSubject, ErrorVerb, LogId, LogState, OptionalSend, RaftLogId, RaftLogReader, StorageError,
     StorageIOError,
 };
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::disk::Disk;
 use super::journal::Journal;
 use super::slots::SlotError;
+use super::state_machine::Kept;
 use super::{Entry, Types, Vote};
 
 /// Writes that wait for the disk. openraft sends a few at a time and awaits the rest.
@@ -48,6 +49,7 @@ struct Log {
 pub struct LogStore {
     log: Arc<Mutex<Log>>,
     writer: Writer,
+    snapshot: Option<watch::Receiver<Kept>>,
     size: Arc<Size>,
 }
 
@@ -93,7 +95,33 @@ impl LogStore {
         } else {
             Writer::Caller(Arc::new(Mutex::new(worker)))
         };
-        Ok(Self { log: Arc::new(Mutex::new(log)), writer, size })
+        Ok(Self { log: Arc::new(Mutex::new(log)), writer, snapshot: None, size })
+    }
+
+    /// Has it give up no entry before a snapshot with it is on disk. openraft purges while the leader's snapshot is still being
+    /// written: a crash between the two would leave neither. `None` where entries are missing already.
+    pub(super) fn behind(self, snapshot: watch::Receiver<Kept>) -> Option<Self> {
+        let is_whole = matches!(*snapshot.borrow(), Kept::UpTo(last) if last >= self.log().purged);
+        is_whole.then_some(Self { snapshot: Some(snapshot), ..self })
+    }
+
+    /// Waits until the entries up to this one are needed no longer.
+    async fn replaced(&mut self, upto: LogId<u64>) -> io::Result<()> {
+        let Some(snapshot) = &mut self.snapshot else { return Ok(()) };
+        match snapshot
+            .wait_for(|kept| !matches!(kept, Kept::UpTo(last) if *last < Some(upto)))
+            .await
+            .as_deref()
+        {
+            Ok(Kept::UpTo(_)) => Ok(()),
+            _ => Err(io::Error::other("the snapshot that was to take the log's place could not be written")),
+        }
+    }
+
+    /// Its last entry, purged or not.
+    pub(super) fn last(&self) -> Option<LogId<u64>> {
+        let log = self.log();
+        log.entries.last_key_value().map(|(_, entry)| *entry.get_log_id()).or(log.purged)
     }
 
     /// What the log takes of its files.
@@ -245,9 +273,8 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, StorageError<u64>> {
-        let log = self.log();
-        let last = log.entries.last_key_value().map(|(_, entry)| *entry.get_log_id());
-        Ok(LogState { last_purged_log_id: log.purged, last_log_id: last.or(log.purged) })
+        let last_purged_log_id = self.log().purged;
+        Ok(LogState { last_purged_log_id, last_log_id: self.last() })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -281,6 +308,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn purge(&mut self, upto: LogId<u64>) -> Result<(), StorageError<u64>> {
+        self.replaced(upto).await.map_err(|error| failed(ErrorVerb::Delete, &error))?;
         let entries = {
             let mut log = self.log();
             log.purged = Some(upto);

@@ -2,23 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::error::{ClientWriteError, Fatal, RaftError};
-use openraft::{Raft, ServerState, SnapshotPolicy};
-use tokio::sync::watch;
+use openraft::{LogId, Raft, ServerState, SnapshotPolicy};
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
-use super::disk::Disk;
+use super::disk::{Disk, unblock};
 use super::log_store::LogStore;
 use super::metadata_log::MetadataLog;
 use super::network::{Network, Transport, answer};
 use super::slots::SlotError;
 use super::state_machine::StateMachine;
-use super::{Proposal, Types, Verdict, Voter};
+use super::{Proposal, Types, Verdict, Voter, elections};
 
 /// Between two attempts to come back, at first and at most. A member that fails again soon after it came back waits
 /// twice as long as before: each return can cost the others an election.
@@ -39,8 +42,10 @@ pub struct QuorumConfig {
     pub disk: Arc<dyn Disk>,
     /// What the log and a snapshot may take; four files of this size are written when the member is new.
     pub file_bytes: u64,
-    /// Between two signs of life of the leader. A new leader is elected after five to ten of them are missed.
+    /// Between two signs of life of the leader. A new one is elected after ten of them are missed.
     pub heartbeat: Duration,
+    /// What the pauses between its candidacies are drawn from; each member needs its own.
+    pub seed: u64,
 }
 
 /// Why a member cannot start.
@@ -49,6 +54,11 @@ pub enum StartError {
     /// Its files cannot be used.
     #[error(transparent)]
     Storage(#[from] SlotError),
+    /// Metadata is missing between its snapshot and its log.
+    #[error(
+        "the quorum's log begins after its snapshot ends: remove this controller from the quorum, format it anew, and add it again"
+    )]
+    Gap,
     /// Its settings make no sense together.
     #[error("the quorum's timeouts do not fit: {0}")]
     Config(#[from] openraft::ConfigError),
@@ -86,6 +96,10 @@ pub struct Member {
     leadership: watch::Sender<Leadership>,
     /// None while the member's storage fails.
     raft: Mutex<Option<Raft<Types>>>,
+    /// Held while the voters are changed, which takes several entries of the log.
+    pub(super) changing: tokio::sync::Mutex<()>,
+    /// Has it stay away until another controller leads.
+    pub(super) resign: Notify,
     stop: CancellationToken,
     task: TaskTracker,
 }
@@ -115,6 +129,8 @@ impl Member {
             log,
             leadership: watch::Sender::default(),
             raft: Mutex::new(Some(parts.raft.clone())),
+            changing: tokio::sync::Mutex::default(),
+            resign: Notify::new(),
             stop: CancellationToken::new(),
             task: TaskTracker::new(),
         });
@@ -140,13 +156,8 @@ impl Member {
     /// When this member does not lead, or the log is not where the batch belongs.
     pub async fn propose(&self, proposal: Proposal) -> Result<Offset, ProposeError> {
         let raft = self.raft().ok_or(ProposeError::NotLeading)?;
-        let mut leadership = self.leadership();
-        let epoch = leadership.borrow().epoch;
-        let written = tokio::select! {
-            written = raft.client_write(proposal) => written,
-            // A leader that is cut off could wait for ever.
-            _ = leadership.wait_for(|now| !now.active || now.epoch != epoch) => return Err(ProposeError::NotLeading),
-        };
+        let written =
+            self.while_leading(raft.client_write(proposal)).await.ok_or(ProposeError::NotLeading)?;
         match written {
             Ok(written) => match written.data {
                 Verdict::Committed(end) => Ok(Offset(end)),
@@ -156,6 +167,16 @@ impl Member {
                 Err(ProposeError::NotLeading)
             }
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(_))) => Err(ProposeError::Void),
+        }
+    }
+
+    /// What `work` comes to; `None` where this member does not lead until then. One that is cut off could wait for ever.
+    pub(super) async fn while_leading<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut leadership = self.leadership();
+        let epoch = leadership.borrow().epoch;
+        tokio::select! {
+            done = work => Some(done),
+            _ = leadership.wait_for(|now| !now.active || now.epoch != epoch) => None,
         }
     }
 
@@ -172,6 +193,10 @@ impl Member {
         self.task.wait().await;
     }
 
+    pub(super) const fn id(&self) -> BrokerId {
+        self.config.id
+    }
+
     pub(super) fn raft(&self) -> Option<Raft<Types>> {
         self.raft.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -181,11 +206,16 @@ impl Member {
     }
 
     async fn run<T: Transport>(self: Arc<Self>, mut parts: Parts, transport: Arc<T>) {
-        let mut pause = RETURN_MIN;
+        let (mut pause, mut random) = (RETURN_MIN, StdRng::seed_from_u64(self.config.seed));
         loop {
-            let since = Instant::now();
+            let (since, mut has_resigned) = (Instant::now(), false);
             tokio::select! {
+                // It says why openraft has stopped.
+                biased;
                 () = self.follow(&parts) => {}
+                () = elections::stagger(&parts.raft, self.config.heartbeat, &mut random) => {}
+                () = self.finish_changes(&parts.raft) => {}
+                () = self.resign.notified() => has_resigned = true,
                 () = self.stop.cancelled() => {}
             }
             self.set_raft(None);
@@ -196,7 +226,13 @@ impl Member {
             if self.stop.is_cancelled() {
                 return;
             }
-            pause = if since.elapsed() > WELL_AFTER { RETURN_MIN } else { (pause * 2).min(RETURN_MAX) };
+            pause = if has_resigned {
+                self.config.heartbeat * UNHEARD_HEARTBEATS_MAX
+            } else if since.elapsed() > WELL_AFTER {
+                RETURN_MIN
+            } else {
+                (pause * 2).min(RETURN_MAX)
+            };
             parts = tokio::select! {
                 opened = self.reopen(&mut pause, &transport) => opened,
                 () = self.stop.cancelled() => return,
@@ -221,12 +257,15 @@ impl Member {
                 let voter = seen.membership_config.membership().get_node(&leader)?;
                 Some((broker_id(leader), voter.clone()))
             });
-            let applied = seen.last_applied.map(|applied| applied.leader_id.term);
+            // openraft lets a leader that starts again go on in its term, from a snapshot that is of that term too.
+            let has_all =
+                seen.last_applied.is_some_and(|applied| applied.leader_id.term == seen.current_term)
+                    && seen.last_applied >= parts.found;
             let is_heard = seen.millis_since_quorum_ack.is_none_or(|ms| ms <= unheard_max_ms);
             let leadership = Leadership {
                 leader,
                 epoch: LeaderEpoch(i32::try_from(seen.current_term).unwrap_or(i32::MAX)),
-                active: seen.state == ServerState::Leader && applied == Some(seen.current_term) && is_heard,
+                active: seen.state == ServerState::Leader && has_all && is_heard,
             };
             self.leadership.send_if_modified(|last| {
                 let changed = *last != leadership;
@@ -248,7 +287,7 @@ impl Member {
     /// Has a snapshot take the log's place, as long as there is room for one.
     async fn shorten(&self, parts: &Parts) {
         let (machine, logged_bytes) = (parts.machine.clone(), parts.store.used_bytes());
-        let reserved = tokio::task::spawn_blocking(move || machine.reserve(logged_bytes)).await;
+        let reserved = unblock(self.config.disk.is_slow(), move || machine.reserve(logged_bytes)).await;
         match reserved {
             Ok(Ok(snapshot_bytes)) => {
                 // When a broker falls silent, every partition on it changes at once.
@@ -282,6 +321,8 @@ struct Parts {
     raft: Raft<Types>,
     store: LogStore,
     machine: StateMachine,
+    /// Where the log ended when this life began.
+    found: Option<LogId<u64>>,
 }
 
 async fn open<T: Transport>(
@@ -290,17 +331,20 @@ async fn open<T: Transport>(
     transport: &Arc<T>,
 ) -> Result<Parts, StartError> {
     let (files, log) = (config.clone(), log.clone());
-    let opened = tokio::task::spawn_blocking(move || {
+    let opened = unblock(config.disk.is_slow(), move || {
         let store = LogStore::open(&*files.disk, files.file_bytes)?;
         Ok::<_, SlotError>((store, StateMachine::open(&*files.disk, files.file_bytes, log)?))
     });
     let (store, machine) = opened.await.map_err(|_| Box::new(Fatal::Panicked))??;
+    let store = store.behind(machine.kept()).ok_or(StartError::Gap)?;
+    let found = store.last();
     let heartbeat_ms = u64::try_from(config.heartbeat.as_millis()).unwrap_or(u64::MAX);
+    let election_ms = heartbeat_ms.saturating_mul(elections::TIMEOUT_HEARTBEATS.into());
     let settings = openraft::Config {
         cluster_name: "controllers".to_owned(),
         heartbeat_interval: heartbeat_ms,
-        election_timeout_min: heartbeat_ms * 5,
-        election_timeout_max: heartbeat_ms * 10,
+        election_timeout_min: election_ms,
+        election_timeout_max: election_ms.saturating_add(1),
         install_snapshot_timeout: 10_000,
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: 0,
@@ -309,7 +353,7 @@ async fn open<T: Transport>(
     let settings = Arc::new(settings.validate()?);
     let network = Network(Arc::clone(transport));
     let raft = Raft::new(raft_id(config.id), settings, network, store.clone(), machine.clone()).await;
-    Ok(Parts { raft: raft.map_err(Box::new)?, store, machine })
+    Ok(Parts { raft: raft.map_err(Box::new)?, store, machine, found })
 }
 
 pub(super) fn raft_id(id: BrokerId) -> u64 {

@@ -4,6 +4,7 @@
 //! part of `__cluster_metadata` on every controller.
 
 mod disk;
+mod elections;
 mod founders;
 mod journal;
 mod log_store;
@@ -74,7 +75,18 @@ pub struct Voter {
     pub port: u16,
 }
 
+impl Voter {
+    /// Whether its log is in that directory. A nil one in either place stands for any: `controller.quorum.voters` names none.
+    #[must_use]
+    pub fn is_in(&self, directory: Uuid) -> bool {
+        self.directory.is_nil() || directory.is_nil() || self.directory == directory
+    }
+}
+
 impl Proposal {
+    /// Fits nowhere, and so changes nothing.
+    const VOID: Self = Self { base_offset: -1, batch: Bytes::new() };
+
     fn fits(&self, end: Offset) -> bool {
         self.base_offset == end.0
     }

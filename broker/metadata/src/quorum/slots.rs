@@ -66,6 +66,9 @@ impl Slots {
         let newest = if generation(&second) > generation(&first) { second } else { first };
         let Some((generation, value)) = newest else { return Ok((slots, None)) };
         (slots.generation, slots.value_bytes) = (generation, value.len() as u64);
+        slots.current.write(HEADER_BYTES, &value)?;
+        slots.current.write(0, &header(generation, &value))?;
+        slots.sync()?;
         Ok((slots, Some(value)))
     }
 
@@ -113,7 +116,11 @@ impl Slots {
         let length = value.len() as u64;
         self.other.ensure(length + additions.len() as u64)?;
         self.other.write(HEADER_BYTES, value)?;
-        self.other.write(HEADER_BYTES + length, additions)?;
+        if !additions.is_empty() {
+            // The header's checksum does not cover them: it must not reach the disk before they have.
+            self.other.write(HEADER_BYTES + length, additions)?;
+            self.other.sync()?;
+        }
         self.other.write(0, &header(self.generation + 1, value))?;
         self.other.sync()?;
         std::mem::swap(&mut self.current, &mut self.other);

@@ -11,11 +11,12 @@ use openraft::{
     StoredMembership,
 };
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use wire::batch::{Batch, BatchBuilder, Batches};
 use wire::ids::{LeaderEpoch, Offset};
 use wire::records::metadata::MetadataRecord;
 
-use super::disk::Disk;
+use super::disk::{Disk, unblock};
 use super::metadata_log::{MetadataLog, Snapshot, SnapshotId};
 use super::slots::{SlotError, Slots};
 use super::voters::voters_records;
@@ -34,6 +35,14 @@ struct Stored {
     bytes: Bytes,
 }
 
+/// How much of the log the snapshot on disk stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kept {
+    UpTo(Option<LogId<u64>>),
+    /// One could not be written.
+    Failed,
+}
+
 /// What became of the committed entries. Cheap to clone: a snapshot is built from a clone while more is applied.
 #[derive(Clone)]
 pub struct StateMachine {
@@ -44,6 +53,8 @@ pub struct StateMachine {
     log: MetadataLog,
     /// The newest snapshot on disk.
     disk: Arc<Mutex<(Slots, Option<Stored>)>>,
+    is_disk_slow: bool,
+    kept: watch::Sender<Kept>,
 }
 
 impl StateMachine {
@@ -61,12 +72,18 @@ impl StateMachine {
             end: SnapshotId::default(),
             log,
             disk: Arc::new(Mutex::new((slots, stored.clone()))),
+            is_disk_slow: disk.is_slow(),
+            kept: watch::Sender::new(Kept::UpTo(stored.as_ref().and_then(|stored| stored.meta.last_log_id))),
         };
         match stored {
             Some(stored) => machine.load(&stored),
             None => machine.log.reset(Snapshot::default(), Arc::default()),
         }
         Ok(machine)
+    }
+
+    pub(super) fn kept(&self) -> watch::Receiver<Kept> {
+        self.kept.subscribe()
     }
 
     fn load(&mut self, stored: &Stored) {
@@ -135,7 +152,13 @@ impl StateMachine {
         let bytes = postcard::to_allocvec(&stored).unwrap_or_default();
         let mut disk = self.disk.lock().unwrap_or_else(PoisonError::into_inner);
         if disk.1.as_ref().is_none_or(|newest| newest.meta.last_log_id <= stored.meta.last_log_id) {
-            disk.0.replace(&bytes, b"")?;
+            let written = disk.0.replace(&bytes, b"");
+            self.kept.send_replace(if written.is_ok() {
+                Kept::UpTo(stored.meta.last_log_id)
+            } else {
+                Kept::Failed
+            });
+            written?;
             disk.1 = Some(stored);
         }
         Ok(())
@@ -193,10 +216,13 @@ impl RaftStateMachine<Types> for StateMachine {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError<u64>> {
         let stored: Stored = postcard::from_bytes(snapshot.get_ref())
+            .inspect_err(|_| self.kept.send_modify(|kept| *kept = Kept::Failed))
             .map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), &error))?;
         let stored = Stored { meta: meta.clone(), ..stored };
         self.load(&stored);
-        let kept = self.store(stored);
+        let machine = self.clone();
+        let kept = unblock(self.is_disk_slow, move || machine.store(stored)).await;
+        let kept = kept.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), &error))?;
         Ok(kept.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), &error))?)
     }
 
@@ -209,7 +235,7 @@ impl RaftStateMachine<Types> for StateMachine {
 impl RaftSnapshotBuilder<Types> for StateMachine {
     async fn build_snapshot(&mut self) -> Result<openraft::Snapshot<Types>, StorageError<u64>> {
         let machine = self.clone();
-        let built = tokio::task::spawn_blocking(move || machine.build()).await;
+        let built = unblock(self.is_disk_slow, move || machine.build()).await;
         let built = built.map_err(|error| StorageIOError::write_snapshot(None, &error))?;
         Ok(built.map_err(|error| StorageIOError::write_snapshot(None, &error))?)
     }

@@ -1,8 +1,11 @@
 //! Who is in the quorum, and how that changes while it runs.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use bytes::Bytes;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
-use openraft::{ChangeMembers, Raft, StoredMembership};
+use openraft::{ChangeMembers, LogId, Raft, RaftMetrics, ServerState, StoredMembership};
 use uuid::Uuid;
 use wire::batch::ControlType;
 use wire::ids::{BrokerId, DirectoryId};
@@ -10,7 +13,10 @@ use wire::records::metadata::{KRaftVersionRecord, VoterEndpoint, VoterRecord, Vo
 use wire::records::schema::Versioned;
 
 use super::member::{Member, broker_id, raft_id};
-use super::{Types, Voter};
+use super::{Proposal, Types, Voter};
+
+/// Between two attempts to finish a change that was cut short.
+const FINISH_PAUSE: Duration = Duration::from_millis(100);
 
 /// A voter as the leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +44,22 @@ pub enum MembershipError {
     /// A quorum needs someone.
     #[error("the last voter cannot leave")]
     Last,
+    /// The quorum would have counted on a controller that is not there: start it, and try again.
+    #[error(
+        "controller {id} has not caught up at {address}, and was not added: it has to run there, formatted for this \
+         cluster, with this id and this directory"
+    )]
+    Absent {
+        /// The one to add.
+        id: BrokerId,
+        /// Where it was looked for.
+        address: String,
+    },
+    /// The quorum would have stood still: start the others, or remove those first that are gone.
+    #[error(
+        "without controller {0} no majority of the voters would answer: start those that are down, or remove them first"
+    )]
+    Needed(BrokerId),
     /// Another change is not finished: try again.
     #[error("the voters are being changed")]
     Busy,
@@ -109,55 +131,141 @@ impl Member {
         membership.voter_ids().filter_map(state).collect()
     }
 
-    /// Lets a controller catch up, and then vote.
+    /// Lets a controller catch up, and then vote. One that has not caught up after `patience` is left out.
     ///
     /// # Errors
     /// See [`MembershipError`].
-    pub async fn add_voter(&self, id: BrokerId, voter: Voter) -> Result<(), MembershipError> {
-        if self.voters().iter().any(|state| state.id == id) {
-            return Err(MembershipError::Duplicate(id));
-        }
-        let raft = self.leading()?;
-        raft.add_learner(raft_id(id), voter, true).await?;
-        raft.change_membership(ChangeMembers::AddVoterIds([raft_id(id)].into()), false).await?;
-        Ok(())
+    pub async fn add_voter(
+        &self,
+        id: BrokerId,
+        voter: Voter,
+        patience: Duration,
+    ) -> Result<(), MembershipError> {
+        self.change(|raft| async move {
+            if self.voter(id, Uuid::nil()).is_ok() {
+                return Err(MembershipError::Duplicate(id));
+            }
+            let address = wire::address::join(&voter.host, voter.port);
+            let new = BTreeSet::from([raft_id(id)]);
+            // openraft's own wait takes one that never answered for caught up, as long as the log is short.
+            let learning = raft.add_learner(raft_id(id), voter, false).await?;
+            if !reaches_majority(&raft, learning.log_id, &new, patience).await {
+                raft.change_membership(ChangeMembers::RemoveNodes(new), false).await?;
+                return Err(MembershipError::Absent { id, address });
+            }
+            raft.change_membership(ChangeMembers::AddVoterIds(new), false).await?;
+            Ok(())
+        })
+        .await
     }
 
-    /// Tells all members where a voter is reached now. A nil directory in either place stands for any.
+    /// Tells all members where a voter is reached now.
     ///
     /// # Errors
     /// See [`MembershipError`].
     pub async fn update_voter(&self, id: BrokerId, voter: Voter) -> Result<(), MembershipError> {
-        let voters = self.voters();
-        let known =
-            voters.into_iter().find(|state| state.id == id).ok_or(MembershipError::Unknown(id))?.voter;
-        if !known.directory.is_nil() && !voter.directory.is_nil() && known.directory != voter.directory {
-            return Err(MembershipError::Unknown(id));
-        }
-        if known != voter {
-            // Its vote counts as before: only the way to it changes.
+        if self.voter(id, voter.directory)? != voter {
+            // Its vote counts as before: only the way to it changes. The leader may need just that to be heard again.
             let nodes = ChangeMembers::SetNodes([(raft_id(id), voter)].into());
-            self.leading()?.change_membership(nodes, true).await?;
+            self.raft().ok_or(MembershipError::NotLeading)?.change_membership(nodes, true).await?;
         }
         Ok(())
     }
 
-    /// Takes a controller out of the quorum. A nil `directory` stands for any.
+    /// Takes a controller out of the quorum, if a majority of the others answers within `patience`.
+    ///
+    /// The leader resigns instead, and its successor has to be asked. Should it crash as the only one with the entry that
+    /// removes it, it would neither stand again nor vote for a shorter log (Ongaro's thesis, section 4.2.2).
     ///
     /// # Errors
     /// See [`MembershipError`].
-    pub async fn remove_voter(&self, id: BrokerId, directory: Uuid) -> Result<(), MembershipError> {
-        let voters = self.voters();
-        let found = voters.iter().find(|state| state.id == id);
-        if !found.is_some_and(|state| directory.is_nil() || state.voter.directory == directory) {
-            return Err(MembershipError::Unknown(id));
-        }
-        let raft = self.leading()?;
-        raft.change_membership(ChangeMembers::RemoveVoters([raft_id(id)].into()), false).await?;
-        Ok(())
+    pub async fn remove_voter(
+        &self,
+        id: BrokerId,
+        directory: Uuid,
+        patience: Duration,
+    ) -> Result<(), MembershipError> {
+        self.change(|raft| async move {
+            self.voter(id, directory)?;
+            let mut others: BTreeSet<_> = self.voters().iter().map(|state| raft_id(state.id)).collect();
+            others.remove(&raft_id(id));
+            if others.is_empty() {
+                return Err(MembershipError::Last);
+            }
+            let roll_call = raft.client_write(Proposal::VOID).await?;
+            if !reaches_majority(&raft, roll_call.log_id, &others, patience).await {
+                return Err(MembershipError::Needed(id));
+            }
+            if id == self.id() {
+                self.resign.notify_one();
+                return Err(MembershipError::NotLeading);
+            }
+            raft.change_membership(ChangeMembers::RemoveVoters([raft_id(id)].into()), false).await?;
+            Ok(())
+        })
+        .await
     }
 
-    fn leading(&self) -> Result<Raft<Types>, MembershipError> {
-        self.raft().ok_or(MembershipError::NotLeading)
+    /// Whenever this member leads, it ends what a change that was cut short has left. Runs until openraft stops.
+    pub(super) async fn finish_changes(&self, raft: &Raft<Types>) {
+        let mut metrics = raft.metrics();
+        while metrics
+            .wait_for(|seen| seen.state == ServerState::Leader && unfinished(seen).is_some())
+            .await
+            .is_ok()
+        {
+            // It is refused while the change goes on by itself.
+            let _ = self.change(|_| async { Ok(()) }).await;
+            tokio::time::sleep(FINISH_PAUSE).await;
+        }
     }
+
+    /// Makes one change at a time, for as long as this member leads. One that was cut short is ended in its place.
+    async fn change<F>(&self, change: impl FnOnce(Raft<Types>) -> F) -> Result<(), MembershipError>
+    where
+        F: Future<Output = Result<(), MembershipError>>,
+    {
+        let raft =
+            self.raft().filter(|_| self.leadership().borrow().active).ok_or(MembershipError::NotLeading)?;
+        let _changing = self.changing.try_lock().map_err(|_| MembershipError::Busy)?;
+        let changed = async {
+            let rest = unfinished(&raft.metrics().borrow());
+            let Some(rest) = rest else { return change(raft).await };
+            raft.change_membership(rest, false).await?;
+            Err(MembershipError::Busy)
+        };
+        self.while_leading(changed).await.unwrap_or(Err(MembershipError::NotLeading))
+    }
+
+    fn voter(&self, id: BrokerId, directory: Uuid) -> Result<Voter, MembershipError> {
+        let found = self.voters().into_iter().find(|state| state.id == id && state.voter.is_in(directory));
+        found.map(|state| state.voter).ok_or(MembershipError::Unknown(id))
+    }
+}
+
+/// What ends a change that has begun: it has left a joint consensus, in which each decision needs two majorities (Raft, section
+/// 6), or a controller that was to catch up.
+fn unfinished(seen: &RaftMetrics<u64, Voter>) -> Option<ChangeMembers<u64, Voter>> {
+    let members = seen.membership_config.membership();
+    if let [old, new] = members.get_joint_config().as_slice() {
+        // No leader removes itself.
+        let voters = if new.contains(&seen.id) { new } else { old };
+        return Some(ChangeMembers::ReplaceAllVoters(voters.clone()));
+    }
+    let learners: BTreeSet<_> = members.learner_ids().collect();
+    (!learners.is_empty()).then_some(ChangeMembers::RemoveNodes(learners))
+}
+
+/// Whether more than half of these members have the log up to `entry` in time.
+async fn reaches_majority(
+    raft: &Raft<Types>,
+    entry: LogId<u64>,
+    members: &BTreeSet<u64>,
+    patience: Duration,
+) -> bool {
+    let is_reached = |seen: &RaftMetrics<u64, Voter>| {
+        let copies = seen.replication.iter().flatten();
+        2 * copies.filter(|(id, last)| members.contains(id) && **last >= Some(entry)).count() > members.len()
+    };
+    raft.wait(Some(patience)).metrics(is_reached, "a majority has the entry").await.is_ok()
 }

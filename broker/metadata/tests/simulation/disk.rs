@@ -27,6 +27,8 @@ struct State {
     life: u64,
     full: bool,
     broken: bool,
+    /// The seed of a power failure that comes in place of the next sync.
+    tears: Option<u64>,
 }
 
 /// One controller's disk.
@@ -53,6 +55,11 @@ impl SimDisk {
             }
             file.written.clone_from(&file.synced);
         }
+    }
+
+    /// The power fails when the next sync is asked for, or not.
+    pub(crate) fn set_tears(&self, seed: Option<u64>) {
+        self.state().tears = seed;
     }
 
     /// From now on no file can grow, or again.
@@ -127,6 +134,8 @@ impl DiskFile for Handle {
     }
 
     fn sync(&self) -> io::Result<()> {
+        let tears = self.disk.state().tears.take();
+        tears.into_iter().for_each(|seed| self.disk.crash(seed));
         self.on(true, |file, _| {
             for (at, bytes) in std::mem::take(&mut file.unsynced) {
                 put(&mut file.synced, at, &bytes);

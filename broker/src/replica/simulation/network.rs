@@ -18,6 +18,18 @@ pub(super) enum Message {
     Altered { to: i32, incarnation: u128, change: IsrChange, result: Result<PartitionImage, ResponseError> },
 }
 
+impl Message {
+    /// Whether it comes from this broker or goes to it.
+    pub(super) fn concerns(&self, broker: i32) -> bool {
+        match self {
+            Self::Fetch { from: id, following, .. } | Self::Answer { to: id, following, .. } => {
+                [*id, following.leader.0].contains(&broker)
+            }
+            Self::Alter { from: id, .. } | Self::Altered { to: id, .. } => *id == broker,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) enum Answer {
     Records(Vec<Record>, usize),

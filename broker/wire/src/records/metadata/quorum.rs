@@ -1,7 +1,8 @@
 //! Control records of the metadata log: who votes in the quorum (KIP-853).
 
+use crate::batch::{Batch, ControlType};
 use crate::ids::{BrokerId, DirectoryId};
-use crate::records::schema::schema;
+use crate::records::schema::{Field as _, Versioned as _, schema};
 
 schema! {
     /// The version of the quorum's own records: with 1, voters can change.
@@ -48,5 +49,20 @@ schema! {
         min_supported_version: i16 [0..],
         /// The highest.
         max_supported_version: i16 [0..] = 1,
+    }
+}
+
+impl VotersRecord {
+    /// The voters that a batch of the metadata log or of a snapshot names, if it does.
+    #[must_use]
+    pub fn in_batch(batch: &Batch) -> Option<Self> {
+        const INFLATED_BYTES_MAX: usize = 1 << 20;
+        if !batch.header.attributes.is_control() {
+            return None;
+        }
+        let record = batch.records(INFLATED_BYTES_MAX).ok()?.into_iter().rfind(|record| {
+            record.key.as_deref().and_then(ControlType::from_key) == Some(ControlType::KRaftVoters)
+        })?;
+        Self::decode(Self::layout(0), &mut &*record.value?).ok()
     }
 }

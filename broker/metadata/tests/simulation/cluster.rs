@@ -1,0 +1,209 @@
+//! Five controllers, of which some are the quorum, and what must hold of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use metadata::MetadataImage;
+use metadata::controller::{Controller, ControllerConfig, Rules};
+use metadata::image::ConfigResource;
+use metadata::quorum::{Member, QuorumConfig, Voter};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use tokio::time::{Instant, sleep, timeout};
+use wire::ids::{BrokerId, LeaderEpoch, Offset};
+use wire::records::metadata::ConfigRecord;
+
+use crate::disk::SimDisk;
+use crate::network::{Port, SimNetwork};
+
+pub(crate) const IDS: RangeInclusive<i32> = 1..=5;
+/// Small enough that the log is replaced by snapshots now and then.
+const FILE_BYTES: u64 = 32 << 10;
+const HEARTBEAT: Duration = Duration::from_millis(100);
+/// A controller may wait half a minute before it tries its disk again.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+struct NoRules;
+
+impl Rules for NoRules {
+    fn check(&self, _: &ConfigResource, _: &str, _: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn topic_config(&self, _: &MetadataImage, _: &str, _: &str) -> Option<String> {
+        None
+    }
+
+    fn default(&self, _: &ConfigResource, _: &str) -> Option<String> {
+        None
+    }
+
+    fn topic_size(&self) -> (i32, i16) {
+        (1, 1)
+    }
+}
+
+struct Node {
+    member: Arc<Member>,
+    controller: Controller,
+}
+
+impl Node {
+    /// The epoch in which it takes itself for the active controller.
+    fn reign(&self) -> Option<LeaderEpoch> {
+        let leadership = self.member.leadership().borrow().clone();
+        leadership.active.then_some(leadership.epoch)
+    }
+
+    fn committed(&self) -> (Offset, Arc<MetadataImage>) {
+        let committed = self.member.log().committed().borrow().clone();
+        (committed.end, committed.image)
+    }
+}
+
+pub(crate) struct Cluster {
+    pub(crate) network: SimNetwork,
+    pub(crate) disks: BTreeMap<i32, SimDisk>,
+    random: StdRng,
+    founders: i32,
+    nodes: BTreeMap<i32, Node>,
+    /// Keys that were acknowledged.
+    written: Vec<String>,
+    /// Who led in each epoch, and how far its log went when last looked at.
+    reigns: BTreeMap<LeaderEpoch, (i32, Offset)>,
+    /// What some controller has had at these offsets.
+    images: BTreeMap<Offset, Arc<MetadataImage>>,
+}
+
+impl Cluster {
+    /// The first so many found the quorum.
+    pub(crate) async fn start(seed: u64, founders: i32) -> Self {
+        let mut cluster = Self {
+            network: SimNetwork::new(seed),
+            disks: IDS.map(|id| (id, SimDisk::default())).collect(),
+            random: StdRng::seed_from_u64(seed),
+            founders,
+            nodes: BTreeMap::new(),
+            written: Vec::new(),
+            reigns: BTreeMap::new(),
+            images: BTreeMap::new(),
+        };
+        cluster.heal().await;
+        cluster
+    }
+
+    /// Mends a controller's disk, and starts it unless it runs.
+    pub(crate) async fn revive(&mut self, id: i32) {
+        self.disks[&id].set_broken(false);
+        self.disks[&id].set_tears(None);
+        if self.nodes.contains_key(&id) {
+            return;
+        }
+        let config = QuorumConfig {
+            id: BrokerId(id),
+            disk: Arc::new(self.disks[&id].clone()),
+            file_bytes: FILE_BYTES,
+            heartbeat: HEARTBEAT,
+            seed: self.random.random(),
+        };
+        let voters = (1..=self.founders).map(|id| (BrokerId(id), Voter::default())).collect();
+        let member = Member::start(config, voters, Port(id, self.network.clone())).await.unwrap();
+        self.network.join(id, &member);
+        let config = ControllerConfig { session_timeout: Duration::from_secs(9), balance_interval: None };
+        let controller = Controller::start(Arc::clone(&member), Arc::new(NoRules), config);
+        self.nodes.insert(id, Node { member, controller });
+    }
+
+    pub(crate) async fn crash(&mut self, id: i32) {
+        let Some(node) = self.nodes.remove(&id) else { return };
+        self.network.leave(id);
+        self.disks[&id].crash(self.random.random());
+        node.controller.stop().await;
+        node.member.stop().await;
+    }
+
+    /// The active controller of the newest epoch.
+    pub(crate) fn leader(&self) -> Option<(i32, Arc<Member>)> {
+        let (id, node) = self.nodes.iter().max_by_key(|(_, node)| node.reign())?;
+        node.reign().map(|_| (*id, Arc::clone(&node.member)))
+    }
+
+    /// Sets a config of its own for `key` through whoever takes it; whether anyone did.
+    pub(crate) async fn write(&mut self, key: String) -> bool {
+        for node in self.nodes.values() {
+            let record = ConfigRecord {
+                resource_type: 32,
+                resource_name: "group".to_owned(),
+                name: key.clone(),
+                value: Some("x".repeat(1000)),
+            };
+            let decided = node.controller.decide(move |draft| draft.push(record));
+            if let Ok(Ok(())) = timeout(Duration::from_secs(2), decided).await {
+                self.written.push(key);
+                self.check();
+                return true;
+            }
+        }
+        false
+    }
+
+    /// All have the same metadata at one offset; an epoch has one leader; and the newest leader has all that was ever
+    /// acknowledged or shown by another. One whose storage failed begins anew from its snapshot, but serves nobody until it leads.
+    pub(crate) fn check(&mut self) {
+        let newest = self.nodes.values().filter_map(Node::reign).chain(self.reigns.keys().copied()).max();
+        for (id, node) in &self.nodes {
+            let (end, image) = node.committed();
+            let first = self.images.entry(end).or_insert_with(|| Arc::clone(&image));
+            assert!(*first == image, "controller {id} has other metadata at offset {end}");
+            let Some(epoch) = node.reign() else { continue };
+            for (then, (leader, shown)) in self.reigns.range(..=epoch) {
+                assert!(*then < epoch || leader == id, "controllers {leader} and {id} lead in epoch {epoch}");
+                assert!(end >= *shown, "under controller {id} the log went back from {shown} to {end}");
+            }
+            self.reigns.insert(epoch, (*id, end));
+            if newest == Some(epoch) {
+                let group = ConfigResource::Group("group".to_owned());
+                let lost = self.written.iter().find(|key| image.config(&group, key).is_none());
+                assert_eq!(lost, None, "controller {id} leads, and lacks what was acknowledged");
+            }
+        }
+    }
+
+    pub(crate) async fn heal(&mut self) {
+        self.network.set_loss(0.0);
+        self.network.split(BTreeSet::new());
+        for id in IDS {
+            self.revive(id).await;
+        }
+    }
+
+    /// Somebody leads again, and all voters come to its log.
+    pub(crate) async fn agree(&mut self) {
+        let deadline = Instant::now() + PATIENCE;
+        while !self.write("last".to_owned()).await {
+            assert!(Instant::now() < deadline, "nobody leads though nothing is wrong any more:{self}");
+            sleep(HEARTBEAT).await;
+        }
+        let end = |id: i32| self.nodes[&id].committed().0;
+        let is_followed =
+            |(id, leader): (i32, Arc<Member>)| leader.voters().iter().all(|voter| end(voter.id.0) == end(id));
+        while !self.leader().is_some_and(is_followed) {
+            assert!(Instant::now() < deadline, "a voter stays behind:{self}");
+            sleep(HEARTBEAT).await;
+        }
+        self.check();
+    }
+}
+
+/// Each running controller as `id: epoch, offset [voters]`, the active ones with a star.
+impl std::fmt::Display for Cluster {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.nodes.iter().try_for_each(|(id, node)| {
+            let voters: String = node.member.voters().iter().map(|voter| voter.id.to_string()).collect();
+            let (star, epoch) = (node.reign().map_or("", |_| "*"), node.member.leadership().borrow().epoch);
+            write!(f, "  {star}{id}: {epoch}, {} [{voters}]", node.committed().0)
+        })
+    }
+}
