@@ -36,6 +36,8 @@ scenarios! {
     soak_quota_flaps: "quota-flaps",
     soak_restart_while_full: "restart-while-full",
     soak_restart_with_room: "restart-with-room",
+    soak_restart_combinations: "restart-combinations",
+    soak_five_nodes: "five-nodes",
     soak_killed_at_every_stage: "killed-at-every-stage",
     soak_ballast: "ballast",
     soak_deleted_files: "deleted-files",

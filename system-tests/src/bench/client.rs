@@ -1,17 +1,40 @@
 //! Clients that do nothing but move records as fast as they can.
 
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
-use rdkafka::Offset;
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::Message as _;
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
+use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext};
 use rdkafka::topic_partition_list::TopicPartitionList;
+use rdkafka::{ClientContext, Offset};
 
 const PATIENCE: Duration = Duration::from_secs(300);
+
+/// The first record that was given up: what is not written must not count as fast.
+#[derive(Default)]
+struct Failure(OnceLock<KafkaError>);
+
+impl ClientContext for Failure {}
+
+impl ProducerContext for Failure {
+    type DeliveryOpaque = ();
+
+    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
+        if let Err((error, _)) = result {
+            self.0.get_or_init(|| error.clone());
+        }
+    }
+}
+
+/// Leaves the processors to the brokers for a moment. The client's own waits spin through their last millisecond.
+fn rest(producer: &BaseProducer<Failure>) {
+    std::thread::sleep(Duration::from_millis(1));
+    producer.poll(Duration::ZERO);
+}
 
 /// Writes `bytes` bytes in records of `record_bytes`, acknowledged by all replicas; how long it took.
 pub(super) fn produce(
@@ -21,15 +44,17 @@ pub(super) fn produce(
     bytes: u64,
     record_bytes: usize,
 ) -> anyhow::Result<Duration> {
-    let producer: BaseProducer = ClientConfig::new()
+    let producer: BaseProducer<Failure> = ClientConfig::new()
         .set("bootstrap.servers", bootstrap)
         .set("acks", "all")
         .set("linger.ms", "5")
         .set("batch.size", "1000000")
-        .set("queue.buffering.max.messages", "200000")
+        // As much as Java's producer holds (`buffer.memory`).
+        .set("queue.buffering.max.kbytes", "32768")
         .set("delivery.report.only.error", "true")
-        .create()
+        .create_with_context(Failure::default())
         .context("making a producer")?;
+    producer.client().fetch_metadata(Some(topic), PATIENCE).context("looking for the leaders")?;
     let value = vec![b'v'; record_bytes];
     let started = Instant::now();
     // A batch's worth for one partition, then for the next, as a partitioner that sticks to one does.
@@ -41,11 +66,17 @@ pub(super) fn produce(
                 return Err(error).context("producing");
             }
             record = refused;
-            producer.poll(Duration::from_millis(1));
+            rest(&producer);
         }
     }
-    producer.flush(PATIENCE).context("waiting for the last acknowledgement")?;
-    Ok(started.elapsed())
+    // The client gives a record up after five minutes.
+    while producer.in_flight_count() > 0 {
+        rest(&producer);
+    }
+    match producer.context().0.get() {
+        Some(error) => bail!("a record was not written: {error}"),
+        None => Ok(started.elapsed()),
+    }
 }
 
 /// Reads a topic to its end; the bytes of its values, and how long it took.

@@ -4,9 +4,11 @@
 
 mod client;
 mod echo;
+mod failover;
 mod figure;
 mod groups;
 mod page;
+mod partitions;
 mod raw;
 mod usage;
 
@@ -17,7 +19,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use crate::cluster::{Cluster, Layout, MIB, Node};
-use crate::operator::NewTopic;
+use crate::operator::{NewTopic, PartitionView};
 use crate::target::Cast;
 use crate::wait::{self, PATIENCE, Probe};
 
@@ -89,25 +91,40 @@ pub fn run(folder: &Path, casts: &[Cast], plan: Plan, say: impl Fn(&str)) -> any
     Ok(samples.into_figures())
 }
 
-/// Measures consumer groups on every target, one after the other: each has a machine's attention to itself.
+/// What is measured on one target after the other: each has a machine's attention to itself.
+#[derive(Clone, Copy, Debug)]
+pub enum Solo {
+    /// Consumer groups that commit.
+    Groups(GroupPlan),
+    /// How long producers wait for a new leader.
+    Failover,
+    /// So many partitions.
+    Partitions(u32),
+}
+
+/// Measures every target alone.
 ///
 /// # Errors
-/// When a cluster does not start or refuses a member.
-pub fn run_groups(
+/// When a cluster does not start, or a client fails.
+pub fn run_solo(
     folder: &Path,
     casts: &[Cast],
-    plan: GroupPlan,
+    (solo, rounds): (Solo, u32),
     say: impl Fn(&str),
 ) -> anyhow::Result<Vec<Figure>> {
-    let layout = Layout { plain: true, ..Layout::new(1, 1) };
     let mut samples = Samples::default();
     for cast in casts {
         let target = cast.name();
-        say(&format!("{} groups of {} members on {target}", plan.groups, groups::MEMBERS));
-        let cluster = Cluster::start(&folder.join(target.replace(' ', "-")), &layout, cast)?;
-        for (name, value) in groups::measure(&cluster, plan)? {
-            samples.add(&target, name, value);
-        }
+        say(&format!("measuring {target}"));
+        let start = |layout| Cluster::start(&folder.join(target.replace(' ', "-")), &layout, cast);
+        let figures = match solo {
+            Solo::Groups(plan) => {
+                groups::measure(&start(Layout { plain: true, ..Layout::new(1, 1) })?, plan)?
+            }
+            Solo::Failover => failover::measure(&mut start(failover::layout())?, rounds)?,
+            Solo::Partitions(count) => partitions::measure(&mut start(partitions::layout())?, count, rounds)?,
+        };
+        figures.into_iter().for_each(|(name, value)| samples.add(&target, name, value));
     }
     Ok(samples.into_figures())
 }
@@ -123,7 +140,7 @@ impl Subject {
             samples.add(&self.target, "start to first answer, ms", took.as_secs_f64() * 1e3);
             self.cluster.wait_until_ready()?;
         }
-        samples.add(&self.target, "resident when idle, MiB", self.resident_mib()?);
+        samples.add(&self.target, "resident when idle, MiB", resident_mib(&self.cluster)?);
         Ok(())
     }
 
@@ -167,7 +184,7 @@ impl Subject {
             add("raw: broker CPU s per GiB consumed", cost);
             Ok(())
         })?;
-        add("resident when loaded, MiB", self.resident_mib()?);
+        add("resident when loaded, MiB", resident_mib(&self.cluster)?);
         self.on_new_topic(&format!("paced-{round}"), |topic, leader| {
             measure_latency((&self.target, leader), topic, plan, samples)
         })
@@ -175,9 +192,9 @@ impl Subject {
 
     /// The speed in MiB/s of what `work` moves, and the CPU seconds that the brokers take for a GiB of it.
     fn moving(&self, work: impl FnOnce() -> anyhow::Result<(u64, Duration)>) -> anyhow::Result<(f64, f64)> {
-        let before_s = self.cpu_s()?;
+        let before_s = cpu_s(&self.cluster)?;
         let (bytes, took) = work()?;
-        let used_s = self.cpu_s()? - before_s;
+        let used_s = cpu_s(&self.cluster)? - before_s;
         let mib = bytes as f64 / MIB as f64;
         Ok((mib / took.as_secs_f64(), used_s * 1024.0 / mib))
     }
@@ -192,11 +209,7 @@ impl Subject {
         let operator = self.cluster.operator();
         let nodes: Vec<_> = self.cluster.nodes().iter().map(|node| node.id).collect();
         operator.create_topic(&NewTopic::new(topic, (0..PARTITIONS).map(|_| nodes.clone()).collect()))?;
-        wait::until(PATIENCE, || {
-            let partitions = operator.partitions(topic)?.unwrap_or_default();
-            let led = !partitions.is_empty() && partitions.iter().all(|partition| partition.is_led());
-            Ok(Probe::holds(led, || "not every partition has a leader".into()))
-        })?;
+        until_all(&self.cluster, topic, PartitionView::is_led)?;
         // The first replica leads.
         let leader = self.cluster.nodes().first().context("a cluster without nodes")?;
         work(topic, leader.address)?;
@@ -218,14 +231,6 @@ impl Subject {
         }
         Ok(count)
     }
-
-    fn cpu_s(&self) -> anyhow::Result<f64> {
-        cpu_s(&self.cluster)
-    }
-
-    fn resident_mib(&self) -> anyhow::Result<f64> {
-        processes(&self.cluster).map(usage::resident_mib).sum()
-    }
 }
 
 /// Sends single records at a steady pace.
@@ -245,6 +250,20 @@ fn measure_latency(
         samples.add(target, name, latency.map_or(f64::NAN, |latency| latency.as_secs_f64() * 1e3));
     }
     Ok(())
+}
+
+/// Waits until every partition of `topic` is as `wanted`.
+fn until_all(cluster: &Cluster, topic: &str, wanted: impl Fn(&PartitionView) -> bool) -> anyhow::Result<()> {
+    let operator = cluster.operator();
+    Ok(wait::until(PATIENCE, || {
+        let partitions = operator.partitions(topic)?.with_context(|| format!("there is no topic {topic}"))?;
+        let other = partitions.iter().find(|partition| !wanted(partition));
+        Ok(Probe::holds(other.is_none(), || format!("{topic} has {other:?}")))
+    })?)
+}
+
+fn resident_mib(cluster: &Cluster) -> anyhow::Result<f64> {
+    processes(cluster).map(usage::resident_mib).sum()
 }
 
 fn processes(cluster: &Cluster) -> impl Iterator<Item = u32> {

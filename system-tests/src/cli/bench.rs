@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::TargetName;
 use super::run::cast;
-use crate::bench::{self, GroupPlan, Plan};
+use crate::bench::{self, GroupPlan, Plan, Solo};
 use crate::cluster::{MIB, RunFolder};
 use crate::view::View;
 
@@ -33,8 +33,15 @@ pub(super) struct Arguments {
     #[arg(long, default_value_t = 1000)]
     record_bytes: usize,
     /// Measure so many consumer groups instead: each has five members, and together they commit 10,000 offsets a second.
-    #[arg(long)]
+    #[arg(long, group = "solo", conflicts_with = "nodes")]
     groups: Option<usize>,
+    /// Measure instead how long a producer waits when its leader's disk fills, when it shuts down and when it is killed: on three
+    /// nodes with default timeouts.
+    #[arg(long, group = "solo", conflicts_with = "nodes")]
+    failover: bool,
+    /// Measure instead what so many partitions cost three nodes: to make them, to have them idle, and to restart with them.
+    #[arg(long, group = "solo", conflicts_with = "nodes", value_parser = clap::value_parser!(u32).range(1..))]
+    partitions: Option<u32>,
     /// Write the figures into this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
@@ -57,8 +64,11 @@ impl Arguments {
         };
         let folder = RunFolder::create().context("making the run's folder")?;
         let say = |line: &str| view.say(line);
-        let figures = match self.groups {
-            Some(groups) => bench::run_groups(folder.path(), &casts, GroupPlan::new(groups), say)?,
+        let groups = self.groups.map(|groups| Solo::Groups(GroupPlan::new(groups)));
+        let solo =
+            groups.or(self.partitions.map(Solo::Partitions)).or(self.failover.then_some(Solo::Failover));
+        let figures = match solo {
+            Some(solo) => bench::run_solo(folder.path(), &casts, (solo, self.rounds), say)?,
             None => bench::run(folder.path(), &casts, plan, say)?,
         };
         println!("{}", bench::table(&figures));

@@ -18,6 +18,8 @@ pub struct Layout {
     pub metadata_bytes: u64,
     /// Whether the directories are plain folders, without a size, to measure speed.
     pub plain: bool,
+    /// Whether nodes have small segments and short timeouts in place of their defaults.
+    pub quick: bool,
     /// Whether links between nodes will be cut or slowed.
     pub links: bool,
     /// Whether the nodes' clocks will be set.
@@ -39,6 +41,7 @@ impl Layout {
             directories_bytes: vec![64 * MIB; directories],
             metadata_bytes: 256 * MIB,
             plain: false,
+            quick: true,
             links: false,
             clocks: false,
             power_loss: false,

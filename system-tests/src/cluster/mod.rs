@@ -190,6 +190,15 @@ impl Cluster {
         ready.context("not every node answers")
     }
 
+    /// Starts every node that does not run, and waits until all answer.
+    ///
+    /// # Errors
+    /// When one does not.
+    pub fn revive(&mut self) -> anyhow::Result<()> {
+        self.nodes.iter_mut().filter(|node| !node.is_running()).try_for_each(Node::start)?;
+        self.wait_until_ready()
+    }
+
     /// A node that ended though nobody stopped it, with its last words.
     #[must_use]
     pub fn death(&self) -> Option<String> {

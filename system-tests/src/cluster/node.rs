@@ -205,6 +205,11 @@ impl Node {
         &self.log
     }
 
+    /// Its log directories, and last the disk of its metadata.
+    pub fn disks(&self) -> impl Iterator<Item = &Disk> {
+        self.directories.iter().chain([&self.metadata])
+    }
+
     /// The log directory at `path`.
     #[must_use]
     pub fn directory(&self, path: &Path) -> Option<&Disk> {

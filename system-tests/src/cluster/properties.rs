@@ -68,7 +68,7 @@ pub(super) fn node(
     folders: &NodeFolders<'_>,
 ) -> BTreeMap<String, String> {
     let mut all: BTreeMap<String, String> =
-        QUICK.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
+        QUICK.iter().filter(|_| layout.quick).map(|(key, value)| ((*key).into(), (*value).into())).collect();
     let mut set = |key: &str, value: String| all.insert(key.into(), value);
     let at = |id: u8, port: u16| {
         addresses.get(&id).map(|address| SocketAddr::new(*address, port).to_string()).unwrap_or_default()

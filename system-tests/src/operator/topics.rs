@@ -47,8 +47,14 @@ impl NewTopic {
     /// A topic with a partition led by each of three nodes and copied to all; two of them must have a record.
     #[must_use]
     pub fn on_three_nodes(name: impl Into<String>) -> Self {
-        let replicas = vec![vec![1, 2, 3], vec![2, 3, 1], vec![3, 1, 2]];
-        Self::new(name, replicas).config("min.insync.replicas", 2)
+        Self::spread(name, 3, 3).config("min.insync.replicas", 2)
+    }
+
+    /// A topic whose partitions are led by so many nodes in turn, and copied to all.
+    #[must_use]
+    pub fn spread(name: impl Into<String>, partitions: i32, nodes: i32) -> Self {
+        let replicas = |partition| (partition..partition + nodes).map(|place| place % nodes + 1).collect();
+        Self::new(name, (0..partitions).map(replicas).collect())
     }
 
     /// Sets one of the topic's own properties.

@@ -46,6 +46,8 @@ pub const ALL: &[Scenario] = &[
     scenarios::quota_flaps::SCENARIO,
     scenarios::restart_while_full::SCENARIO,
     scenarios::restart_with_room::SCENARIO,
+    scenarios::restart_combinations::SCENARIO,
+    scenarios::five_nodes::SCENARIO,
     scenarios::killed_at_every_stage::SCENARIO,
     scenarios::ballast::SCENARIO,
     scenarios::deleted_files::SCENARIO,

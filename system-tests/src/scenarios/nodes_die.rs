@@ -35,11 +35,6 @@ fn kill(stage: &Stage, cluster: &mut Cluster, nodes: &[i32]) -> anyhow::Result<(
 }
 
 fn start(stage: &Stage, cluster: &mut Cluster) -> anyhow::Result<()> {
-    stage.step("start what is dead", || {
-        for node in cluster.nodes_mut().iter_mut().filter(|node| !node.is_running()) {
-            node.start()?;
-        }
-        cluster.wait_until_ready()
-    })?;
+    stage.step("start what is dead", || cluster.revive())?;
     stage.partitions("every replica is in sync", cluster, ORDERS, PartitionView::is_whole)
 }

@@ -183,6 +183,14 @@ pub struct Written {
 }
 
 impl Written {
+    /// The longest that a record took until it was acknowledged: for so long producers were refused, or had no leader.
+    #[must_use]
+    pub fn longest_wait(&self) -> Duration {
+        let acknowledged =
+            self.sent.iter().filter(|sent| matches!(sent.outcome, Outcome::Acknowledged { .. }));
+        acknowledged.map(|sent| sent.done_at.saturating_sub(sent.sent_at)).max().unwrap_or_default()
+    }
+
     /// How many records were acknowledged and not of an aborted transaction.
     #[must_use]
     pub fn acknowledged(&self) -> u64 {

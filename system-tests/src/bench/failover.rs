@@ -1,0 +1,90 @@
+//! How long a producer waits when something happens to its partition's leader. Brokers and client have their default timeouts.
+
+use crate::cluster::{Cluster, Layout, MIB, Node};
+use crate::operator::NewTopic;
+use crate::wait::{self, PATIENCE, Probe};
+use crate::workload::{Clock, Load, Outcome, Producers};
+
+const ROOMY_BYTES: u64 = 512 * MIB;
+const RECORDS_PER_SECOND: u32 = 500;
+/// librdkafka's own, where scenarios have shorter ones.
+const CLIENT_DEFAULTS: [(&str, &str); 5] = [
+    ("retry.backoff.ms", "100"),
+    ("retry.backoff.max.ms", "1000"),
+    ("reconnect.backoff.ms", "100"),
+    ("reconnect.backoff.max.ms", "10000"),
+    ("topic.metadata.refresh.interval.ms", "300000"),
+];
+
+type Mishap = fn(&mut Node) -> anyhow::Result<()>;
+
+const MISHAPS: [(&str, Mishap); 3] = [
+    ("longest wait, leader's disk fills, s", |node| resize(node, 4096)),
+    ("longest wait, leader shuts down, s", |node| node.stop(PATIENCE).map(drop)),
+    ("longest wait, leader is killed, s", |node| {
+        node.kill();
+        Ok(())
+    }),
+];
+
+pub(super) fn layout() -> Layout {
+    Layout { quick: false, ..Layout::new(3, 1) }.directory_bytes(ROOMY_BYTES)
+}
+
+/// Each mishap in each round, to one node after the other: now and then it is the active controller too.
+pub(super) fn measure(cluster: &mut Cluster, rounds: u32) -> anyhow::Result<Vec<(&'static str, f64)>> {
+    let mut figures = Vec::new();
+    for (_, replicas) in (0..rounds).zip([[1, 2, 3], [2, 3, 1], [3, 1, 2]].into_iter().cycle()) {
+        for (name, mishap) in MISHAPS {
+            let topic = format!("failover-{}", figures.len());
+            figures.push((name, longest_wait_s(cluster, &topic, replicas, mishap)?));
+        }
+    }
+    Ok(figures)
+}
+
+fn longest_wait_s(
+    cluster: &mut Cluster,
+    topic: &str,
+    replicas: [i32; 3],
+    mishap: Mishap,
+) -> anyhow::Result<f64> {
+    let [leader, ..] = replicas;
+    let operator = cluster.operator();
+    operator.create_topic(&NewTopic::new(topic, vec![replicas.into()]).config("min.insync.replicas", 2))?;
+    super::until_all(cluster, topic, |partition| partition.is_whole() && partition.leader == Some(leader))?;
+    let load =
+        Load { records_per_second: Some(RECORDS_PER_SECOND), record_bytes: 1000, ..Load::new(topic, 1) };
+    let load = CLIENT_DEFAULTS.iter().fold(load, |load, (key, value)| load.client(key, value));
+    let clock = Clock::start();
+    let producers = load.start(&cluster.bootstrap(), clock)?;
+    // The first records come all at once, when the client has found its way.
+    go_on(&producers)?;
+    go_on(&producers)?;
+
+    let struck_at = clock.now();
+    mishap(cluster.node(leader)?)?;
+    super::until_all(cluster, topic, |partition| partition.is_led() && partition.leader != Some(leader))?;
+    go_on(&producers)?;
+    let mut written = producers.stop();
+    let failed = written.sent.iter().find(|sent| !matches!(sent.outcome, Outcome::Acknowledged { .. }));
+    anyhow::ensure!(failed.is_none(), "a record was not acknowledged: {failed:?}");
+    written.sent.retain(|sent| sent.done_at >= struck_at);
+
+    resize(cluster.node(leader)?, ROOMY_BYTES)?;
+    cluster.revive()?;
+    super::until_all(cluster, topic, |partition| partition.is_whole())?;
+    Ok(written.longest_wait().as_secs_f64())
+}
+
+/// Waits for a second's worth of further records.
+fn go_on(producers: &Producers) -> anyhow::Result<()> {
+    let goal = producers.acknowledged() + u64::from(RECORDS_PER_SECOND);
+    let is_reached =
+        || Ok(Probe::holds(producers.acknowledged() >= goal, || "the producer stands still".into()));
+    Ok(wait::until(PATIENCE, is_reached)?)
+}
+
+fn resize(node: &Node, bytes: u64) -> anyhow::Result<()> {
+    node.directories.iter().try_for_each(|disk| disk.resize(bytes))
+}

@@ -1,0 +1,83 @@
+//! What many partitions cost three nodes that each have a replica of all: to make them, to have them, and to restart with them.
+
+use std::time::{Duration, Instant};
+
+use super::{cpu_s, raw, resident_mib, until_all};
+use crate::cluster::{Cluster, Layout};
+use crate::operator::{NewTopic, PartitionView};
+use crate::wait::{self, PATIENCE, Probe};
+
+const NODES: u8 = 3;
+/// Apache Kafka's controller refuses a request that takes more than 10,000 records.
+const TOPIC_PARTITIONS_MAX: u16 = 5_000;
+/// How long an idle cluster is watched.
+const IDLE: Duration = Duration::from_secs(10);
+/// To ask about thousands of partitions takes the processors from what is measured.
+const PROBE_PAUSE: Duration = Duration::from_millis(200);
+
+pub(super) fn layout() -> Layout {
+    Layout { plain: true, quick: false, ..Layout::new(NODES, 1) }
+}
+
+/// The restart is measured `rounds` times, the rest once.
+pub(super) fn measure(
+    cluster: &mut Cluster,
+    partitions: u32,
+    rounds: u32,
+) -> anyhow::Result<Vec<(&'static str, f64)>> {
+    let (empty_processors, empty_mib) = (idle_processors(cluster)?, resident_mib(cluster)?);
+    let (began, before_s) = (Instant::now(), cpu_s(cluster)?);
+    let topics = create(cluster, partitions)?;
+    let mut figures = vec![
+        ("all replicas made and in sync, s", began.elapsed().as_secs_f64()),
+        ("broker CPU s for that", cpu_s(cluster)? - before_s),
+    ];
+    // Checkpoints and snapshots follow.
+    wait::pause(IDLE);
+    let replicas = f64::from(partitions) * f64::from(NODES);
+    figures.extend([
+        ("idle processors used, without them", empty_processors),
+        ("idle processors used, with them", idle_processors(cluster)?),
+        ("resident for each replica, KiB", (resident_mib(cluster)? - empty_mib) * 1024.0 / replicas),
+    ]);
+    for (_, id) in (0..rounds).zip((1..=NODES.into()).cycle()) {
+        let (node, asked) = (cluster.node(id)?, Instant::now());
+        node.stop(PATIENCE)?;
+        figures.push(("a broker stops, s", asked.elapsed().as_secs_f64()));
+        let started = Instant::now();
+        node.start()?;
+        figures.push(("start to first answer, s", raw::first_answer(node.address)?.as_secs_f64()));
+        topics.iter().try_for_each(|topic| until_all(cluster, topic, PartitionView::is_whole))?;
+        figures.push(("start to all replicas in sync, s", started.elapsed().as_secs_f64()));
+    }
+    Ok(figures)
+}
+
+/// Makes topics with so many partitions together, and waits until every broker has their logs.
+fn create(cluster: &Cluster, partitions: u32) -> anyhow::Result<Vec<String>> {
+    let (operator, mut topics) = (cluster.operator(), Vec::new());
+    for first in (0..partitions).step_by(TOPIC_PARTITIONS_MAX.into()) {
+        let count = (partitions - first).min(TOPIC_PARTITIONS_MAX.into()).cast_signed();
+        let topic = NewTopic::spread(format!("from-{first}"), count, NODES.into());
+        operator.create_topic(&topic)?;
+        topics.push(topic.name);
+    }
+    for node in cluster.nodes() {
+        wait::until(PATIENCE, || {
+            let logs: usize =
+                operator.log_dirs(node.id)?.iter().map(|directory| directory.replicas.len()).sum();
+            Ok(Probe::holds(logs >= partitions as usize, || {
+                wait::pause(PROBE_PAUSE);
+                format!("node {} has {logs} logs", node.id)
+            }))
+        })?;
+    }
+    topics.iter().try_for_each(|topic| until_all(cluster, topic, PartitionView::is_whole))?;
+    Ok(topics)
+}
+
+fn idle_processors(cluster: &Cluster) -> anyhow::Result<f64> {
+    let before_s = cpu_s(cluster)?;
+    wait::pause(IDLE);
+    Ok((cpu_s(cluster)? - before_s) / IDLE.as_secs_f64())
+}
