@@ -29,6 +29,7 @@ scenarios! {
     soak_every_broker_fills: "every-broker-fills",
     soak_leaders_move: "leaders-move",
     soak_retention_frees: "retention-frees",
+    soak_retention_frees_replicas: "retention-frees-replicas",
     soak_delete_records_frees: "delete-records-frees",
     soak_reassignment_frees: "reassignment-frees",
     soak_deletion_reaches_all: "deletion-reaches-all",

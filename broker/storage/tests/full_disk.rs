@@ -4,8 +4,9 @@
 mod support;
 
 use quotafs::QuotaDir;
-use storage::{LogConfig, PartitionError, State};
+use storage::{LogConfig, Origin, PartitionError, State};
 use support::*;
+use wire::ids::{LeaderEpoch, Offset};
 
 fn disk(quota_bytes: u64) -> QuotaDir {
     QuotaDir::builder().quota(quota_bytes).build().unwrap()
@@ -62,6 +63,33 @@ async fn shorter_retention_relieves_a_full_directory_with_no_byte_free() {
     wait_for(&manager, 0, State::Online).await;
     append(&log, count, 1000).await.unwrap();
     assert_eq!(numbers(&log).await, [count]);
+    manager.stop(None).await;
+}
+
+/// As on a follower, which hears what is committed only with the next records.
+#[tokio::test]
+async fn shorter_retention_relieves_a_replica_whose_last_records_are_not_known_to_be_committed() {
+    let disk = disk(24 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let log = create(&manager, "topic", LogConfig::default()).await;
+    while log.append_leader(batch(0, 256 << 10), LeaderEpoch(3), Origin::Client).await.is_ok() {}
+    wait_for(&manager, 0, State::Saturated).await;
+    let end = log.end_offset();
+    log.set_high_watermark(end.plus(-1));
+
+    log.configure(LogConfig { retention_ms: Some(0), ..LogConfig::default() }).await.unwrap();
+    wait_for(&manager, 0, State::Online).await;
+    drop((manager, log));
+
+    // Also after a crash its next leader can tell it that those records never counted.
+    let manager = start(&[disk.path()]).await;
+    let log = manager.get(&partition("topic").topic_partition).unwrap();
+    assert_eq!((log.start_offset(), log.end_offset(), log.latest_epoch()), (end, end, Some(LeaderEpoch(3))));
+    log.truncate_to(Offset(5)).await.unwrap();
+    assert_eq!(
+        (log.start_offset(), log.high_watermark(), log.end_offset()),
+        (Offset(5), Offset(5), Offset(5))
+    );
     manager.stop(None).await;
 }
 

@@ -39,6 +39,7 @@ pub const ALL: &[Scenario] = &[
     scenarios::every_broker_fills::SCENARIO,
     scenarios::leaders_move::SCENARIO,
     scenarios::retention_frees::SCENARIO,
+    scenarios::retention_frees_replicas::SCENARIO,
     scenarios::delete_records_frees::SCENARIO,
     scenarios::reassignment_frees::SCENARIO,
     scenarios::deletion_reaches_all::SCENARIO,

@@ -32,6 +32,7 @@ pub(crate) mod restart_combinations;
 pub(crate) mod restart_while_full;
 pub(crate) mod restart_with_room;
 pub(crate) mod retention_frees;
+pub(crate) mod retention_frees_replicas;
 pub(crate) mod rolling_upgrade;
 pub(crate) mod slow_disk;
 pub(crate) mod transactions_survive;

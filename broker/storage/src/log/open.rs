@@ -132,7 +132,8 @@ impl Log {
         // An empty log syncs nothing, not even when it is closed.
         let was_synced = last_stop.offsets.recovery_point > last_stop.offsets.start;
         let topic_id = partition_metadata::load(&folder, was_synced)?;
-        let mut epochs = Epochs::load(&folder)?;
+        let saved_epochs = Epochs::load(&folder)?;
+        let mut epochs = saved_epochs.clone();
         // Messages from before Kafka 0.11 have no epoch.
         if let Some(first) = listing.segments.first()
             && epochs.epoch_at(*first).is_none()
@@ -161,7 +162,10 @@ impl Log {
         let first_offset = segments.first().unwrap_or(&active).base_offset;
         let start_offset = last_stop.offsets.start.max(first_offset);
         let end_offset = found.end_offset;
-        let epochs_changed = epochs.truncate(end_offset) | epochs.advance_start(start_offset);
+        // A log that retention has emptied keeps the epoch of its last record: a leader tells by it whether it has diverged.
+        epochs.truncate(end_offset.max(start_offset.plus(1)));
+        epochs.advance_start(start_offset);
+        let epochs_changed = epochs != saved_epochs;
         let view = View {
             recent: Recent::default(),
             older: segments,

@@ -26,6 +26,21 @@ impl Log {
         start_offset
     }
 
+    /// Moves the log's start past the segments that no setting keeps, committed or not. For a log in a full directory: it
+    /// neither leads nor follows, so its high watermark stands still, mostly within the last segment, which could never go.
+    /// Records that a later leader does not have are told by the last epoch, which stays.
+    ///
+    /// # Errors
+    /// When a segment's time cannot be read.
+    pub fn expire(&mut self, now_ms: i64) -> Result<(), FileError> {
+        let end_offset = self.shared.read().end_offset;
+        let dispensable = self.dispensable(now_ms, end_offset)?;
+        let mut view = self.shared.write();
+        let first_kept = view.segments().nth(dispensable).map_or(end_offset, |segment| segment.base_offset);
+        view.start_at(first_kept);
+        Ok(())
+    }
+
     /// Deletes the segments that no setting keeps, up to the high watermark, and forgets silent producers.
     ///
     /// When none is left, a new one must be made. `delete_first` turns the order round and takes no space at all, for a
@@ -36,11 +51,11 @@ impl Log {
     pub fn reclaim(&mut self, now_ms: i64, delete_first: bool) -> Result<Reclaimed, FileError> {
         self.check_writable()?;
         self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
-        let (older, active, end_offset) = {
+        let (older, active, high_watermark, end_offset) = {
             let view = self.shared.read();
-            (view.older.clone(), view.active.clone(), view.end_offset)
+            (view.older.clone(), view.active.clone(), view.high_watermark, view.end_offset)
         };
-        let dispensable = self.dispensable(now_ms)?;
+        let dispensable = self.dispensable(now_ms, high_watermark)?;
         let all: Vec<_> = older.iter().chain([&active]).take(dispensable).collect();
         let reclaimed =
             Reclaimed { segments: all.len(), bytes: all.iter().map(|segment| segment.size_bytes()).sum() };
@@ -49,9 +64,9 @@ impl Log {
                 self.drop_segments(end_offset, now_ms)?;
                 self.shared.write().epochs.advance_start(end_offset);
                 self.epochs_changed = true;
-                if let Err(error) = self.save_producers(end_offset) {
+                if let Err(error) = self.save_producers(end_offset).and_then(|()| self.save_epochs()) {
                     // It is tried again at the next roll. Only a crash before it costs producers their sequences.
-                    tracing::warn!(%error, "the producers' snapshot is not written");
+                    tracing::warn!(%error, "the producers' snapshot or the epochs are not written");
                 }
                 return Ok(reclaimed);
             }
@@ -63,12 +78,12 @@ impl Log {
         Ok(reclaimed)
     }
 
-    /// The number of segments at the front that may go.
-    fn dispensable(&self, now_ms: i64) -> Result<usize, FileError> {
-        let (segments, start_offset, high_watermark, end_offset) = {
+    /// The number of segments at the front that may go, of those that end by `upto`.
+    fn dispensable(&self, now_ms: i64, upto: Offset) -> Result<usize, FileError> {
+        let (segments, start_offset, end_offset) = {
             let view = self.shared.read();
             let segments: Vec<_> = view.segments().cloned().collect();
-            (segments, view.start_offset, view.high_watermark, view.end_offset)
+            (segments, view.start_offset, view.end_offset)
         };
         let total_bytes: u64 = segments.iter().map(|segment| segment.size_bytes()).sum();
         let retention_bytes = self.config.retention_bytes.filter(|_| self.config.delete);
@@ -77,7 +92,7 @@ impl Log {
         let mut count = 0;
         for (segment, next_offset) in segments.iter().zip(next_offsets) {
             let size_bytes = segment.size_bytes();
-            if next_offset > high_watermark || segment.base_offset == end_offset {
+            if next_offset > upto || segment.base_offset == end_offset {
                 break;
             }
             let too_much = excess_bytes > 0 && size_bytes <= excess_bytes;

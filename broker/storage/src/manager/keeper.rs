@@ -221,7 +221,7 @@ impl Work {
         } else if rounds.flush.has_passed() {
             self.flush(|log| log.is_flush_due(now_ms()));
         }
-        // Retention goes by the high watermarks, also after a restart of the full broker.
+        // DeleteRecords goes by the high watermarks, also after a restart of the full broker.
         if checkpoint || has_just_filled || self.directory.has_old_checkpoints() {
             // What cannot be written now leaves the old ones, and is tried again.
             let _ = checkpoints::write(&self.directory, &self.logs);
@@ -256,7 +256,12 @@ impl Work {
     fn retain(&self, state: State) {
         let delete_first = state == State::Saturated && self.config.roll_delete_first;
         for log in self.current().into_iter().filter(PartitionLog::is_configured) {
-            let reclaimed = self.with(&log, |log| log.reclaim(now_ms(), delete_first));
+            let reclaimed = self.with(&log, |log| {
+                if state == State::Saturated {
+                    log.expire(now_ms())?;
+                }
+                log.reclaim(now_ms(), delete_first)
+            });
             if let Some(reclaimed) = reclaimed.filter(|reclaimed| reclaimed.segments > 0) {
                 let (partition, bytes) = (log.topic_partition(), reclaimed.bytes);
                 tracing::info!(%partition, segments = reclaimed.segments, bytes, "retention has deleted segments");
