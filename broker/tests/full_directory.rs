@@ -4,6 +4,7 @@ mod cluster;
 
 use cluster::{Cluster, until};
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::DescribeClusterRequest;
 
 const MIB: usize = 1 << 20;
 
@@ -23,6 +24,9 @@ async fn another_replica_leads_until_there_is_space_again() {
         sent.push(value);
     }
     assert_ne!(cluster.partition("t", 1).await.unwrap().leader_id.0, full);
+    // `kafka-log-dirs` asks no broker that is not in this list.
+    let listed = cluster.client(1).await.call(DescribeClusterRequest::default()).await.unwrap();
+    assert_eq!(listed.brokers.len(), 3);
 
     cluster.member(full).enlarge();
     until("the replica is in sync again", async || {

@@ -7,7 +7,7 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::topics::{CLUSTER_OPERATIONS, OPERATIONS_OMITTED};
+use super::topics::{CLUSTER_OPERATIONS, OPERATIONS_OMITTED, is_listed};
 use crate::broker::Broker;
 use crate::server::RequestContext;
 
@@ -30,7 +30,7 @@ pub(super) async fn handle(
     let image = broker.image();
     let brokers: Vec<_> = image
         .brokers()
-        .filter(|broker| !broker.fenced || request.include_fenced_brokers)
+        .filter(|broker| is_listed(broker) || request.include_fenced_brokers)
         .filter_map(|broker| Some((broker, image.endpoint(broker.id, &context.listener)?)))
         .map(|(broker, endpoint)| {
             DescribeClusterBroker::default()
@@ -38,7 +38,7 @@ pub(super) async fn handle(
                 .with_host(StrBytes::from_string(endpoint.host.clone()))
                 .with_port(i32::from(endpoint.port))
                 .with_rack(broker.rack.clone().map(StrBytes::from_string))
-                .with_is_fenced(broker.fenced)
+                .with_is_fenced(broker.fenced && request.include_fenced_brokers)
         })
         .collect();
     let operations =

@@ -13,7 +13,7 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 use storage::{AppendError, Incoming, Origin, PartitionError};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use wire::ids::BrokerId;
 
 use super::transaction;
@@ -22,15 +22,20 @@ use crate::coordinators::Admissions;
 use crate::replica::{Acks, Appending, ReplicaError};
 use crate::server::{Answer, RequestContext};
 
+/// How long a refusal waits for another replica to take over from a full directory, which takes milliseconds. A client that
+/// hears of it sooner finds the old leader in the metadata, and asks again only after pauses that add up to seconds.
+const HANDOVER_MAX: Duration = Duration::from_millis(500);
+
 pub(super) async fn handle(
     broker: &Arc<Broker>,
     context: &RequestContext,
     request: ProduceRequest,
 ) -> Answer<ProduceResponse> {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
+    let began = Instant::now();
     let acks = match request.acks {
         0 | 1 => Ok(Acks::Leader),
-        -1 => Ok(Acks::All(Instant::now() + timeout)),
+        -1 => Ok(Acks::All(began + timeout)),
         _ => Err(ResponseError::InvalidRequiredAcks),
     };
     // Awaited before the connection's next request begins, so that the order of the batches stays.
@@ -54,12 +59,13 @@ pub(super) async fn handle(
         topics.push((topic.name, topic.topic_id, partitions));
     }
     let (listener, broker) = (Arc::clone(&context.listener), Arc::clone(broker));
+    let handover_by = began + HANDOVER_MAX.min(timeout);
     let response = async move {
         let mut responses = Vec::with_capacity(topics.len());
         for (name, id, partitions) in topics {
             let mut answers = Vec::with_capacity(partitions.len());
             for (index, appending) in partitions {
-                answers.push(answer(&broker, (&name.0, id), index, appending).await);
+                answers.push(answer(&broker, (&name.0, id), index, appending, handover_by).await);
             }
             let response = TopicProduceResponse::default().with_name(name).with_topic_id(id);
             responses.push(response.with_partition_responses(answers));
@@ -108,6 +114,7 @@ async fn answer(
     topic: (&StrBytes, uuid::Uuid),
     index: i32,
     appending: Result<Appending, Refusal>,
+    handover_by: Instant,
 ) -> PartitionProduceResponse {
     let response = PartitionProduceResponse::default().with_index(index);
     let appended = match appending {
@@ -122,7 +129,14 @@ async fn answer(
             .with_base_offset(appended.first_offset.0)
             .with_log_append_time_ms(appended.append_time_ms)
             .with_log_start_offset(appended.log_start_offset.0),
-        Err(error) => refused(broker, topic, response, &error),
+        Err(error) => {
+            let replica = broker.replicas.find(topic.0, topic.1, index);
+            if error.is_of_directory() || replica.is_ok_and(|replica| replica.is_impaired()) {
+                // Without a successor the client is told of the directory.
+                let _ = timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index)).await;
+            }
+            refused(broker, topic, response, &error)
+        }
     }
 }
 
@@ -135,8 +149,8 @@ fn refused(
 ) -> PartitionProduceResponse {
     let response = response.with_base_offset(-1).with_log_append_time_ms(-1).with_log_start_offset(-1);
     let elsewhere = broker.replicas.leader_elsewhere(topic.0, topic.1, response.index);
-    match (elsewhere, error) {
-        (Some((leader, epoch)), ReplicaError::NotLeader | ReplicaError::Directory(_)) => {
+    match elsewhere {
+        Some((leader, epoch)) if matches!(error, ReplicaError::NotLeader) || error.is_of_directory() => {
             let leader =
                 LeaderIdAndEpoch::default().with_leader_id(leader.0.into()).with_leader_epoch(epoch.0);
             response.with_error_code(ResponseError::NotLeaderOrFollower.code()).with_current_leader(leader)

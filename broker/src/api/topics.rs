@@ -29,14 +29,19 @@ pub(crate) fn is_valid_name(topic: &str) -> bool {
     !matches!(topic, "" | "." | "..") && topic.len() <= 249 && topic.bytes().all(is_valid)
 }
 
-/// Every broker that clients can reach on the listener that they came by. A full one still administers itself.
+/// Whether clients are told of a broker. A full one is fenced so that it leads nothing, but it is the one that operators ask.
+pub(super) fn is_listed(broker: &BrokerImage) -> bool {
+    !broker.fenced || broker.is_full()
+}
+
+/// Every broker that clients can reach on the listener that they came by.
 pub(super) fn reachable<'a>(
     image: &'a MetadataImage,
     listener: &'a str,
 ) -> impl Iterator<Item = (&'a BrokerImage, &'a Endpoint)> {
     image
         .brokers()
-        .filter(|broker| !broker.fenced || broker.is_full())
+        .filter(|broker| is_listed(broker))
         .filter_map(|broker| Some((broker, image.endpoint(broker.id, listener)?)))
 }
 

@@ -58,6 +58,12 @@ impl ReplicaError {
         }
     }
 
+    /// Whether the replica's directory is full or offline.
+    #[must_use]
+    pub const fn is_of_directory(&self) -> bool {
+        matches!(self, Self::Directory(_) | Self::Log(PartitionError::Unavailable(_)))
+    }
+
     /// What a client is told: on a full disk also by whom and what to do, as its user is the one who can free space.
     #[must_use]
     pub fn explain(&self, me: BrokerId) -> String {

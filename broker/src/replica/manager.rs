@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
-use metadata::PartitionImage;
+use metadata::{MetadataImage, PartitionImage};
 use storage::{LogConfig, LogManager};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -227,11 +227,20 @@ impl ReplicaManager {
         partition: i32,
     ) -> Option<(BrokerId, LeaderEpoch)> {
         let metadata = self.metadata.borrow();
-        let image = &metadata.image;
-        let topic = if topic_id.is_nil() { image.topic(topic) } else { image.topic_by_id(TopicId(topic_id)) };
-        let partition = topic?.partitions.get(&partition)?;
+        let partition = described(&metadata.image, topic, topic_id, partition)?;
         let leader = partition.leader.filter(|leader| *leader != self.config.node_id)?;
         Some((leader, partition.leader_epoch))
+    }
+
+    /// Waits while this broker is the leader of a partition that another could lead.
+    pub async fn handed_over(&self, topic: &str, topic_id: Uuid, partition: i32) {
+        let is_over = |metadata: &Metadata| {
+            described(&metadata.image, topic, topic_id, partition).is_none_or(|partition| {
+                partition.leader != Some(self.config.node_id) || partition.isr.len() < 2
+            })
+        };
+        // It fails only when the broker stops.
+        let _ = self.metadata.clone().wait_for(is_over).await;
     }
 
     /// Where a broker is reached on the listener of that name.
@@ -278,4 +287,15 @@ pub(super) fn assignment(wanted: &PartitionImage, min_isr: usize) -> Assignment 
         replicas: wanted.replicas.clone(),
         min_isr: min_isr.min(wanted.replicas.len()),
     }
+}
+
+/// What the metadata says of a partition whose topic is given by its id, or by its name where that is nil.
+fn described<'a>(
+    image: &'a MetadataImage,
+    topic: &str,
+    topic_id: Uuid,
+    partition: i32,
+) -> Option<&'a PartitionImage> {
+    let topic = if topic_id.is_nil() { image.topic(topic) } else { image.topic_by_id(TopicId(topic_id)) };
+    image.partition(topic?.id, partition)
 }

@@ -120,8 +120,8 @@ impl Member {
         let parts = open(&config, &log, &transport).await?;
         let voters: BTreeMap<u64, Voter> =
             voters.into_iter().map(|(id, voter)| (raft_id(id), voter)).collect();
-        if voters.contains_key(&raft_id(config.id)) {
-            // Refused where there is a log already: then that one says who the voters are.
+        if parts.found.is_none() && voters.contains_key(&raft_id(config.id)) {
+            // Refused where it has voted already: then the leader's log says who the voters are.
             let _ = parts.raft.initialize(voters).await;
         }
         let member = Arc::new(Self {
