@@ -5,8 +5,7 @@ mod cluster;
 
 use cluster::{Cluster, until};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{FetchRequest, IncrementalAlterConfigsRequest, TopicName};
+use kafka_protocol::messages::{FetchRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
 fn text(text: &str) -> StrBytes {
@@ -58,13 +57,13 @@ async fn a_throttled_replica_catches_up_once_it_may() {
     for number in 0..3 {
         cluster.produce_until_accepted("t", &format!("{number}"), 1_000_000).await;
     }
-    configure(&cluster, (2, "t"), "follower.replication.throttled.replicas", "0:3").await;
-    configure(&cluster, (4, "3"), "follower.replication.throttled.rate", "1").await;
+    cluster.configure((2, "t"), "follower.replication.throttled.replicas", "0:3").await;
+    cluster.configure((4, "3"), "follower.replication.throttled.rate", "1").await;
     cluster.start_member(3).await;
     cluster.produce_until_accepted("t", "last", 1_000_000).await;
     let in_sync = async || cluster.partition("t", 1).await.unwrap().isr_nodes.len();
     assert_eq!(in_sync().await, 2, "a byte a second is not enough");
-    configure(&cluster, (4, "3"), "follower.replication.throttled.rate", "1000000000").await;
+    cluster.configure((4, "3"), "follower.replication.throttled.rate", "1000000000").await;
     until("the third replica is in sync", async || in_sync().await == 3).await;
     cluster.stop().await;
 }
@@ -83,16 +82,4 @@ async fn a_dead_broker_is_replaced_before_its_session_ends() {
     cluster.produce_until_accepted("t", "after", 100).await;
     assert_eq!(cluster.read_all("t").await, ["before", "after"]);
     cluster.stop().await;
-}
-
-/// Sets a config of a resource, given as its type and name.
-async fn configure(cluster: &Cluster, (kind, name): (i8, &str), key: &str, value: &str) {
-    let config = AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(kind)
-        .with_resource_name(text(name))
-        .with_configs(vec![config]);
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let response = cluster.client(1).await.call(request).await.unwrap();
-    assert_eq!(response.responses[0].error_code, 0, "{response:?}");
 }

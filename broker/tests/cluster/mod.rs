@@ -14,12 +14,13 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, FetchRequest, MetadataRequest,
-    ProduceRequest, TopicName,
+    CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, FetchRequest,
+    IncrementalAlterConfigsRequest, MetadataRequest, ProduceRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use quotafs::QuotaDir;
@@ -46,7 +47,7 @@ pub struct Member {
 /// Some brokers.
 pub struct Cluster {
     pub members: Vec<Member>,
-    controller: String,
+    pub controller: String,
 }
 
 /// What a client was told instead of an offset.
@@ -161,6 +162,20 @@ impl Cluster {
         assert_eq!(response.topics[0].error_code, 0, "{response:?}");
     }
 
+    /// Sets a config of a resource, given as its type and name.
+    pub async fn configure(&self, (kind, name): (i8, &str), key: &str, value: &str) {
+        let config = AlterableConfig::default()
+            .with_name(key.to_owned().into())
+            .with_value(Some(value.to_owned().into()));
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(kind)
+            .with_resource_name(name.to_owned().into())
+            .with_configs(vec![config]);
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        let response = self.client(1).await.call(request).await.unwrap();
+        assert_eq!(response.responses[0].error_code, 0, "{response:?}");
+    }
+
     /// Deletes a topic by asking the member `via`.
     pub async fn delete_topic(&self, name: &str, via: i32) {
         let topic = DeleteTopicState::default().with_name(Some(topic_name(name)));
@@ -191,6 +206,17 @@ impl Cluster {
         let request = MetadataRequest::default().with_topics(Some(vec![asked]));
         let mut response = self.client(via).await.call(request).await.unwrap();
         response.topics.pop()?.partitions.pop()
+    }
+
+    /// Waits until a topic's only partition is as `wanted`.
+    pub async fn until_partition(
+        &self,
+        what: &str,
+        topic: &str,
+        wanted: impl Fn(&MetadataResponsePartition) -> bool,
+    ) {
+        until(what, async || self.partition(topic, 1).await.is_some_and(|partition| wanted(&partition)))
+            .await;
     }
 
     /// Sends one batch of about `bytes` to whoever leads; returns its offset.

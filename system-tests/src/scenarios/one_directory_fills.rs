@@ -28,6 +28,10 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         !partition.is_led()
     })?;
     stage.progress("calm goes on", &calm, 100)?;
+    stage.create(&cluster, &NewTopic::new("meanwhile", vec![vec![1]; 4]))?;
+    for partition in 0..4 {
+        stage.directories_apart(&cluster, "flood-0", &format!("meanwhile-{partition}"))?;
+    }
 
     stage.give_up(flood);
     stage.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;

@@ -12,23 +12,27 @@ use crate::image::BrokerImage;
 
 impl Draft<'_> {
     /// Chooses the replicas of `count` new partitions. Each partition's replicas are in different racks as far as there
-    /// are enough, and leaders and followers are spread evenly. Brokers that are not alive, or whose directories are
-    /// all cordoned (KIP-1066), are left out; those with a directory that fails come last.
+    /// are enough, and leaders and followers are spread evenly. Brokers whose directories are all full or
+    /// cordoned (KIP-1066) are left out. Those that are down follow only where too few are up, as during a rolling restart.
     pub(super) fn place(&self, count: i32, replicas: usize) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         if self.is_held(Movement::Placement) {
             let message = format!("{} keeps the controller from placing replicas now", Holds::KEY);
             return Err(Refusal::new(ResponseError::PolicyViolation, message));
         }
-        let brokers = self.stripe();
-        if replicas == 0 || brokers.len() < replicas {
-            let message =
-                format!("{replicas} replicas need as many brokers; {} can take them now", brokers.len());
+        let (up, down) = (self.stripe(BrokerImage::is_active), self.stripe(|broker| !broker.is_active()));
+        let available = if up.is_empty() { 0 } else { up.len() + down.len() };
+        if replicas == 0 || available < replicas {
+            let message = format!("{replicas} replicas need as many brokers; {available} can take them now");
             return Err(Refusal::new(ResponseError::InvalidReplicationFactor, message));
         }
         // Topics begin at different brokers; where, follows from the log, as all decisions do.
         let start = usize::try_from(self.next_offset().0).unwrap_or_default();
         let partitions = 0..usize::try_from(count).unwrap_or_default();
-        Ok(partitions.map(|index| self.replicas(&brokers, start + index, replicas)).collect())
+        let choose = |turn: usize| {
+            let rest = down.iter().copied().cycle().skip(turn % down.len().max(1));
+            self.replicas(&up, turn, replicas).into_iter().chain(rest).take(replicas).collect()
+        };
+        Ok(partitions.map(|index| choose(start + index)).collect())
     }
 
     /// The replicas of one partition: its leader by turns, then others, new racks first. Each full turn of leaders
@@ -50,14 +54,14 @@ impl Draft<'_> {
         chosen
     }
 
-    /// The brokers that can take replicas, racks alternating.
-    fn stripe(&self) -> Vec<BrokerId> {
+    /// Those of some brokers that can take replicas, racks alternating.
+    fn stripe(&self, is_meant: fn(&BrokerImage) -> bool) -> Vec<BrokerId> {
         let (holds, now) = (Holds::of(self.image()), self.rules.time());
         let takes = |broker: &&BrokerImage| {
             let cordoned = broker.cordoned.as_deref().unwrap_or_default();
             let all_cordoned = !broker.directories.is_empty()
                 && broker.directories.iter().all(|directory| cordoned.contains(directory));
-            broker.is_active() && !all_cordoned && !holds.keeps_from(broker.id, now)
+            is_meant(broker) && !broker.is_full() && !all_cordoned && !holds.keeps_from(broker.id, now)
         };
         let mut racks: BTreeMap<Option<&str>, Vec<BrokerId>> = BTreeMap::new();
         for broker in self.image().brokers().filter(takes) {

@@ -1,0 +1,45 @@
+//! Who leads after brokers were away.
+
+mod cluster;
+
+use cluster::Cluster;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leadership_goes_back_to_the_preferred_replica_by_itself() {
+    let mut cluster =
+        Cluster::start_with(2, |_| vec![("leader.imbalance.check.interval.seconds", "1".to_owned())]).await;
+    cluster.create_topic_on("t", &[2, 1]).await;
+    cluster.stop_member(2).await;
+    cluster.produce_until_accepted("t", "meanwhile", 100).await;
+    cluster.start_member(2).await;
+    cluster.until_partition("broker 2 leads again", "t", |it| it.leader_id.0 == 2).await;
+    cluster.produce_until_accepted("t", "after", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["meanwhile", "after"]);
+    cluster.stop().await;
+}
+
+/// The replica that had more cuts it off when it is back.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_lacks_records_leads_only_once_that_is_allowed() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.create_topic_on("t", &[2, 3]).await;
+    cluster.produce_until_accepted("t", "on both", 100).await;
+    cluster.stop_member(3).await;
+    cluster.produce_until_accepted("t", "given up", 100).await;
+    cluster.stop_member(2).await;
+    cluster.start_member(3).await;
+    cluster
+        .until_partition("broker 3 is back, and nobody leads", "t", |it| {
+            it.offline_replicas == [2] && it.leader_id.0 < 0
+        })
+        .await;
+
+    cluster.configure((2, "t"), "unclean.leader.election.enable", "true").await;
+    cluster.produce_until_accepted("t", "in its place", 100).await;
+    cluster.start_member(2).await;
+    cluster.until_partition("both are in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    cluster.stop_member(3).await;
+    cluster.produce_until_accepted("t", "last", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["on both", "in its place", "last"]);
+    cluster.stop().await;
+}
