@@ -1,8 +1,8 @@
 //! Inodes, and how each is reached on the backing filesystem.
 //!
-//! An inode is reached by an `O_PATH` descriptor of its own or, when descriptors run short, by its name
-//! in its parent's: never by a path from the root, so that neither a rename nor a symbolic link leads
-//! out of the backing directory. An inode whose name is gone keeps its descriptor until the kernel
+//! An inode is reached by an `O_PATH` descriptor of its own or, until it needs one and when they run short,
+//! by its name in its parent's: never by a path from the root, so that neither a rename nor a symbolic link
+//! leads out of the backing directory. An inode whose name is gone keeps its descriptor until the kernel
 //! forgets it; that also keeps its number from being given to another file meanwhile.
 
 use std::collections::hash_map::Entry;

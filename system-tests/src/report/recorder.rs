@@ -144,7 +144,9 @@ impl Recorder {
     /// Takes down what producers got through.
     pub fn load(&self, written: &Written) {
         let (topic, wait_s) = (&written.load.topic, written.longest_wait().as_secs_f64());
-        self.view.say(&format!("  no record that {topic} took waited longer than {wait_s:.2} s"));
+        if wait_s > 0.0 {
+            self.view.say(&format!("  no record that {topic} took waited longer than {wait_s:.2} s"));
+        }
         let mut buckets: Vec<Vec<f64>> = Vec::new();
         for sent in written.sent.iter().filter(|sent| matches!(sent.outcome, Outcome::Acknowledged { .. })) {
             let bucket = usize::try_from(sent.done_at.as_millis() / BUCKET.as_millis()).unwrap_or(0);

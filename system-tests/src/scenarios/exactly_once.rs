@@ -79,7 +79,8 @@ fn is_whole(stage: &Stage, cluster: &Cluster) -> anyhow::Result<()> {
 fn invoices(orders: &History) -> Written {
     let copy = |read: &Read| {
         let outcome = Outcome::Acknowledged { offset: None };
-        let (sent_at, done_at) = (Duration::ZERO, read.read_at);
+        // Nobody has timed these.
+        let (sent_at, done_at) = (read.read_at, read.read_at);
         Some(Sent { stamp: read.stamp?, partition: read.partition, outcome, sent_at, done_at })
     };
     let sent: Vec<_> = orders.read.iter().filter_map(copy).collect();
