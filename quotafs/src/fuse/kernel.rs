@@ -1,5 +1,6 @@
 //! What the kernel remembers, and making it forget.
 
+use std::ops::Range;
 use std::sync::mpsc::channel;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use crate::durability::{Loss, Survives};
 use crate::volume::{CrashError, InodeId, Volume};
 
 /// When the kernel takes longer to forget an inode, a call hangs on it.
-const FORGET_WAIT: Duration = Duration::from_secs(2);
+pub(super) const FORGET_WAIT: Duration = Duration::from_secs(2);
 
 /// The kernel's side of a mount.
 #[derive(Debug, Clone)]
@@ -86,6 +87,15 @@ impl Kernel {
         match self.volume.crash(survives) {
             Ok(_) => self.forget_these(known),
             Err(error) => tracing::error!(%error, "the power was not lost"),
+        }
+    }
+
+    /// Make it ask again for the pages of a file that these bytes lie in.
+    pub(super) fn forget_range(&self, inode: InodeId, bytes: Range<u64>) {
+        if let Some(notifier) = self.notifier.get().filter(|_| !bytes.is_empty()) {
+            let (offset, length) = (bytes.start.cast_signed(), (bytes.end - bytes.start).cast_signed());
+            // ENOENT: it has forgotten the inode by itself.
+            let _ = notifier.inval_inode(INodeNo(inode.0), offset, length);
         }
     }
 

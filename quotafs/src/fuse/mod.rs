@@ -10,6 +10,7 @@ mod kernel;
 mod listing;
 mod requests;
 mod turns;
+mod unwritten;
 mod workers;
 
 use std::ffi::OsStr;

@@ -15,6 +15,7 @@ use rustix::io::Errno;
 
 use super::answer::{Answer, attributes};
 use super::damage::{self, pretend, refuse_if_full};
+use super::unwritten::WriteReply;
 use super::{Server, Subjects, call, is_privileged, listing, ranged, run};
 use crate::fault::{Caching, Call, Operation, Plan};
 use crate::quota::BLOCK_BYTES;
@@ -308,6 +309,11 @@ impl Filesystem for Server {
         let (id, open, privileged) = (inode(number), handle(fh), is_privileged(request));
         let kills_privileges = write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
         let _turn = self.turns.take();
+        // What the kernel writes back from a mapping stays the mapping's.
+        let is_cached =
+            flags.acc_mode() == OpenAccMode::O_RDWR && !write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let kernel = is_cached.then(|| self.kernel.clone());
+        let reply = WriteReply { reply, kernel, id, range: offset..offset + data.len() as u64 };
         let write = move |volume: &Volume, offset: u64, data: &[u8]| {
             let written = volume.write(open, offset, data, privileged)?;
             if kills_privileges {

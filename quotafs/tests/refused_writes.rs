@@ -1,0 +1,25 @@
+//! What did not fit is not there, in the kernel's cache either.
+
+#![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+
+use quotafs::{KIB, QuotaDir};
+
+#[test]
+fn what_a_write_did_not_write_is_not_read() {
+    let disk = QuotaDir::builder().quota(16 * KIB).build().unwrap();
+    let path = disk.path().join("sparse");
+    let file = File::create_new(&path).unwrap();
+    file.set_len(64 * KIB).unwrap();
+    let ones = || std::fs::read(&path).unwrap().into_iter().filter(|byte| *byte == 1).count();
+
+    assert_eq!(file.write_at(&[1; 30_000], 0).unwrap(), 16_384);
+    assert_eq!(ones(), 16_384);
+    // Whole pages, and parts of pages that were just read.
+    for (offset, length) in [(32_768, 8_192), (33_000, 100), (33_000, 10_000)] {
+        file.write_at(&vec![1; length], offset).unwrap_err();
+        assert_eq!(ones(), 16_384, "{length} bytes at {offset}");
+    }
+}
