@@ -1,0 +1,82 @@
+//! Data directories that released versions wrote still open, with everything in them. See `fixtures/README.md`.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod groups;
+#[allow(dead_code, reason = "only its client functions are used")]
+#[path = "../one_node/mod.rs"]
+mod one_node;
+mod records;
+mod server;
+mod topics;
+mod transactions;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use rustix::process::Signal;
+use server::Server;
+
+const CURRENT: &str = env!("CARGO_BIN_EXE_plimsoll");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
+/// The data directories of a fixture, each with the signal that ended its writer.
+const ENDINGS: [(&str, Signal); 2] = [("stopped", Signal::TERM), ("killed", Signal::KILL)];
+
+async fn write(binary: &Path, directory: &Path, ending: Signal) {
+    server::format(binary, directory);
+    let server = Server::start(binary, directory).await;
+    topics::write(&server).await;
+    groups::write(&server.client).await;
+    transactions::write(&server.client).await;
+    server.stop(ending).await;
+}
+
+async fn verify(directory: &Path) {
+    let identity = || std::fs::read(directory.join("meta.properties")).unwrap();
+    let before = identity();
+    // The first start may convert files, which the second must then read.
+    Server::start(CURRENT.as_ref(), directory).await.stop(Signal::TERM).await;
+    let server = Server::start(CURRENT.as_ref(), directory).await;
+    topics::verify(&server).await;
+    groups::verify(&server.client).await;
+    transactions::verify(&server.client).await;
+    server.stop(Signal::TERM).await;
+    assert_eq!(identity(), before);
+    assert_eq!(directory.join(".plimsoll_ballast").metadata().unwrap().len(), 4096);
+    for entry in directory.read_dir().unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        assert!(!name.ends_with("-stray"), "{name} was not recognized");
+    }
+}
+
+#[tokio::test]
+async fn data_written_by_released_versions_is_served() {
+    let files = Path::new(FIXTURES).read_dir().unwrap().map(|entry| entry.unwrap().path());
+    let is_fixture = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().starts_with("data-");
+    let fixtures: Vec<_> = files.filter(is_fixture).collect();
+    assert!(!fixtures.is_empty());
+    for fixture in fixtures {
+        let root = tempfile::tempdir().unwrap();
+        let mut tar = Command::new("tar");
+        tar.args(["--warning=no-timestamp", "-xzf"]).arg(&fixture).current_dir(&root);
+        assert!(tar.status().unwrap().success());
+        for (name, _) in ENDINGS {
+            println!("verifying {name} of {}", fixture.display());
+            verify(&root.path().join(name)).await;
+        }
+    }
+}
+
+/// `ci/write-fixture` runs this test with another binary as the writer, and keeps the directories.
+#[tokio::test]
+async fn newly_written_data_is_served() {
+    let writer = std::env::var_os("FIXTURE_WRITER").unwrap_or_else(|| CURRENT.into());
+    let root = tempfile::tempdir().unwrap();
+    for (name, ending) in ENDINGS {
+        let directory = root.path().join(name);
+        write(writer.as_ref(), &directory, ending).await;
+        if let Some(output) = std::env::var_os("FIXTURE_OUTPUT") {
+            assert!(Command::new("cp").arg("-a").arg(&directory).arg(output).status().unwrap().success());
+        }
+        verify(&directory).await;
+    }
+}

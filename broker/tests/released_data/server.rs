@@ -1,0 +1,80 @@
+//! A `plimsoll server` process on ports that the kernel chooses.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use regex::Regex;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+use wire::client::Client;
+
+pub(crate) const CLUSTER_ID: &str = "AAECAwQFBgcICQoLDA0ODw";
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) struct Server {
+    process: Child,
+    pub(crate) client: Client,
+    pub(crate) controller: Client,
+}
+
+/// Writes the properties file next to the data directory.
+fn properties(directory: &Path) -> PathBuf {
+    let (path, common) =
+        (directory.with_extension("properties"), include_str!("../fixtures/server.properties"));
+    std::fs::write(&path, format!("{common}log.dirs={}\n", directory.display())).unwrap();
+    path
+}
+
+pub(crate) fn format(binary: &Path, directory: &Path) {
+    let mut format = std::process::Command::new(binary);
+    format.args(["format", "--standalone", "-t", CLUSTER_ID, "-c"]).arg(properties(directory));
+    assert!(format.status().unwrap().success());
+}
+
+/// Repeats `attempt` until it has a result.
+pub(crate) async fn until<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    loop {
+        if let Some(result) = attempt().await {
+            return result;
+        }
+        assert!(tokio::time::Instant::now() < deadline, "timed out waiting until {what}");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+impl Server {
+    pub(crate) async fn start(binary: &Path, directory: &Path) -> Self {
+        let mut command = Command::new(binary);
+        command.arg("server").arg(properties(directory)).env_clear().stderr(Stdio::piped());
+        let mut process = command.kill_on_drop(true).spawn().unwrap();
+        let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
+        let started = Regex::new(r#""PLAINTEXT", ([0-9.:]+).*"CONTROLLER", ([0-9.:]+)"#).unwrap();
+        let [broker, controller] = loop {
+            let line = timeout(TIMEOUT, log.next_line()).await.unwrap().unwrap().unwrap();
+            println!("{line}");
+            if let Some(listeners) = started.captures(&line) {
+                break listeners.extract().1.map(str::to_owned);
+            }
+        };
+        tokio::spawn(async move {
+            while let Ok(Some(line)) = log.next_line().await {
+                println!("{line}");
+            }
+        });
+        let client = Client::connect(broker.as_str(), "test").await.unwrap();
+        let controller = Client::connect(controller.as_str(), "test").await.unwrap();
+        Self { process, client, controller }
+    }
+
+    pub(crate) async fn stop(mut self, signal: Signal) {
+        drop((self.client, self.controller));
+        let pid = Pid::from_raw(self.process.id().unwrap().cast_signed()).unwrap();
+        kill_process(pid, signal).unwrap();
+        let status = timeout(TIMEOUT, self.process.wait()).await.unwrap().unwrap();
+        assert!(status.success() || signal == Signal::KILL, "{status}");
+    }
+}
