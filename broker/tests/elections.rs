@@ -43,3 +43,30 @@ async fn a_replica_that_lacks_records_leads_only_once_that_is_allowed() {
     assert_eq!(cluster.read_all("t").await, ["on both", "in its place", "last"]);
     cluster.stop().await;
 }
+
+/// Both brokers stop cleanly, so the controller has no reason of its own to doubt the last leader.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_last_leader_that_returns_without_its_log_does_not_lead() {
+    let mut cluster = Cluster::start(3).await;
+    for (topic, min_isr) in [("one", "1"), ("two", "2")] {
+        cluster.create_topic_on(topic, &[2, 3]).await;
+        cluster.configure((2, topic), "min.insync.replicas", min_isr).await;
+        cluster.produce_until_accepted(topic, "before", 100).await;
+    }
+    cluster.stop_member(3).await;
+    cluster.stop_member(2).await;
+    for directory in ["one-0", "two-0"] {
+        std::fs::remove_dir_all(cluster.member(2).disk.path().join(directory)).unwrap();
+    }
+    // The second start finds the empty logs that the first has created.
+    cluster.start_member(2).await;
+    cluster.stop_member(2).await;
+    cluster.start_member(2).await;
+    cluster.start_member(3).await;
+    for topic in ["one", "two"] {
+        cluster.until_partition("both are in sync", topic, |it| it.isr_nodes.len() == 2).await;
+        cluster.produce_until_accepted(topic, "after", 100).await;
+        assert_eq!(cluster.read_all(topic).await, ["before", "after"]);
+    }
+    cluster.stop().await;
+}

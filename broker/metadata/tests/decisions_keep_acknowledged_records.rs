@@ -133,7 +133,7 @@ impl World {
         self.lives.insert(broker, life);
         let previous = self.image.broker(BrokerId(broker)).map_or(-1, |broker| broker.epoch.0);
         if !clean {
-            for holders in self.holders.values_mut().filter(|holders| holders.len() > 1) {
+            for holders in self.holders.values_mut() {
                 holders.retain(|holder| holder.0 != broker);
             }
         }
@@ -245,9 +245,21 @@ impl World {
             }
             let holders =
                 self.holders.entry((topic, index)).or_insert_with(|| partition.isr.iter().copied().collect());
+            let had_holder = !holders.is_empty();
             // Others may have missed what was acknowledged between two decisions.
             holders.retain(|broker| partition.isr.contains(broker) || partition.eligible.contains(broker));
-            assert!(!holders.is_empty(), "nobody who has every record can be elected: {what}");
+            if holders.is_empty() {
+                assert!(!had_holder, "nobody who has every record can be elected: {what}");
+                // Every complete replica has shut down uncleanly, and these brokers report no log ends.
+                let before = before.partition(topic, index).unwrap();
+                let last_leader = before.leader.or(before.last_eligible.first().copied());
+                let next_leader = partition.leader.or(partition.last_eligible.first().copied());
+                assert!(
+                    next_leader.is_some() && next_leader == last_leader,
+                    "the last leader is next: {what}"
+                );
+                holders.extend(partition.leader);
+            }
             let Some(leader) = partition.leader else { continue };
             let broker = self.image.broker(leader).unwrap();
             assert!(

@@ -13,6 +13,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use metadata::PartitionImage;
+use metadata::controller::LOG_REPORT_FEATURE;
 use storage::DirectoryStatus;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -34,6 +35,9 @@ const ELECTION_MS: i32 = 5000;
 /// open APIs that this broker does not serve: it runs the same whatever their level is.
 const INDIFFERENT_FEATURES: [(&str, RangeInclusive<i16>); 2] =
     [("share.version", 0..=1), ("streams.version", 0..=1)];
+
+/// Extensions of the protocol. Level 0 is included so that a controller which does not know them accepts the broker.
+const EXTENSIONS: [(&str, RangeInclusive<i16>); 1] = [(LOG_REPORT_FEATURE, 0..=1)];
 
 /// A listener as the controller makes it known.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -214,7 +218,7 @@ impl Registrar {
         let vacant = metadata.image.topics().filter_map(|topic| {
             let partitions = topic.partitions.iter();
             let is_here = |partition: &PartitionImage| {
-                partition.isr.contains(&me)
+                (partition.isr.contains(&me) || partition.eligible.contains(&me))
                     && partition
                         .directory_of(me)
                         .is_some_and(|directory| self.registered.contains(&directory))
@@ -271,12 +275,14 @@ impl Registrar {
                 .with_security_protocol(listener.security_protocol)
         });
         let features =
-            metadata::SUPPORTED_FEATURES.iter().chain(&INDIFFERENT_FEATURES).map(|(name, levels)| {
-                Feature::default()
-                    .with_name(text(name))
-                    .with_min_supported_version(*levels.start())
-                    .with_max_supported_version(*levels.end())
-            });
+            metadata::SUPPORTED_FEATURES.iter().chain(&INDIFFERENT_FEATURES).chain(&EXTENSIONS).map(
+                |(name, levels)| {
+                    Feature::default()
+                        .with_name(text(name))
+                        .with_min_supported_version(*levels.start())
+                        .with_max_supported_version(*levels.end())
+                },
+            );
         let mut log_dirs: Vec<Uuid> = directories.iter().map(|directory| directory.0).collect();
         log_dirs.sort_unstable();
         BrokerRegistrationRequest::default()

@@ -75,14 +75,7 @@ async fn ask(
 ) -> Result<Answers, AskError> {
     let mut topics: HashMap<Uuid, Vec<PartitionData>> = HashMap::new();
     for Proposal { partition, change } in batch {
-        let member = |(replica, epoch): &(BrokerId, wire::ids::BrokerEpoch)| {
-            BrokerState::default().with_broker_id(replica.0.into()).with_broker_epoch(epoch.0)
-        };
-        let data = PartitionData::default()
-            .with_partition_index(partition.name().partition)
-            .with_leader_epoch(change.leader_epoch.0)
-            .with_partition_epoch(change.partition_epoch)
-            .with_new_isr_with_epochs(change.isr.iter().map(member).collect());
+        let data = partition_data(partition.name().partition, change);
         topics.entry(partition.id().topic_id.0).or_default().push(data);
     }
     let topics = topics
@@ -103,28 +96,40 @@ async fn ask(
     Ok(answers.collect())
 }
 
+/// A proposal as AlterPartition carries it.
+pub(super) fn partition_data(index: i32, change: &IsrChange) -> PartitionData {
+    let member = |(replica, epoch): &(BrokerId, wire::ids::BrokerEpoch)| {
+        BrokerState::default().with_broker_id(replica.0.into()).with_broker_epoch(epoch.0)
+    };
+    PartitionData::default()
+        .with_partition_index(index)
+        .with_leader_epoch(change.leader_epoch.0)
+        .with_partition_epoch(change.partition_epoch)
+        .with_new_isr_with_epochs(change.isr.iter().map(member).collect())
+}
+
 fn settle(proposal: &Proposal, answer: Option<Answer>) {
     let Proposal { partition, change } = proposal;
-    let error = answer.as_ref().and_then(|answer| ResponseError::try_from_code(answer.error_code));
-    let event = match (answer, error) {
-        (Some(answer), None) => {
-            let isr: Vec<BrokerId> = answer.isr.iter().map(|replica| BrokerId(replica.0)).collect();
-            tracing::info!(partition = %partition.name(), ?isr, "the in-sync replicas have changed");
-            Event::IsrChanged { isr, partition_epoch: answer.partition_epoch }
+    let Some(event) = response_event(change, answer.as_ref(), Instant::now()) else { return };
+    if let Event::IsrChanged { isr, .. } = &event {
+        tracing::info!(partition = %partition.name(), ?isr, "the in-sync replicas have changed");
+    } else {
+        let error = answer.and_then(|answer| ResponseError::try_from_code(answer.error_code));
+        tracing::debug!(partition = %partition.name(), ?error, "the controller keeps the in-sync replicas");
+    }
+    partition.step(event);
+}
+
+/// The event that ends a proposal; `None` if the response leaves open whether it was committed.
+pub(super) fn response_event(change: &IsrChange, response: Option<&Answer>, now: Instant) -> Option<Event> {
+    use ResponseError::{FencedLeaderEpoch, InvalidUpdateVersion, NewLeaderElected};
+    match response.map(|response| (response, ResponseError::try_from_code(response.error_code))) {
+        Some((response, None)) => {
+            let isr = response.isr.iter().map(|replica| BrokerId(replica.0)).collect();
+            Some(Event::IsrChanged { isr, partition_epoch: response.partition_epoch })
         }
         // The partition has changed since, maybe by this very proposal, whose answer was lost: the metadata will tell.
-        (
-            _,
-            Some(
-                ResponseError::InvalidUpdateVersion
-                | ResponseError::FencedLeaderEpoch
-                | ResponseError::NewLeaderElected,
-            ),
-        ) => return,
-        (_, error) => {
-            tracing::debug!(partition = %partition.name(), ?error, "the controller keeps the in-sync replicas");
-            Event::IsrRefused { partition_epoch: change.partition_epoch, now: Instant::now() }
-        }
-    };
-    partition.step(event);
+        Some((_, Some(InvalidUpdateVersion | FencedLeaderEpoch | NewLeaderElected))) => None,
+        _ => Some(Event::IsrRefused { partition_epoch: change.partition_epoch, now }),
+    }
 }

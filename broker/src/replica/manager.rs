@@ -1,11 +1,13 @@
 //! Makes the replicas on this broker what the newest metadata says, as far as their directories let it.
 
+pub(super) mod log_report;
 mod settle;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
+use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage};
 use storage::{LogConfig, LogManager};
 use tokio::sync::{mpsc, watch};
@@ -15,6 +17,7 @@ use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicName, TopicPartition};
 
+use self::log_report::LogReporter;
 use super::directories::{self, Placed};
 use super::error::ReplicaError;
 use super::fetcher::{FetcherConfig, Fetchers};
@@ -101,7 +104,12 @@ impl ReplicaManager {
         });
         manager.spawn(isr_changer);
         manager.spawn(teller);
-        manager.spawn(Arc::clone(&manager).run());
+        let reporter = LogReporter {
+            manager: Arc::clone(&manager),
+            controllers: lifecycle.controllers(),
+            standing: lifecycle.standing(),
+        };
+        manager.spawn(Arc::clone(&manager).run(reporter));
         manager.spawn(Arc::clone(&manager).tick());
         manager
     }
@@ -157,16 +165,18 @@ impl ReplicaManager {
         partitions.values().flat_map(HashMap::values).cloned().collect()
     }
 
-    async fn run(self: Arc<Self>) {
+    async fn run(self: Arc<Self>, mut reporter: LogReporter) {
         let mut metadata = self.metadata.clone();
         let mut directories = self.logs.watch_directories();
         let is_whole = |metadata: &Metadata| metadata.offset.0 > 0 && metadata.offset >= metadata.committed;
         // Before the metadata is whole, a topic that is not in it yet would be taken for deleted.
-        if metadata.wait_for(is_whole).await.is_err() {
+        if metadata.wait_for(is_whole).await.is_err() || reporter.report_start().await.is_none() {
             return;
         }
         let mut applied = Arc::clone(&metadata.borrow_and_update().image);
+        self.warn_of_ignored_min_isr(&applied);
         self.settle_all(&applied);
+        self.spawn(reporter.run());
         self.spawn(Arc::clone(&self).report_ready());
         loop {
             tokio::select! {
@@ -182,6 +192,20 @@ impl ReplicaManager {
                     self.settle_all(&applied);
                 }
             }
+        }
+    }
+
+    fn warn_of_ignored_min_isr(&self, image: &MetadataImage) {
+        let configured = self.config.min_isr;
+        let cluster = image.config(&ConfigResource::Broker(None), "min.insync.replicas");
+        if let Some(cluster) = cluster.and_then(|value| value.parse::<usize>().ok())
+            && cluster < configured
+        {
+            tracing::warn!(
+                "min.insync.replicas={configured} in this broker's properties is overridden by the cluster-wide value \
+                 {cluster}; to raise that, run kafka-configs with --alter --entity-type brokers --entity-default \
+                 --add-config min.insync.replicas={configured}"
+            );
         }
     }
 

@@ -91,7 +91,15 @@ fn in_sync(
     if !isr.iter().all(is_replica) || !isr.iter().any(|(broker, _)| *broker == leader) {
         return Err(ResponseError::InvalidRequest);
     }
-    if partition.recovering && proposed.leader_recovery_state > 0 && isr.len() > 1 {
+    // A replica that is named twice would count twice towards `min.insync.replicas`.
+    let distinct =
+        partition.replicas.iter().filter(|replica| isr.iter().any(|(broker, _)| broker == *replica));
+    let is_valid_state = match proposed.leader_recovery_state {
+        0 => true,
+        1 => partition.recovering && isr.len() == 1,
+        _ => false,
+    };
+    if distinct.count() != isr.len() || !is_valid_state {
         return Err(ResponseError::InvalidRequest);
     }
     let is_eligible = |(broker, epoch): &(BrokerId, i64)| {

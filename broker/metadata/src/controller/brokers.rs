@@ -1,5 +1,7 @@
 //! Brokers that register, live, leave, and fall silent.
 
+use std::collections::HashSet;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest, UnregisterBrokerRequest,
@@ -12,8 +14,12 @@ use wire::records::metadata::{
 use wire::records::schema::{Field, Layout};
 
 use super::draft::{Draft, Refusal};
+use super::eligibility::Loss;
 use super::partition::Election;
 use crate::image::{BrokerImage, PartitionImage};
+
+/// The lowest ids stand for states such as unassigned and lost (KIP-858).
+const RESERVED_DIRECTORY_IDS: u128 = 100;
 
 /// Takes in a broker's process, or an amended registration of a living one: that keeps its epoch, and brings back
 /// directories that were reported as offline.
@@ -54,10 +60,10 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
     });
     if is_new {
         // A process that did not end in order may have lost what was not synced.
-        let is_clean = registered.is_none_or(|broker| broker.epoch == previous_epoch);
-        draft.leave_partitions(id, (!is_clean).then_some(id));
+        let is_clean = registered.is_some_and(|broker| broker.epoch == previous_epoch);
         draft.sessions.end(id);
         draft.sessions.heard(id, Offset(-1), draft.now);
+        draft.leave_partitions(id, (!is_clean).then_some(Loss::Unsynced(id)));
     } else {
         draft.fill_vacancies(id);
     }
@@ -99,6 +105,15 @@ fn check_directories(draft: &Draft<'_>, id: BrokerId, directories: &[DirectoryId
     let refused = |message: String| Err(Refusal::new(ResponseError::InvalidRegistration, message));
     if directories.is_empty() {
         return refused("a broker needs a log directory that works".to_owned());
+    }
+    let mut seen = HashSet::new();
+    for directory in directories {
+        if directory.0.as_u128() < RESERVED_DIRECTORY_IDS {
+            return refused(format!("log directory id {directory} is reserved"));
+        }
+        if !seen.insert(directory) {
+            return refused(format!("two log directories have the id {directory}: was one copied?"));
+        }
     }
     for broker in draft.image().brokers().filter(|broker| broker.id != id) {
         if let Some(directory) = directories.iter().find(|directory| broker.directories.contains(directory)) {
@@ -271,14 +286,14 @@ impl Draft<'_> {
     }
 
     /// Takes a broker out of every ISR, and elects others where it led.
-    fn leave_partitions(&mut self, id: BrokerId, lost: Option<BrokerId>) {
+    fn leave_partitions(&mut self, id: BrokerId, lost: Option<Loss>) {
         self.leave_partitions_if(id, lost, |_| true);
     }
 
     fn leave_partitions_if(
         &mut self,
         id: BrokerId,
-        lost: Option<BrokerId>,
+        lost: Option<Loss>,
         which: impl Fn(&PartitionImage) -> bool,
     ) {
         let is_in = |partition: &PartitionImage| {

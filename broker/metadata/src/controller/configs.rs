@@ -7,9 +7,9 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsResponse, alter_configs_response, incremental_alter_configs_response,
 };
 use wire::ids::TopicName;
-use wire::records::metadata::ClearElrRecord;
 
 use super::draft::{Draft, Refusal};
+use super::min_isr::MIN_ISR;
 use super::partition::Election;
 use crate::image::ConfigResource;
 
@@ -127,29 +127,26 @@ impl Draft<'_> {
         key: &str,
         value: Option<String>,
     ) -> Result<(), Refusal> {
+        if key == MIN_ISR {
+            self.check_min_isr(resource, value.is_none())?;
+        }
+        let before = self.image().clone();
         self.set_config(resource, key, value)?;
         let topic = match resource {
-            ConfigResource::Topic(topic) => Some(topic.clone()),
-            ConfigResource::Broker(None) => None,
+            ConfigResource::Topic(topic) => Some(topic),
+            ConfigResource::Broker(_) => None,
             _ => return Ok(()),
         };
         match key {
-            // Who was eligible was decided by the old number (KIP-966).
-            "min.insync.replicas" if self.has_eligible(topic.as_ref()) => {
-                self.push(ClearElrRecord { topic_name: topic.unwrap_or_default() });
-            }
-            "unclean.leader.election.enable" => self.elect_missing(topic.as_ref()),
+            MIN_ISR => self.min_isr_changed(&before, topic),
+            "unclean.leader.election.enable" => self.elect_missing(topic),
             _ => {}
         }
         Ok(())
     }
 
-    fn has_eligible(&self, topic: Option<&TopicName>) -> bool {
-        let topics = self.image().topics().filter(|found| topic.is_none_or(|topic| *topic == found.name));
-        topics.flat_map(|topic| topic.partitions.values()).any(|partition| !partition.eligible.is_empty())
-    }
-
-    fn elect_missing(&mut self, topic: Option<&TopicName>) {
+    /// Holds elections for the partitions without a leader, of one topic or of all.
+    pub(super) fn elect_missing(&mut self, topic: Option<&TopicName>) {
         let topic = topic.and_then(|topic| Some(self.image().topic(topic.as_str())?.id));
         for (id, index) in self.partitions_where(|partition| partition.leader.is_none()) {
             if topic.is_none_or(|topic| topic == id) {

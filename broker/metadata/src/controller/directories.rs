@@ -6,18 +6,25 @@ use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirs
 use wire::ids::{BrokerEpoch, BrokerId, DirectoryId, TopicId};
 
 use super::draft::{Draft, Refusal};
+use super::eligibility::Loss;
+use super::log_report::LogReport;
 use super::partition::Election;
 
 /// Takes in where a broker's replicas are. One in a directory that does not work leaves the ISR.
 ///
 /// # Errors
-/// When the broker has to register anew.
+/// When the broker has to register anew, or its log report is malformed.
 pub fn assign_replicas(
     draft: &mut Draft<'_>,
     request: AssignReplicasToDirsRequest,
 ) -> Result<AssignReplicasToDirsResponse, Refusal> {
     let broker = BrokerId(request.broker_id.0);
     draft.check_epoch(broker, BrokerEpoch(request.broker_epoch))?;
+    let malformed =
+        |error| Refusal::new(ResponseError::InvalidRequest, format!("malformed log report: {error}"));
+    if let Some(reports) = LogReport::read(&request).map_err(malformed)? {
+        draft.apply_log_reports(broker, reports);
+    }
     let directories = request.directories.into_iter().map(|directory| {
         let id = DirectoryId(directory.id);
         let topics = directory.topics.into_iter().map(|topic| {
@@ -48,8 +55,17 @@ fn assign(
     if !partition.replicas.contains(&broker) {
         return Err(ResponseError::NotLeaderOrFollower);
     }
-    let works = draft.image().broker(broker).is_some_and(|broker| broker.has_directory(directory));
-    draft.change_partition(topic, index, Election::Needed, |partition| {
+    let is_registered = |id| draft.image().broker(broker).is_some_and(|broker| broker.has_directory(id));
+    let works = is_registered(directory);
+    // A broker that does not report missing logs shows a replaced disk only this way: after an unclean shutdown, the
+    // replica turns up in another directory while the previous one is gone.
+    let is_replaced = works
+        && !draft.reports_logs(broker)
+        && !partition.isr.contains(&broker)
+        && !partition.eligible.contains(&broker)
+        && partition.directory_of(broker).is_some_and(|id| id != DirectoryId::LOST && !is_registered(id));
+    let loss = is_replaced.then_some(Loss::Everything(broker));
+    draft.change_losing(topic, index, Election::Needed, loss, |partition| {
         partition.set_directory(broker, directory);
         if !works {
             partition.isr.retain(|replica| *replica != broker);

@@ -13,7 +13,11 @@ use crate::image::PartitionImage;
 /// Elects the preferred leaders, or any living replica where no other way is left. Without a list of partitions all are
 /// meant, and those that need no election are not spoken of.
 pub fn elect_leaders(draft: &mut Draft<'_>, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    let election = if request.election_type == 0 { Election::Preferred } else { Election::Unclean };
+    let election = match request.election_type {
+        0 => Election::Preferred,
+        1 => Election::Unclean,
+        _ => return ElectLeadersResponse::default().with_error_code(ResponseError::InvalidRequest.code()),
+    };
     let results = match request.topic_partitions {
         Some(topics) => topics
             .into_iter()

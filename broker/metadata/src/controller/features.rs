@@ -7,6 +7,7 @@ use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use wire::records::metadata::FeatureLevelRecord;
 
 use super::draft::{Draft, Refusal};
+use super::min_isr::ELR_FEATURE;
 use crate::features::{METADATA_VERSION, SUPPORTED_FEATURES};
 
 /// Kafka's kinds of a feature's change that may lower its level.
@@ -15,13 +16,17 @@ const DOWNGRADES: [i8; 2] = [2, 3];
 /// The quorum's version is told by a control record instead.
 const QUORUM_VERSION: &str = "kraft.version";
 
-/// The first records of a new cluster: every feature at its highest level.
+/// The first records of a controller that has become active. A new cluster gets every feature at its highest level.
 pub fn bootstrap(draft: &mut Draft<'_>) {
     if draft.image().feature(METADATA_VERSION) == 0 {
         for (name, levels) in SUPPORTED_FEATURES.iter().filter(|(name, _)| *name != QUORUM_VERSION) {
             draft.push(FeatureLevelRecord { name: (*name).to_owned(), feature_level: *levels.end() });
         }
+        draft.unify_min_isr();
     }
+    draft.review_inherited_min_isr();
+    // This controller's properties may allow elections that its predecessor's did not.
+    draft.elect_missing(None);
 }
 
 /// Changes feature levels: all of the request, or none.
@@ -67,7 +72,14 @@ fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey) -> Result<(), Refusa
         ));
     }
     if level != draft.image().feature(name) {
+        let before = draft.image().clone();
         draft.push(FeatureLevelRecord { name: name.to_owned(), feature_level: level });
+        if name == ELR_FEATURE {
+            if level > 0 {
+                draft.unify_min_isr();
+            }
+            draft.min_isr_changed(&before, None);
+        }
     }
     Ok(())
 }

@@ -4,6 +4,9 @@ use wire::ids::{BrokerId, DirectoryId, TopicId};
 use wire::records::metadata::PartitionChangeRecord;
 
 use super::draft::Draft;
+use super::eligibility::{self, Loss};
+use super::min_isr::{has_elr, min_isr};
+use super::recovery::Recovery;
 use crate::hold::Movement;
 use crate::image::PartitionImage;
 
@@ -16,15 +19,6 @@ pub(super) enum Election {
     Preferred,
     /// If nobody in sync is left, any replica that is alive, at the price of records.
     Unclean,
-}
-
-/// What a topic's configs say of its elections.
-#[derive(Clone, Copy, Debug)]
-struct Terms {
-    min_isr: usize,
-    unclean: bool,
-    /// Whether eligible leader replicas are kept track of (KIP-966).
-    eligible: bool,
 }
 
 impl Draft<'_> {
@@ -40,26 +34,28 @@ impl Draft<'_> {
         self.change_losing(topic, index, election, None, edit)
     }
 
-    /// The same, where `lost` may have lost records: it is not eligible any more.
+    /// The same, where a replica has lost records and with them its eligibility.
     pub(super) fn change_losing(
         &mut self,
         topic: TopicId,
         index: i32,
         election: Election,
-        lost: Option<BrokerId>,
+        loss: Option<Loss>,
         edit: impl FnOnce(&mut PartitionImage),
     ) -> bool {
         let Some(before) = self.image().partition(topic, index).cloned() else { return false };
-        let terms = self.terms(topic);
         let mut next = before.clone();
         edit(&mut next);
         if next.is_reassigning() && self.is_held(Movement::Reassignment) {
             self.sessions.has_held_reassignments = true;
-        } else {
+        } else if self.is_reassignment_complete(&next) {
             finish_reassignment(&mut next);
         }
-        keep_eligible(&before, &mut next, terms, lost);
-        self.elect(&mut next, election, terms);
+        let min_isr = min_isr(self.image(), self.topic_name(topic), &next.replicas);
+        eligibility::track(&before, &mut next, has_elr(self.image()), loss);
+        eligibility::prune(&mut next, min_isr);
+        self.elect((topic, index), &mut next, election);
+        eligibility::prune(&mut next, min_isr);
         let Some(change) = difference(&before, &next) else { return false };
         self.push(PartitionChangeRecord { partition_id: index, topic_id: topic, ..change });
         true
@@ -75,14 +71,14 @@ impl Draft<'_> {
         }
     }
 
-    fn terms(&self, topic: TopicId) -> Terms {
-        let name = self.image().topic_by_id(topic).map(|topic| topic.name.clone()).unwrap_or_default();
-        let config = |key: &str| self.rules.topic_config(self.image(), name.as_str(), key);
-        Terms {
-            min_isr: config("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1),
-            unclean: config("unclean.leader.election.enable").is_some_and(|value| value == "true"),
-            eligible: self.image().feature("eligible.leader.replicas.version") > 0,
-        }
+    pub(super) fn topic_name(&self, topic: TopicId) -> &str {
+        self.image().topic_by_id(topic).map_or("", |topic| topic.name.as_str())
+    }
+
+    pub(super) fn allows_unclean_election(&self, topic: TopicId) -> bool {
+        let value =
+            self.rules.topic_config(self.image(), self.topic_name(topic), "unclean.leader.election.enable");
+        value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     }
 
     /// Whether a replica is on a living broker, in a directory that works.
@@ -93,7 +89,7 @@ impl Draft<'_> {
             .is_some_and(|broker| broker.is_active() && broker.has_directory(directory))
     }
 
-    fn elect(&self, partition: &mut PartitionImage, election: Election, terms: Terms) {
+    fn elect(&self, id: (TopicId, i32), partition: &mut PartitionImage, election: Election) {
         let can_lead = |broker: &BrokerId| self.can_lead(partition, *broker);
         let in_sync = |broker: &BrokerId| partition.isr.contains(broker) && can_lead(broker);
         let preferred = partition.replicas.first().copied().filter(in_sync);
@@ -105,47 +101,57 @@ impl Draft<'_> {
         };
         // Eligible replicas have every record that was ever shown to anyone.
         let eligible = partition.eligible.iter().copied().find(can_lead);
-        let unclean = terms.unclean || election == Election::Unclean;
-        let survivor = partition.replicas.iter().copied().filter(|_| unclean).find(can_lead);
-        partition.leader = leader.or(eligible).or(survivor);
+        partition.leader = leader.or(eligible).or_else(|| self.recover(id, partition, election));
         if let (None, Some(elected)) = (leader, partition.leader) {
-            partition.recovering = eligible.is_none();
             partition.isr = vec![elected];
-            partition.eligible.retain(|broker| *broker != elected);
-            if partition.recovering {
-                partition.eligible.clear();
-            }
+            partition.recovering |= eligible.is_none();
         }
+    }
+
+    /// Elects a replica from outside the ISR and the ELR.
+    fn recover(
+        &self,
+        id: (TopicId, i32),
+        partition: &mut PartitionImage,
+        election: Election,
+    ) -> Option<BrokerId> {
+        let (topic, index) = (self.topic_name(id.0), id.1);
+        let recovery = Recovery { draft: self, id, partition };
+        if let Some(leader) = recovery.winner() {
+            if partition.replicas.len() > 1 {
+                tracing::info!(topic, partition = index, %leader, "elected a leader by unclean recovery");
+            }
+            eligibility::demote(partition, |_| true);
+            return Some(leader);
+        }
+        let leader = recovery.best_available().filter(|_| match election {
+            Election::Unclean => true,
+            Election::Needed => self.allows_unclean_election(id.0),
+            Election::Preferred => false,
+        })?;
+        tracing::warn!(topic, partition = index, %leader, "unclean leader election: records may be lost");
+        partition.eligible.clear();
+        partition.last_eligible.clear();
+        Some(leader)
+    }
+
+    /// Every new replica must be in sync, and so must every target replica if the replication factor decreases.
+    fn is_reassignment_complete(&self, partition: &PartitionImage) -> bool {
+        let in_sync = |broker: &BrokerId| partition.isr.contains(broker) && self.can_lead(partition, *broker);
+        let target = || partition.replicas.iter().filter(|broker| !partition.removing.contains(broker));
+        partition.is_reassigning()
+            && partition.adding.iter().all(in_sync)
+            && target().any(in_sync)
+            && (partition.adding.len() >= partition.removing.len() || target().all(in_sync))
     }
 }
 
-/// A reassignment is done when all that it brings in is in sync.
 fn finish_reassignment(partition: &mut PartitionImage) {
-    let stays = |broker: &BrokerId| !partition.removing.contains(broker);
-    let arrived = partition.adding.iter().all(|broker| partition.isr.contains(broker));
-    if !partition.is_reassigning() || !arrived || !partition.isr.iter().any(stays) {
-        return;
-    }
     let removing = std::mem::take(&mut partition.removing);
     partition.adding.clear();
     partition.isr.retain(|broker| !removing.contains(broker));
     let replicas = partition.replicas.iter().copied().filter(|broker| !removing.contains(broker)).collect();
     partition.set_replicas(replicas);
-}
-
-/// Whoever drops out of an ISR that is too small to commit anything still has all that was committed. The last replica
-/// stays in the ISR whatever it has lost: nobody has more than it.
-fn keep_eligible(before: &PartitionImage, next: &mut PartitionImage, terms: Terms, lost: Option<BrokerId>) {
-    let was_whole = |broker: &&BrokerId| before.isr.contains(broker) || next.eligible.contains(broker);
-    let is_out = |broker: &&BrokerId| !next.isr.contains(broker) && Some(**broker) != lost;
-    next.eligible = match terms.eligible && next.isr.len() < terms.min_isr.min(next.replicas.len()) {
-        true => next.replicas.iter().filter(was_whole).filter(is_out).copied().collect(),
-        false => Vec::new(),
-    };
-    if next.isr.is_empty() && next.eligible.is_empty() {
-        let last = before.isr.iter().chain(&before.eligible).find(|broker| next.replicas.contains(broker));
-        next.isr = last.copied().into_iter().collect();
-    }
 }
 
 /// The record that leads from one state to the other; `None` if they are the same.

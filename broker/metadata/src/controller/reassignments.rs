@@ -67,24 +67,31 @@ fn reassign(
         return Err(Refusal::new(ResponseError::PolicyViolation, message));
     }
     draft.check_assignment(&wanted)?;
-    if !may_resize && wanted.len() != settled.len() {
+    let factor = partition.replicas.iter().filter(|broker| !partition.removing.contains(broker)).count();
+    if !may_resize && wanted.len() != factor {
         let message =
-            format!("the partition has {} replicas, and the request must not change that", settled.len());
+            format!("the request must not change the replication factor from {factor} to {}", wanted.len());
         return Err(Refusal::new(ResponseError::InvalidReplicationFactor, message));
     }
-    let adding: Vec<BrokerId> = wanted.iter().copied().filter(|broker| !settled.contains(broker)).collect();
-    let removing: Vec<BrokerId> = settled.iter().copied().filter(|broker| !wanted.contains(broker)).collect();
+    let adding = sorted_difference(&wanted, &settled);
+    // A replica that an earlier target brought in may be the only complete one, so it stays until the end as well.
+    let removing = sorted_difference(&partition.replicas, &wanted);
     let replicas = wanted.into_iter().chain(removing.iter().copied()).collect();
     draft.change_partition(id, index, Election::Needed, |partition| {
         partition.set_replicas(replicas);
         (partition.adding, partition.removing) = (adding, removing);
-        let replicas = partition.replicas.clone();
-        partition.isr.retain(|broker| replicas.contains(broker));
     });
     Ok(())
 }
 
-/// Back to the replicas before. The new ones may be the only ones in sync by now: then they have to stay.
+fn sorted_difference(brokers: &[BrokerId], without: &[BrokerId]) -> Vec<BrokerId> {
+    let mut rest: Vec<_> = brokers.iter().copied().filter(|broker| !without.contains(broker)).collect();
+    rest.sort_unstable();
+    rest
+}
+
+/// Back to the replicas before. The new ones may be the only ones in sync by now: then they have to stay, unless the
+/// topic allows unclean elections.
 fn cancel(
     draft: &mut Draft<'_>,
     id: wire::ids::TopicId,
@@ -98,7 +105,7 @@ fn cancel(
             "the partition is not being reassigned",
         ));
     }
-    if !partition.isr.iter().any(|broker| settled.contains(broker)) {
+    if !partition.isr.iter().any(|broker| settled.contains(broker)) && !draft.allows_unclean_election(id) {
         let message = "none of the replicas before the reassignment is in sync any more";
         return Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
     }

@@ -3,16 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use wire::ids::{BrokerId, Offset};
+use wire::ids::{BrokerId, Offset, TopicId};
+
+use super::log_report::LogReport;
 
 /// What the last heartbeat of a broker said.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Contact {
     at: Duration,
     /// How far the broker has applied the metadata.
     applied: Offset,
     /// Since when it leads nothing any more: all others must have heard of that before it leaves.
     moved: Option<Offset>,
+    /// Its latest log reports. They end with the session, since the next process may have other logs.
+    logs: BTreeMap<(TopicId, i32), LogReport>,
 }
 
 /// The sessions of all brokers that are not fenced.
@@ -47,6 +51,17 @@ impl Sessions {
         if let Some(contact) = self.contacts.get_mut(&broker) {
             contact.applied = contact.applied.max(applied);
         }
+    }
+
+    /// Returns whether the reports differ from the broker's previous ones.
+    pub(super) fn replace_log_reports(&mut self, broker: BrokerId, reports: &[LogReport]) -> bool {
+        let Some(contact) = self.contacts.get_mut(&broker) else { return false };
+        let logs = reports.iter().map(|report| ((report.topic, report.partition), *report)).collect();
+        std::mem::replace(&mut contact.logs, logs) != contact.logs
+    }
+
+    pub(super) fn log_report(&self, broker: BrokerId, partition: (TopicId, i32)) -> Option<&LogReport> {
+        self.contacts.get(&broker)?.logs.get(&partition)
     }
 
     pub(super) fn end(&mut self, broker: BrokerId) {

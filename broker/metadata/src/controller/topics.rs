@@ -14,6 +14,7 @@ use wire::ids::{BrokerId, TopicId, TopicName};
 use wire::records::metadata::{ConfigRecord, RemoveTopicRecord, TopicRecord};
 
 use super::draft::{Draft, Refusal};
+use super::min_isr::MIN_ISR;
 use crate::image::ConfigResource;
 
 /// Kafka's number of a config that is set for the topic itself.
@@ -179,6 +180,8 @@ impl Draft<'_> {
             let checked = self.rules.check(resource, key, value);
             checked.map_err(|allowed| Refusal::new(ResponseError::InvalidConfig, allowed))?;
         }
+        // Leaders and the controller must read the same number, whether or not they trim it.
+        let value = value.map(|value| if key == MIN_ISR { value.trim().to_owned() } else { value });
         if self.image().config(resource, key) != value.as_deref() {
             let (resource_type, resource_name) = (resource.kind(), resource.name());
             self.push(ConfigRecord { resource_type, resource_name, name: key.to_owned(), value });

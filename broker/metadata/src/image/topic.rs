@@ -28,7 +28,7 @@ pub struct PartitionImage {
     pub isr: Vec<BrokerId>,
     /// Out of sync, yet with every record below the high watermark (KIP-966).
     pub eligible: Vec<BrokerId>,
-    /// Whom to ask when no one is left to elect.
+    /// The last known ELR: the last leader while there is none, then replicas that were eligible and may still be complete.
     pub last_eligible: Vec<BrokerId>,
     /// Replicas that leave at the end of a reassignment.
     pub removing: Vec<BrokerId>,

@@ -1,27 +1,35 @@
-//! What the simulated brokers ask of their controller, which decides by the real functions.
+//! The simulated brokers' requests to their controller, which decides by the real functions.
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
-use kafka_protocol::messages::{AlterPartitionRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest};
+use kafka_protocol::messages::{
+    AlterPartitionRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
+    alter_partition_request, alter_partition_response,
+};
 use kafka_protocol::protocol::StrBytes;
-use metadata::controller::{self, Draft, Rules};
+use metadata::controller::{self, Draft, LOG_REPORT_FEATURE, Rules};
 use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage, SUPPORTED_FEATURES};
 use uuid::Uuid;
-use wire::ids::{BrokerEpoch, BrokerId, DirectoryId};
+use wire::ids::{BrokerEpoch, DirectoryId};
+use wire::records::metadata::{ConfigRecord, FeatureLevelRecord};
 
+use super::broker::Disk;
 use super::{MIN_ISR, World};
 use crate::replica::isr::IsrChange;
+use crate::replica::isr_changer::partition_data;
 
-struct TwoInSync;
+/// The controller's properties file, which need not agree with the brokers'.
+pub(super) struct StaticMinIsr(pub(super) usize);
 
-impl Rules for TwoInSync {
+impl Rules for StaticMinIsr {
     fn check(&self, _: &ConfigResource, _: &str, _: &str) -> Result<(), String> {
         Ok(())
     }
 
-    fn topic_config(&self, _: &MetadataImage, _: &str, key: &str) -> Option<String> {
-        (key == "min.insync.replicas").then(|| MIN_ISR.to_string())
+    fn topic_config(&self, image: &MetadataImage, topic: &str, key: &str) -> Option<String> {
+        let levels = [ConfigResource::Topic(topic.into()), ConfigResource::Broker(None)];
+        let dynamic = levels.iter().find_map(|level| image.config(level, key)).map(str::to_owned);
+        dynamic.or_else(|| (key == MIN_ISR).then(|| self.0.to_string()))
     }
 
     fn default(&self, _: &ConfigResource, _: &str) -> Option<String> {
@@ -33,58 +41,91 @@ impl Rules for TwoInSync {
     }
 }
 
-fn directory(broker: i32) -> DirectoryId {
-    DirectoryId(Uuid::from_u128(1000 + broker.unsigned_abs() as u128))
-}
-
 impl World {
     pub(super) fn decide<A>(&mut self, decide: impl FnOnce(&mut Draft<'_>) -> A) -> A {
         let (image, end) = self.versions.last().unwrap().clone();
-        let mut draft = Draft::new(image, end, &mut self.sessions, &TwoInSync, self.now);
+        let mut draft = Draft::new(image, end, &mut self.sessions, &self.rules, self.now);
         let answer = decide(&mut draft);
         let next = (draft.image().clone(), draft.next_offset());
         if next.1 > end {
+            if let Some(PartitionImage { leader, replicas, isr, eligible, last_eligible, .. }) =
+                next.0.partition(self.topic, 0)
+            {
+                self.trace(format_args!("leader {leader:?} of {replicas:?}, ISR {isr:?}, ELR {eligible:?}, last known {last_eligible:?}"));
+            }
             self.versions.push(next);
         }
         answer
     }
 
-    pub(super) fn register(&mut self, id: i32, previous: i64) {
-        let features = SUPPORTED_FEATURES.iter().map(|(name, levels)| {
-            kafka_protocol::messages::broker_registration_request::Feature::default()
-                .with_name(StrBytes::from_static_str(name))
-                .with_min_supported_version(*levels.start())
-                .with_max_supported_version(*levels.end())
+    /// The first release wrote no cluster-wide `min.insync.replicas`, and accepted one for a single broker.
+    pub(super) fn bootstrap_as_first_release(&mut self) {
+        self.decide(|draft| {
+            for (name, levels) in SUPPORTED_FEATURES {
+                draft.push(FeatureLevelRecord { name: (*name).to_owned(), feature_level: *levels.end() });
+            }
+            let (name, value) = (MIN_ISR.to_owned(), Some("1".to_owned()));
+            draft.push(ConfigRecord { resource_type: 4, resource_name: "2".into(), name, value });
         });
+    }
+
+    /// A controller takes over, knowing nothing but the metadata.
+    pub(super) fn activate_controller(&mut self) {
+        let unfenced = self.versions.last().unwrap().0.brokers().filter(|broker| !broker.fenced);
+        self.sessions.restart(unfenced.map(|broker| broker.id), self.now);
+        self.decide(controller::bootstrap);
+    }
+
+    /// Returns whether the controller accepted the registration.
+    pub(super) fn register(&mut self, id: i32) -> bool {
+        let broker = &self.brokers[&id];
+        let features =
+            SUPPORTED_FEATURES.iter().cloned().chain([(LOG_REPORT_FEATURE, 0..=1)]).map(|(name, levels)| {
+                kafka_protocol::messages::broker_registration_request::Feature::default()
+                    .with_name(StrBytes::from_static_str(name))
+                    .with_min_supported_version(*levels.start())
+                    .with_max_supported_version(*levels.end())
+            });
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(id.into())
-            .with_incarnation_id(Uuid::from_u128(self.brokers[&id].incarnation))
+            .with_incarnation_id(Uuid::from_u128(broker.incarnation))
             .with_features(features.collect())
-            .with_log_dirs(vec![directory(id).0])
-            .with_previous_broker_epoch(previous);
-        let epoch = self.decide(|draft| controller::register(draft, request)).unwrap();
-        let version = self.versions.len() - 1;
-        let broker = self.brokers.get_mut(&id).unwrap();
-        (broker.epoch, broker.version) = (epoch, version);
+            .with_log_dirs(vec![broker.directory])
+            .with_previous_broker_epoch(if broker.stopped_cleanly { broker.epoch.0 } else { -1 });
+        let registered = self.decide(|draft| controller::register(draft, request));
+        match &registered {
+            Ok(epoch) => self.broker(id).epoch = *epoch,
+            Err(refusal) => assert_eq!(refusal.error, ResponseError::DuplicateBrokerRegistration),
+        }
+        registered.is_ok()
     }
 
     pub(super) fn heartbeat(&mut self, id: i32) {
         let broker = &self.brokers[&id];
-        let lost = broker.is_full.then(|| directory(id).0);
+        let lost = (broker.disk == Disk::Full).then_some(broker.directory);
         let request = BrokerHeartbeatRequest::default()
             .with_broker_id(id.into())
             .with_broker_epoch(broker.epoch.0)
             .with_current_metadata_offset(self.versions[broker.version].1.0 - 1)
-            .with_want_fence(broker.is_full)
+            .with_want_fence(lost.is_some() || !broker.is_ready)
             .with_want_shut_down(broker.is_leaving)
             .with_offline_log_dirs(lost.into_iter().collect());
         if self.decide(|draft| controller::heartbeat(draft, &request)).unwrap().should_shut_down {
-            // A stop in order, and the next start.
-            let broker = self.brokers.get_mut(&id).unwrap();
-            broker.log.synced = broker.log.records.len();
-            self.end(id, false);
-            self.start(id, true);
+            self.stop(id, true);
         }
+    }
+
+    pub(super) fn assign_directory(&mut self, id: i32, directory: DirectoryId) {
+        use kafka_protocol::messages::assign_replicas_to_dirs_request::{
+            DirectoryData, PartitionData, TopicData,
+        };
+        let topic =
+            TopicData::default().with_topic_id(self.topic.0).with_partitions(vec![PartitionData::default()]);
+        let request = AssignReplicasToDirsRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(self.brokers[&id].epoch.0)
+            .with_directories(vec![DirectoryData::default().with_id(directory.0).with_topics(vec![topic])]);
+        self.decide(|draft| controller::assign_replicas(draft, request)).unwrap();
     }
 
     pub(super) fn alter(
@@ -92,24 +133,15 @@ impl World {
         from: i32,
         epoch: BrokerEpoch,
         change: &IsrChange,
-    ) -> Result<PartitionImage, ResponseError> {
-        let state = |(id, epoch): &(BrokerId, BrokerEpoch)| {
-            BrokerState::default().with_broker_id(id.0.into()).with_broker_epoch(epoch.0)
-        };
-        let data = PartitionData::default()
-            .with_leader_epoch(change.leader_epoch.0)
-            .with_partition_epoch(change.partition_epoch)
-            .with_new_isr_with_epochs(change.isr.iter().map(state).collect());
-        let topic = TopicData::default().with_topic_id(self.topic.0).with_partitions(vec![data]);
+    ) -> alter_partition_response::PartitionData {
+        let topic = alter_partition_request::TopicData::default()
+            .with_topic_id(self.topic.0)
+            .with_partitions(vec![partition_data(0, change)]);
         let request = AlterPartitionRequest::default()
             .with_broker_id(from.into())
             .with_broker_epoch(epoch.0)
             .with_topics(vec![topic]);
-        let answer = self.decide(|draft| controller::alter_partition(draft, request));
-        let answer = answer.map_err(|refusal| refusal.error)?;
-        match ResponseError::try_from_code(answer.topics[0].partitions[0].error_code) {
-            None => Ok(self.partition()),
-            Some(error) => Err(error),
-        }
+        let mut response = self.decide(|draft| controller::alter_partition(draft, request)).unwrap();
+        response.topics[0].partitions.remove(0)
     }
 }

@@ -1,5 +1,6 @@
 //! A log as the simulation has it.
 
+use metadata::controller::LogEnd;
 use wire::ids::{LeaderEpoch, Offset};
 
 /// A record: the epoch that it was appended in, and what makes it different from all others.
@@ -17,6 +18,14 @@ pub(super) struct Log {
 impl Log {
     pub(super) fn end(&self) -> Offset {
         Offset(self.records.len() as i64)
+    }
+
+    pub(super) fn log_end(&self) -> LogEnd {
+        self.records.last().map_or(LogEnd::EMPTY, |(epoch, _)| LogEnd { epoch: *epoch, offset: self.end() })
+    }
+
+    pub(super) fn sync(&mut self) {
+        self.synced = self.records.len();
     }
 
     pub(super) fn begin_epoch(&mut self, epoch: LeaderEpoch, at: usize) {

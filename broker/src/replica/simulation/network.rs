@@ -1,13 +1,16 @@
 //! Messages between simulated brokers, and to their controller.
 
 use kafka_protocol::ResponseError;
-use metadata::PartitionImage;
+use kafka_protocol::messages::AssignReplicasToDirsRequest;
+use kafka_protocol::messages::alter_partition_response::PartitionData;
+use metadata::controller::assign_replicas;
 use rand::RngExt as _;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 
 use super::World;
 use super::log::Record;
 use crate::replica::isr::IsrChange;
+use crate::replica::isr_changer::response_event;
 use crate::replica::role::{Event, Following, Leadership, Role};
 
 #[derive(Clone, Debug)]
@@ -15,7 +18,8 @@ pub(super) enum Message {
     Fetch { from: i32, broker_epoch: BrokerEpoch, following: Following, end: usize, last: LeaderEpoch },
     Answer { to: i32, incarnation: u128, following: Following, end: usize, answer: Answer },
     Alter { from: i32, incarnation: u128, broker_epoch: BrokerEpoch, change: IsrChange },
-    Altered { to: i32, incarnation: u128, change: IsrChange, result: Result<PartitionImage, ResponseError> },
+    Altered { to: i32, incarnation: u128, change: IsrChange, result: PartitionData },
+    Report(AssignReplicasToDirsRequest),
 }
 
 impl Message {
@@ -26,6 +30,7 @@ impl Message {
                 [*id, following.leader.0].contains(&broker)
             }
             Self::Alter { from: id, .. } | Self::Altered { to: id, .. } => *id == broker,
+            Self::Report(request) => request.broker_id.0 == broker,
         }
     }
 }
@@ -37,6 +42,17 @@ pub(super) enum Answer {
 }
 
 impl World {
+    /// Delivers a message, unless it is lost or its broker is cut off. A leader retries AlterPartition for ever.
+    pub(super) fn transmit(&mut self, message: Message) {
+        let is_retried = matches!(message, Message::Alter { .. } | Message::Altered { .. });
+        let is_cut = self.cut_off.is_some_and(|id| message.concerns(id));
+        if is_cut && is_retried {
+            self.messages.push(message);
+        } else if !is_cut && (is_retried || self.random.random_bool(0.9)) {
+            self.deliver(message);
+        }
+    }
+
     pub(super) fn deliver(&mut self, message: Message) {
         match message {
             Message::Fetch { from, broker_epoch, following, end, last } => {
@@ -76,20 +92,13 @@ impl World {
                 if self.brokers[&to].incarnation != incarnation {
                     return;
                 }
-                let now = self.instant();
-                match result {
-                    Ok(partition) => {
-                        let (isr, partition_epoch) = (partition.isr, partition.partition_epoch);
-                        self.step(to, Event::IsrChanged { isr, partition_epoch });
-                    }
-                    Err(
-                        ResponseError::InvalidUpdateVersion
-                        | ResponseError::FencedLeaderEpoch
-                        | ResponseError::NewLeaderElected,
-                    ) => {}
-                    Err(_) => {
-                        self.step(to, Event::IsrRefused { partition_epoch: change.partition_epoch, now });
-                    }
+                if let Some(event) = response_event(&change, Some(&result), self.instant()) {
+                    self.step(to, event);
+                }
+            }
+            Message::Report(request) => {
+                if let Err(refusal) = self.decide(|draft| assign_replicas(draft, request)) {
+                    assert_eq!(refusal.error, ResponseError::StaleBrokerEpoch);
                 }
             }
         }
@@ -124,7 +133,7 @@ impl World {
                 let event =
                     Event::Fetched { replica, broker_epoch, from: at, start: Offset(0), eligible, now };
                 self.step(following.leader.0, event);
-                let count = self.random.random_range(0..4);
+                let count = self.random.random_range(0..12);
                 let log = &self.brokers[&following.leader.0].log;
                 let records = log.records.iter().skip(end).take(count).copied().collect();
                 Answer::Records(records, log.high_watermark)

@@ -1,0 +1,60 @@
+//! The eligible leader replicas (ELR) and the last known ELR of a partition (KIP-966).
+//!
+//! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A replica that leaves such
+//! an ISR therefore keeps every committed record, unless it loses data itself.
+
+use wire::ids::BrokerId;
+
+use crate::image::PartitionImage;
+
+/// Evidence that a replica no longer has all the records that it had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    /// After an unclean shutdown, records that were not synced may be gone.
+    Unsynced(BrokerId),
+    /// The log is gone.
+    Everything(BrokerId),
+}
+
+/// Before an election: moves replicas that have left the ISR to the ELR, and applies a loss.
+pub(super) fn track(before: &PartitionImage, next: &mut PartitionImage, has_elr: bool, loss: Option<Loss>) {
+    let was_complete = |broker: &BrokerId| before.isr.contains(broker) || next.eligible.contains(broker);
+    let outside = next.replicas.iter().copied().filter(|broker| !next.isr.contains(broker));
+    next.eligible = outside.filter(was_complete).collect();
+    if let Some(leader) = before.leader.filter(|_| next.isr.is_empty()) {
+        next.last_eligible.retain(|broker| *broker != leader);
+        next.last_eligible.insert(0, leader);
+    }
+    next.last_eligible.retain(|broker| next.replicas.contains(broker));
+    match loss {
+        Some(Loss::Unsynced(lost)) if has_elr => demote(next, |broker| broker == lost),
+        Some(Loss::Everything(lost)) => {
+            for members in [&mut next.isr, &mut next.eligible, &mut next.last_eligible] {
+                members.retain(|broker| *broker != lost);
+            }
+        }
+        Some(Loss::Unsynced(_)) | None => {}
+    }
+    // Without the feature, the last complete replica stays in the ISR.
+    if !has_elr && next.isr.is_empty() {
+        let mut last_leader_first = next.last_eligible.iter().chain(&next.eligible);
+        next.isr.extend(last_leader_first.find(|broker| next.eligible.contains(broker)));
+    }
+}
+
+/// Moves members of the ELR to the last known ELR, from which only unclean recovery elects.
+pub(super) fn demote(partition: &mut PartitionImage, which: impl Fn(BrokerId) -> bool) {
+    for broker in partition.eligible.extract_if(.., |broker| which(*broker)) {
+        if !partition.last_eligible.contains(&broker) {
+            partition.last_eligible.push(broker);
+        }
+    }
+}
+
+/// Empties both sets if the ISR is large enough to commit records without their members.
+pub(super) fn prune(partition: &mut PartitionImage, min_isr: usize) {
+    let PartitionImage { isr, eligible, last_eligible, .. } = partition;
+    let stays = |broker: &BrokerId| isr.len() < min_isr && !isr.contains(broker);
+    eligible.retain(stays);
+    last_eligible.retain(|broker| stays(broker) && (isr.is_empty() || !eligible.contains(broker)));
+}

@@ -1,0 +1,110 @@
+//! A broker's report of missing logs, and of the log ends of partitions without a leader.
+//!
+//! The report travels as a tagged field of an otherwise empty AssignReplicasToDirs request, which Apache Kafka's
+//! controller accepts and ignores.
+
+use kafka_protocol::messages::AssignReplicasToDirsRequest;
+use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId};
+use wire::records::schema::{Field, Layout, SchemaError};
+
+/// The feature with which a broker's registration announces that it sends reports. It is never finalized.
+pub const LOG_REPORT_FEATURE: &str = "plimsoll.log.report.version";
+
+/// Far above Kafka's own tags. Another encoding needs another tag.
+const TAG: i32 = 10_966;
+const LAYOUT: Layout = Layout { version: 0, flexible: true };
+
+/// The end of a log, ordered as in Raft: first by the epoch of the last record, then by length.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogEnd {
+    /// The leader epoch of the last record.
+    pub epoch: LeaderEpoch,
+    /// The offset after the last record.
+    pub offset: Offset,
+}
+
+impl LogEnd {
+    /// The end of a log that never had a record.
+    pub const EMPTY: Self = Self { epoch: LeaderEpoch::NONE, offset: Offset(0) };
+}
+
+/// The state of a replica's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogState {
+    /// The log does not exist.
+    Missing,
+    /// The log may exist, but cannot be opened.
+    Unreadable,
+    /// The log is open.
+    Open(LogEnd),
+}
+
+impl LogState {
+    pub(super) fn end(self) -> Option<LogEnd> {
+        match self {
+            Self::Missing => Some(LogEnd::EMPTY),
+            Self::Unreadable => None,
+            Self::Open(end) => Some(end),
+        }
+    }
+}
+
+/// The report on one replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogReport {
+    /// The topic.
+    pub topic: TopicId,
+    /// The partition index.
+    pub partition: i32,
+    /// The partition's leader epoch as the broker knows it. A log end is valid in that epoch only.
+    pub leader_epoch: LeaderEpoch,
+    /// The state of the log.
+    pub state: LogState,
+}
+
+impl LogReport {
+    /// Builds the request that replaces all earlier reports of this broker.
+    #[must_use]
+    pub fn request(broker: BrokerId, epoch: BrokerEpoch, reports: Vec<Self>) -> AssignReplicasToDirsRequest {
+        let mut field = Vec::new();
+        reports.encode(LAYOUT, &mut field);
+        AssignReplicasToDirsRequest::default()
+            .with_broker_id(broker.0.into())
+            .with_broker_epoch(epoch.0)
+            .with_unknown_tagged_field(TAG, field.into())
+    }
+
+    pub(super) fn read(request: &AssignReplicasToDirsRequest) -> Result<Option<Vec<Self>>, SchemaError> {
+        request.unknown_tagged_fields.get(&TAG).map(|field| Vec::decode(LAYOUT, &mut &**field)).transpose()
+    }
+}
+
+impl Field for LogReport {
+    fn encode(&self, layout: Layout, out: &mut Vec<u8>) {
+        self.topic.encode(layout, out);
+        self.partition.encode(layout, out);
+        self.leader_epoch.encode(layout, out);
+        let (kind, end): (i8, _) = match self.state {
+            LogState::Open(end) => (0, end),
+            LogState::Missing => (1, LogEnd::EMPTY),
+            LogState::Unreadable => (2, LogEnd::EMPTY),
+        };
+        kind.encode(layout, out);
+        end.epoch.encode(layout, out);
+        end.offset.encode(layout, out);
+    }
+
+    fn decode(layout: Layout, input: &mut &[u8]) -> Result<Self, SchemaError> {
+        let topic = Field::decode(layout, input)?;
+        let partition = Field::decode(layout, input)?;
+        let leader_epoch = Field::decode(layout, input)?;
+        let kind = i8::decode(layout, input)?;
+        let end = LogEnd { epoch: Field::decode(layout, input)?, offset: Field::decode(layout, input)? };
+        let state = match kind {
+            0 => LogState::Open(end),
+            1 => LogState::Missing,
+            _ => LogState::Unreadable,
+        };
+        Ok(Self { topic, partition, leader_epoch, state })
+    }
+}

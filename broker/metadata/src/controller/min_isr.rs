@@ -1,0 +1,132 @@
+//! `min.insync.replicas` as the controller counts it.
+//!
+//! The ELR is safe only while the controller's value is no higher than the leader's. The controller therefore takes it
+//! from the metadata alone, which both see, and never from a properties file.
+
+use kafka_protocol::ResponseError;
+use wire::ids::{BrokerId, TopicId, TopicName};
+use wire::records::metadata::{ConfigRecord, PartitionChangeRecord};
+
+use super::draft::{Draft, Refusal};
+use super::eligibility::demote;
+use super::partition::Election;
+use crate::image::{ConfigResource, MetadataImage, PartitionImage, TopicImage};
+
+pub(super) const MIN_ISR: &str = "min.insync.replicas";
+pub(super) const ELR_FEATURE: &str = "eligible.leader.replicas.version";
+const CLUSTER: ConfigResource = ConfigResource::Broker(None);
+
+pub(super) fn has_elr(image: &MetadataImage) -> bool {
+    image.feature(ELR_FEATURE) > 0
+}
+
+/// The smallest ISR with which any of `replicas` might commit records as the leader.
+pub(super) fn min_isr(image: &MetadataImage, topic: &str, replicas: &[BrokerId]) -> usize {
+    if !has_elr(image) {
+        return 1;
+    }
+    let value = |resource| image.config(&resource, MIN_ISR);
+    let (own, cluster) = (value(ConfigResource::Topic(topic.into())), value(CLUSTER));
+    let of_broker = |broker: &BrokerId| {
+        let value = own.or_else(|| value(ConfigResource::Broker(Some(*broker)))).or(cluster);
+        value.and_then(|value| value.parse().ok()).unwrap_or(1)
+    };
+    replicas.iter().map(of_broker).fold(replicas.len(), usize::min).max(1)
+}
+
+impl Draft<'_> {
+    /// Refuses the changes that would let brokers disagree on the value.
+    pub(super) fn check_min_isr(&self, resource: &ConfigResource, is_removal: bool) -> Result<(), Refusal> {
+        let message = match resource {
+            _ if !has_elr(self.image()) => return Ok(()),
+            // Older releases accepted a value for one broker, and it must be possible to remove it.
+            ConfigResource::Broker(Some(_)) if is_removal && self.has_min_isr(resource) => return Ok(()),
+            ConfigResource::Broker(Some(_)) => {
+                "min.insync.replicas cannot be altered for one broker while ELR is enabled: set it for a topic or as \
+                 the default of all brokers"
+            }
+            ConfigResource::Broker(None) if is_removal => {
+                "the cluster-wide min.insync.replicas cannot be removed while ELR is enabled: give it a value"
+            }
+            _ => return Ok(()),
+        };
+        Err(Refusal::new(ResponseError::InvalidConfig, message))
+    }
+
+    /// Makes this controller's static value the cluster-wide one, unless there is one, and removes per-broker values.
+    pub(super) fn unify_min_isr(&mut self) {
+        let record = |resource: &ConfigResource, value| ConfigRecord {
+            resource_type: resource.kind(),
+            resource_name: resource.name(),
+            name: MIN_ISR.to_owned(),
+            value,
+        };
+        if !self.has_min_isr(&CLUSTER) {
+            let inherited = self.rules.topic_config(self.image(), "", MIN_ISR);
+            self.push(record(&CLUSTER, Some(inherited.as_deref().unwrap_or("1").trim().to_owned())));
+        }
+        for broker in self.brokers_with_min_isr() {
+            self.push(record(&broker, None));
+        }
+    }
+
+    /// Updates the partitions, of one topic or of all, whose value is no longer the one in `before`.
+    pub(super) fn min_isr_changed(&mut self, before: &MetadataImage, only: Option<&TopicName>) {
+        let changed = self.topic_partitions_where(|topic, partition| {
+            let value = |image| (has_elr(image), min_isr(image, topic.name.as_str(), &partition.replicas));
+            only.is_none_or(|name| *name == topic.name) && value(before) != value(self.image())
+        });
+        for (topic_id, partition_id) in changed {
+            // Without a leader nothing is committed under the new value, so that ELR stays valid.
+            let is_changed = self.change_partition(topic_id, partition_id, Election::Needed, |partition| {
+                let has_leader = partition.leader.is_some();
+                demote(partition, |_| has_leader);
+            });
+            // A new partition epoch keeps the leader from shrinking the ISR before it has seen the new value.
+            if !is_changed {
+                self.push(PartitionChangeRecord { topic_id, partition_id, ..Default::default() });
+            }
+        }
+    }
+
+    /// Demotes the ELRs that an older release derived from a value which their leaders may not have shared. No
+    /// cluster-wide value is made up, because it would override, and could lower, the one in the brokers' files.
+    pub(super) fn review_inherited_min_isr(&mut self) {
+        if !has_elr(self.image()) || (self.has_min_isr(&CLUSTER) && self.brokers_with_min_isr().is_empty()) {
+            return;
+        }
+        tracing::warn!(
+            "min.insync.replicas may differ between brokers, so fewer replicas stay eligible to lead; set the value that \
+             the brokers use as the cluster-wide default, then remove any dynamic per-broker values"
+        );
+        let doubtful = self.topic_partitions_where(|topic, partition| {
+            !partition.eligible.is_empty()
+                && partition.isr.len() + partition.eligible.len() > 1
+                && !self.has_min_isr(&ConfigResource::Topic(topic.name.clone()))
+        });
+        for (topic, index) in doubtful {
+            self.change_partition(topic, index, Election::Needed, |partition| demote(partition, |_| true));
+        }
+    }
+
+    fn has_min_isr(&self, resource: &ConfigResource) -> bool {
+        self.image().config(resource, MIN_ISR).is_some()
+    }
+
+    fn brokers_with_min_isr(&self) -> Vec<ConfigResource> {
+        let brokers = self.image().configured().filter(|it| matches!(it, ConfigResource::Broker(Some(_))));
+        brokers.filter(|broker| self.has_min_isr(broker)).cloned().collect()
+    }
+
+    fn topic_partitions_where(
+        &self,
+        which: impl Fn(&TopicImage, &PartitionImage) -> bool,
+    ) -> Vec<(TopicId, i32)> {
+        let mut found = Vec::new();
+        for topic in self.image().topics() {
+            let partitions = topic.partitions.iter().filter(|(_, partition)| which(topic, partition));
+            found.extend(partitions.map(|(index, _)| (topic.id, *index)));
+        }
+        found
+    }
+}

@@ -1,0 +1,144 @@
+//! Unclean recovery (KIP-966): when no replica is known to be complete, the longest log leads.
+
+use std::cmp::Reverse;
+
+use wire::ids::{BrokerId, DirectoryId, TopicId};
+
+use super::draft::Draft;
+use super::eligibility::Loss;
+use super::log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
+use super::partition::Election;
+use crate::image::PartitionImage;
+
+/// The replicas of a partition that no member of the ISR or ELR can lead.
+pub(super) struct Recovery<'a> {
+    pub(super) draft: &'a Draft<'a>,
+    pub(super) id: (TopicId, i32),
+    pub(super) partition: &'a PartitionImage,
+}
+
+impl Recovery<'_> {
+    /// The replica with the longest log, once every log that matters has been reported.
+    pub(super) fn winner(&self) -> Option<BrokerId> {
+        let Self { draft, partition, .. } = *self;
+        if partition.replicas.len() == 1 {
+            return self.best_available();
+        }
+        if self.awaits_complete_replica() {
+            return None;
+        }
+        if !self.required().all(|broker| draft.reports_logs(broker)) {
+            return self.last_known_leader();
+        }
+        let is_about_to_report = |broker: &BrokerId| {
+            draft.reports_logs(*broker)
+                && draft.sessions.is_alive(*broker, draft.now)
+                && self.state(*broker).is_none()
+        };
+        if self.required().any(|broker| self.end(broker).is_none())
+            || partition.replicas.iter().any(is_about_to_report)
+        {
+            return None;
+        }
+        let longest = partition.replicas.iter().filter_map(|broker| self.end(*broker)).max();
+        self.best_available().filter(|broker| self.end(*broker) == longest)
+    }
+
+    /// The replica with the longest reported log among those that can lead now. The last leader wins a tie.
+    pub(super) fn best_available(&self) -> Option<BrokerId> {
+        let replicas = self.partition.last_eligible.iter().chain(&self.partition.replicas).copied();
+        let available = replicas.filter(|broker| self.draft.can_lead(self.partition, *broker));
+        // A log that has not been reported yet cannot be shorter than an empty one.
+        available.min_by_key(|broker| {
+            let end = self.end(*broker);
+            (end == Some(LogEnd::EMPTY), Reverse(end))
+        })
+    }
+
+    /// Kafka's rule, for brokers that do not report their logs.
+    fn last_known_leader(&self) -> Option<BrokerId> {
+        let last = *self.partition.last_eligible.first()?;
+        (self.complete().next().is_none() && self.draft.can_lead(self.partition, last)).then_some(last)
+    }
+
+    fn complete(&self) -> impl Iterator<Item = BrokerId> + Clone {
+        self.partition.isr.iter().chain(&self.partition.eligible).copied()
+    }
+
+    /// A damaged replica is not awaited, because it may need a leader to repair itself from.
+    fn awaits_complete_replica(&self) -> bool {
+        self.complete().any(|broker| !self.may_be_damaged(broker))
+    }
+
+    fn may_be_damaged(&self, broker: BrokerId) -> bool {
+        self.partition.directory_of(broker) == Some(DirectoryId::LOST)
+    }
+
+    /// The replicas that were last complete. If all of those are wiped or damaged, any other may have the most.
+    fn required(&self) -> impl Iterator<Item = BrokerId> {
+        let last_complete = self.complete().chain(self.partition.last_eligible.iter().copied());
+        let needs_all = last_complete.clone().all(|broker| self.may_be_damaged(broker));
+        self.partition.replicas.iter().copied().filter(move |broker| {
+            last_complete.clone().any(|member| member == *broker)
+                || (needs_all && self.draft.image().broker(*broker).is_some())
+        })
+    }
+
+    fn state(&self, broker: BrokerId) -> Option<LogState> {
+        let report = self.draft.sessions.log_report(broker, self.id)?;
+        (report.leader_epoch == self.partition.leader_epoch).then_some(report.state)
+    }
+
+    fn end(&self, broker: BrokerId) -> Option<LogEnd> {
+        self.state(broker)?.end()
+    }
+
+    /// The required replicas that will not report unless an operator starts or repairs their brokers.
+    fn blockers(&self) -> Vec<BrokerId> {
+        let blocks = |broker: &BrokerId| {
+            !self.draft.sessions.is_alive(*broker, self.draft.now)
+                || self.state(*broker) == Some(LogState::Unreadable)
+        };
+        self.required().filter(blocks).collect()
+    }
+}
+
+impl Draft<'_> {
+    /// Whether a broker sends log reports. Apache Kafka's brokers and older releases do not.
+    pub(super) fn reports_logs(&self, broker: BrokerId) -> bool {
+        let broker = self.image().broker(broker);
+        broker.is_some_and(|broker| broker.features.iter().any(|feature| feature.name == LOG_REPORT_FEATURE))
+    }
+
+    /// Stores a broker's reports and holds the elections that were waiting for them.
+    pub(super) fn apply_log_reports(&mut self, broker: BrokerId, mut reports: Vec<LogReport>) {
+        reports.retain(|report| {
+            let partition = self.image().partition(report.topic, report.partition);
+            partition.is_some_and(|partition| partition.replicas.contains(&broker))
+        });
+        let is_changed = self.sessions.replace_log_reports(broker, &reports);
+        // A broker reports missing logs before it asks to be unfenced. Later, the report is a delayed duplicate.
+        let is_fenced = self.image().broker(broker).is_some_and(|broker| broker.fenced);
+        for LogReport { topic, partition, state, .. } in reports {
+            let loss = (is_fenced && state == LogState::Missing).then_some(Loss::Everything(broker));
+            self.change_losing(topic, partition, Election::Needed, loss, |_| {});
+            if is_changed {
+                self.warn_if_blocked(topic, partition);
+            }
+        }
+    }
+
+    fn warn_if_blocked(&self, topic: TopicId, index: i32) {
+        let Some(partition) = self.image().partition(topic, index) else { return };
+        let recovery = Recovery { draft: self, id: (topic, index), partition };
+        let brokers = recovery.blockers();
+        if !recovery.awaits_complete_replica() && !brokers.is_empty() {
+            tracing::warn!(
+                partition = %format_args!("{}-{index}", self.topic_name(topic)),
+                ?brokers,
+                "no leader until these brokers are back with their log directories: they may hold acknowledged \
+                 records that the other replicas lack"
+            );
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Elections after the ISR has become empty.
+
+use kafka_protocol::ResponseError;
+use metadata::controller::{self, LogState};
+use wire::ids::DirectoryId;
+
+use crate::cluster::{Cluster, MIN_ISR, TOPIC, directory, ends_at, ids};
+
+#[test]
+fn an_eligible_replica_is_awaited_after_the_last_leader_crashed() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.stop(&[3, 2, 1]);
+    assert_eq!(ids(&cluster.partition().eligible), [1, 2]);
+    assert_eq!(ids(&cluster.partition().last_eligible), [1]);
+    cluster.start_unclean(1);
+    cluster.report(1, ends_at(0, 5));
+    assert_eq!(cluster.leader(), None);
+    cluster.start_clean(2);
+    assert_eq!((cluster.leader(), cluster.partition().recovering), (Some(2), false));
+}
+
+#[test]
+fn the_longest_log_leads_after_every_eligible_replica_crashed() {
+    for (second, leader) in [(ends_at(1, 6), 2), (ends_at(1, 5), 1), (ends_at(0, 9), 1)] {
+        let mut cluster = Cluster::new(&[1, 2, 3]);
+        cluster.stop(&[3, 2, 1]);
+        cluster.start_unclean(2);
+        cluster.start_unclean(1);
+        cluster.report(1, ends_at(1, 5));
+        assert_eq!(cluster.leader(), None);
+        cluster.report(2, second);
+        assert_eq!((cluster.leader(), cluster.partition().recovering), (Some(leader), true));
+    }
+}
+
+#[test]
+fn every_replica_is_awaited_after_the_last_complete_one_lost_its_log() {
+    for is_forced in [false, true] {
+        let mut cluster = Cluster::new(&[1, 2, 3]);
+        cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
+        cluster.stop(&[3, 2, 1]);
+        cluster.register(1, true, &[directory(1)]).unwrap();
+        cluster.report(1, LogState::Missing);
+        cluster.unfence(1);
+        cluster.start_clean(3);
+        cluster.report(3, ends_at(0, 4));
+        assert_eq!(cluster.elect(0), Err(ResponseError::PreferredLeaderNotAvailable));
+        assert_eq!(cluster.elect(7), Err(ResponseError::InvalidRequest));
+        assert_eq!(cluster.leader(), None);
+        if is_forced {
+            cluster.elect(1).unwrap();
+        } else {
+            cluster.start_clean(2);
+            cluster.report(2, ends_at(0, 5));
+        }
+        assert_eq!(cluster.leader(), Some(if is_forced { 3 } else { 2 }));
+    }
+}
+
+#[test]
+fn without_reports_the_last_known_leader_leads_unless_its_disk_was_replaced() {
+    for (disk, leader) in [(directory(1), 1), (directory(11), 2)] {
+        let mut cluster = Cluster::new(&[1, 2]);
+        cluster.has_kafka_brokers = true;
+        cluster.stop(&[2, 1]);
+        cluster.register(1, false, &[disk]).unwrap();
+        cluster.unfence(1);
+        cluster.assign(1, disk);
+        cluster.start_unclean(2);
+        assert_eq!(cluster.leader(), Some(leader));
+    }
+}
+
+#[test]
+fn a_replica_that_was_reported_lost_leads_again_when_it_is_back() {
+    for replicas in [&[1][..], &[1, 2]] {
+        let mut cluster = Cluster::new(replicas);
+        cluster.stop(&[2]);
+        cluster.assign(1, DirectoryId::LOST);
+        assert_eq!(cluster.leader(), None);
+        cluster.assign(1, directory(1));
+        assert_eq!((cluster.leader(), cluster.partition().recovering), (Some(1), false));
+    }
+}
+
+#[test]
+fn only_an_equally_long_log_replaces_a_damaged_last_leader() {
+    for (offset, leader) in [(4, None), (5, Some(2))] {
+        let mut cluster = Cluster::new(&[1, 2]);
+        cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
+        cluster.set_isr(&[1]).unwrap();
+        cluster.assign(1, DirectoryId::LOST);
+        cluster.report(1, ends_at(0, 5));
+        cluster.report(2, ends_at(0, offset));
+        assert_eq!(cluster.leader(), leader);
+    }
+}
+
+#[test]
+fn malformed_requests_are_refused() {
+    let mut cluster = Cluster::new(&[1, 2]);
+    assert_eq!(cluster.set_isr(&[1, 1]), Err(ResponseError::InvalidRequest));
+    let recovering = cluster.proposal(&[1]).with_leader_recovery_state(1);
+    assert_eq!(cluster.propose(recovering), Err(ResponseError::InvalidRequest));
+    for directories in [&[DirectoryId::LOST][..], &[directory(5), directory(5)]] {
+        assert_eq!(cluster.register(5, false, directories), Err(ResponseError::InvalidRegistration));
+    }
+    let mut report = cluster.report_request(1, LogState::Missing);
+    report.unknown_tagged_fields.values_mut().for_each(|field| field.truncate(9));
+    let refusal = cluster.decide(|draft| controller::assign_replicas(draft, report)).unwrap_err();
+    assert_eq!(refusal.error, ResponseError::InvalidRequest);
+}

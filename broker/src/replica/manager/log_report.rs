@@ -1,0 +1,196 @@
+//! Reports missing logs and log ends to the controller, so that it does not elect a replica that has lost records.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use metadata::controller::{LogEnd, LogReport, LogState};
+use metadata::{MetadataImage, PartitionImage};
+use storage::{DirectoryStatus, PartitionLog, State};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
+
+use super::ReplicaManager;
+use crate::lifecycle::{Controllers, Standing};
+
+/// The shortest time between two reports.
+const BACKOFF: Duration = Duration::from_millis(100);
+/// The controller keeps reports in memory only, so they are repeated for its successor.
+const REPEAT: Duration = Duration::from_secs(1);
+
+/// A broker's logs, as far as reports are concerned.
+pub(in crate::replica) trait LocalLogs {
+    /// The state of a replica's log; `None` while the replica leads or follows, since its log can still grow.
+    fn state(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState>;
+}
+
+/// The report at start-up: replicas that the controller counts on, but whose logs are gone.
+pub(in crate::replica) fn missing(
+    image: &MetadataImage,
+    me: BrokerId,
+    logs: &impl LocalLogs,
+) -> Vec<LogReport> {
+    let mut reports = collect(image, me, logs, |partition| {
+        [&partition.isr, &partition.eligible, &partition.last_eligible].iter().any(|set| set.contains(&me))
+    });
+    reports.retain(|report| report.state == LogState::Missing);
+    reports
+}
+
+/// The report while running: the logs of replicated partitions without a leader.
+pub(in crate::replica) fn leaderless(
+    image: &MetadataImage,
+    me: BrokerId,
+    logs: &impl LocalLogs,
+) -> Vec<LogReport> {
+    collect(image, me, logs, |partition| needs_report(partition, me))
+}
+
+fn needs_report(partition: &PartitionImage, me: BrokerId) -> bool {
+    partition.leader.is_none() && partition.replicas.len() > 1 && partition.replicas.contains(&me)
+}
+
+fn collect(
+    image: &MetadataImage,
+    me: BrokerId,
+    logs: &impl LocalLogs,
+    which: impl Fn(&PartitionImage) -> bool,
+) -> Vec<LogReport> {
+    let mut reports = Vec::new();
+    for topic in image.topics() {
+        let partitions = topic.partitions.iter().filter(|(_, partition)| which(partition));
+        reports.extend(partitions.filter_map(|(index, partition)| {
+            let topic_partition = TopicPartition { topic: topic.name.clone(), partition: *index };
+            let id = TopicIdPartition { topic_id: topic.id, topic_partition };
+            let state = logs.state(&id, partition.directory_of(me)?)?;
+            Some(LogReport {
+                topic: topic.id,
+                partition: *index,
+                leader_epoch: partition.leader_epoch,
+                state,
+            })
+        }));
+    }
+    reports
+}
+
+/// The logs in this broker's directories.
+struct StoredLogs<'a> {
+    manager: &'a ReplicaManager,
+    /// Includes the logs that could not be opened.
+    names: HashSet<TopicPartition>,
+    directories: Vec<DirectoryStatus>,
+}
+
+impl<'a> StoredLogs<'a> {
+    fn new(manager: &'a ReplicaManager) -> Self {
+        let (names, directories) = (manager.logs.names().into_iter().collect(), manager.logs.directories());
+        Self { manager, names, directories }
+    }
+
+    /// Whether a log that was not found may be in a directory that cannot be listed. No empty log replaces it then.
+    fn may_be_offline(&self, assigned: DirectoryId) -> bool {
+        let is_offline = |directory: &DirectoryStatus| directory.state == State::Offline;
+        match assigned {
+            DirectoryId::UNASSIGNED | DirectoryId::MIGRATING => false,
+            DirectoryId::LOST => self.directories.iter().any(is_offline),
+            id => match self.directories.iter().find(|directory| directory.id == Some(id)) {
+                Some(directory) => is_offline(directory),
+                None => self.directories.iter().any(|directory| directory.id.is_none()),
+            },
+        }
+    }
+}
+
+impl LocalLogs for StoredLogs<'_> {
+    fn state(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState> {
+        let name = &id.topic_partition;
+        let replica = self.manager.get(name.topic.as_str(), name.partition);
+        if replica.is_some_and(|replica| replica.following().is_some() || replica.leading(|_| ()).is_some()) {
+            return None;
+        }
+        Some(match self.manager.logs.get(name) {
+            Some(log) if log.topic_id() == id.topic_id => LogState::Open(log_end(&log)),
+            None if self.names.contains(name) || self.may_be_offline(assigned) => LogState::Unreadable,
+            _ => LogState::Missing,
+        })
+    }
+}
+
+fn log_end(log: &PartitionLog) -> LogEnd {
+    let offset = log.end_offset();
+    if offset == Offset(0) {
+        return LogEnd::EMPTY;
+    }
+    // A log that retention has emptied has no last record, but keeps its last epoch.
+    let epoch = log.epoch_at(offset.plus(-1)).or_else(|| log.latest_epoch());
+    LogEnd { epoch: epoch.unwrap_or(LeaderEpoch::NONE), offset }
+}
+
+/// The sender of a broker's reports.
+pub(super) struct LogReporter {
+    pub(super) manager: Arc<ReplicaManager>,
+    pub(super) controllers: Arc<Controllers>,
+    pub(super) standing: watch::Receiver<Standing>,
+}
+
+impl LogReporter {
+    /// Waits until the metadata shows this process's registration, then reports missing logs; `None` on shutdown.
+    ///
+    /// Both must precede the first role and the first new log. Older metadata may still name this broker as the leader
+    /// of a log that it has lost, and an empty log in place of a missing one would look intact after another restart.
+    pub(super) async fn report_start(&mut self) -> Option<()> {
+        let epoch = self.standing.wait_for(|standing| standing.epoch.is_some()).await.ok()?.epoch?;
+        let mut metadata = self.manager.metadata.clone();
+        let registered = metadata.wait_for(|it| it.offset.0 > epoch.0 && it.offset >= it.committed);
+        let image = Arc::clone(&registered.await.ok()?.image);
+        let reports = missing(&image, self.manager.node_id(), &StoredLogs::new(&self.manager));
+        for report in &reports {
+            let topic = image.topic_by_id(report.topic).map(|topic| topic.name.as_str());
+            tracing::warn!(
+                topic,
+                partition = report.partition,
+                "the log of a replica that was in sync is missing"
+            );
+        }
+        while !reports.is_empty() && !self.send(reports.clone()).await {
+            tokio::time::sleep(BACKOFF).await;
+        }
+        Some(())
+    }
+
+    /// Reports log ends for as long as a partition has no leader.
+    pub(super) async fn run(self) {
+        let (mut metadata, me) = (self.manager.metadata.clone(), self.manager.node_id());
+        let (mut sent, mut sent_at) = (Vec::new(), Instant::now());
+        loop {
+            let image = Arc::clone(&metadata.borrow_and_update().image);
+            if image.topics().any(|topic| topic.partitions.values().any(|it| needs_report(it, me))) {
+                let reports = leaderless(&image, me, &StoredLogs::new(&self.manager));
+                if (reports != sent || sent_at.elapsed() >= REPEAT) && self.send(reports.clone()).await {
+                    (sent, sent_at) = (reports, Instant::now());
+                }
+            } else if metadata.changed().await.is_err() {
+                return;
+            }
+            tokio::time::sleep(BACKOFF).await;
+        }
+    }
+
+    /// Returns whether the controller accepted the reports.
+    async fn send(&self, reports: Vec<LogReport>) -> bool {
+        let Some(epoch) = self.standing.borrow().epoch else { return false };
+        let error =
+            match self.controllers.call(LogReport::request(self.manager.node_id(), epoch, reports)).await {
+                Ok(response) => {
+                    ResponseError::try_from_code(response.error_code).map(|error| error.to_string())
+                }
+                Err(error) => Some(error.to_string()),
+            };
+        error
+            .inspect(|error| tracing::debug!(error, "cannot report logs to the controller; retrying"))
+            .is_none()
+    }
+}

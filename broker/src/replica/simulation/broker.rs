@@ -1,0 +1,168 @@
+//! A simulated broker: the real role around a simulated log.
+
+use metadata::MetadataImage;
+use metadata::controller::{LogReport, LogState};
+use metadata::image::ConfigResource;
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use uuid::Uuid;
+use wire::ids::{BrokerEpoch, BrokerId, DirectoryId, Offset, TopicIdPartition};
+
+use super::log::Log;
+use super::network::Message;
+use super::{MIN_ISR, TOPIC, World};
+use crate::replica::manager::assignment;
+use crate::replica::manager::log_report::{self, LocalLogs};
+use crate::replica::role::{Event, Leadership, Outcome, Role};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Disk {
+    #[default]
+    Online,
+    /// Reported through OfflineLogDirs.
+    Full,
+    /// Reported through AssignReplicasToDirs.
+    Stalled,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Broker {
+    pub(super) is_alive: bool,
+    /// It has reported missing logs, and takes roles.
+    pub(super) is_ready: bool,
+    pub(super) is_leaving: bool,
+    pub(super) stopped_cleanly: bool,
+    /// It has lost its log, and the controller cannot know yet.
+    pub(super) has_unreported_loss: bool,
+    pub(super) has_log: bool,
+    pub(super) disk: Disk,
+    pub(super) directory: Uuid,
+    pub(super) incarnation: u128,
+    pub(super) epoch: BrokerEpoch,
+    /// The version of the metadata that it has applied.
+    pub(super) version: usize,
+    pub(super) role: Role,
+    pub(super) log: Log,
+    static_min_isr: usize,
+}
+
+impl Broker {
+    pub(super) fn new(random: &mut StdRng) -> Self {
+        let directory = Uuid::from_u128(random.random());
+        Self { directory, static_min_isr: random.random_range(1..=3), ..Self::default() }
+    }
+
+    pub(super) fn remove_log(&mut self) {
+        (self.has_log, self.log, self.role) = (false, Log::default(), Role::default());
+    }
+
+    fn min_isr(&self, me: BrokerId, image: &MetadataImage) -> usize {
+        use ConfigResource::{Broker, Topic};
+        let levels = [Topic(TOPIC.into()), Broker(Some(me)), Broker(None)];
+        let dynamic = levels.iter().find_map(|level| image.config(level, MIN_ISR));
+        dynamic.map_or(self.static_min_isr, |value| value.parse().unwrap())
+    }
+}
+
+impl LocalLogs for Broker {
+    fn state(&self, _: &TopicIdPartition, _: DirectoryId) -> Option<LogState> {
+        let state = if self.has_log { LogState::Open(self.log.log_end()) } else { LogState::Missing };
+        matches!(self.role, Role::Idle | Role::Impaired(_)).then_some(state)
+    }
+}
+
+impl World {
+    /// Starts a process, unless the controller still has a session with the previous one.
+    pub(super) fn start(&mut self, id: i32) {
+        if self.register(id) {
+            self.trace(format_args!("broker {id} has started"));
+            let version = self.versions.len() - 1;
+            let broker = self.broker(id);
+            (broker.is_alive, broker.stopped_cleanly, broker.version) = (true, false, version);
+        }
+    }
+
+    pub(super) fn stop(&mut self, id: i32, cleanly: bool) {
+        self.trace(format_args!("broker {id} stops, cleanly: {cleanly}"));
+        let broker = self.broker(id);
+        (broker.is_alive, broker.is_ready, broker.is_leaving) = (false, false, false);
+        (broker.role, broker.disk, broker.stopped_cleanly) = (Role::default(), Disk::Online, cleanly);
+        broker.incarnation += 1;
+        if cleanly {
+            broker.log.sync();
+        }
+    }
+
+    pub(super) fn step(&mut self, id: i32, event: Event) {
+        let broker = self.broker(id);
+        let Outcome { high_watermark, propose, .. } = broker.role.transition(event);
+        if let Some(Offset(moved)) = high_watermark {
+            broker.log.high_watermark = broker.log.high_watermark.max(moved as usize);
+        }
+        if let Some(change) = propose {
+            let (incarnation, broker_epoch) = (broker.incarnation, broker.epoch);
+            self.messages.push(Message::Alter { from: id, incarnation, broker_epoch, change });
+        }
+        self.acknowledge();
+    }
+
+    pub(super) fn apply_metadata(&mut self, id: i32, version: usize) {
+        let (me, now, image) = (BrokerId(id), self.instant(), self.versions[version].0.clone());
+        self.broker(id).version = version;
+        if !self.brokers[&id].is_ready {
+            let missing = log_report::missing(&image, me, &self.brokers[&id]);
+            self.deliver(Message::Report(LogReport::request(me, self.brokers[&id].epoch, missing)));
+            let broker = self.broker(id);
+            (broker.is_ready, broker.has_unreported_loss) = (true, false);
+        }
+        let Some(partition) = image.partition(self.topic, 0) else { return };
+        let Some(assigned) = partition.directory_of(me) else { return self.broker(id).remove_log() };
+        let Broker { disk, directory, .. } = self.brokers[&id];
+        let directory = if disk == Disk::Stalled { DirectoryId::LOST } else { DirectoryId(directory) };
+        if directory != assigned {
+            self.assign_directory(id, directory);
+        }
+        if disk != Disk::Online {
+            return;
+        }
+        let broker = self.broker(id);
+        broker.has_log = true;
+        let epoch = broker.role.leadership().map(Leadership::epoch);
+        if partition.leader == Some(me) && epoch.is_none_or(|epoch| epoch < partition.leader_epoch) {
+            broker.log.begin_epoch(partition.leader_epoch, broker.log.records.len());
+        }
+        let (end, high_watermark) = (broker.log.end(), Offset(broker.log.high_watermark as i64));
+        let assignment = assignment(partition, broker.min_isr(me, &image));
+        self.step(id, Event::Assigned { me, assignment, end, high_watermark, now });
+    }
+
+    pub(super) fn report_logs(&mut self, id: i32) {
+        let broker = &self.brokers[&id];
+        let reports = log_report::leaderless(&self.versions[broker.version].0, BrokerId(id), broker);
+        if broker.is_ready && !reports.is_empty() {
+            self.messages.push(Message::Report(LogReport::request(BrokerId(id), broker.epoch, reports)));
+        }
+    }
+
+    /// Appends a record. It counts as acknowledged once the high watermark has passed it.
+    pub(super) fn produce(&mut self, id: i32) {
+        let now = self.instant();
+        let broker = self.brokers.get_mut(&id).unwrap();
+        let Some(epoch) = broker.role.leadership().map(Leadership::epoch) else { return };
+        let first = *self.leaders.entry(epoch).or_insert(id);
+        assert_eq!(first, id, "two brokers take records in epoch {epoch}");
+        self.next_record += 1;
+        self.produced.push((id, epoch, broker.log.records.len(), self.next_record));
+        broker.log.append((epoch, self.next_record));
+        let end = broker.log.end();
+        self.step(id, Event::Appended { end, now });
+    }
+
+    pub(super) fn fetch(&mut self, id: i32) {
+        let broker = &self.brokers[&id];
+        if let Role::Follower(following) = broker.role {
+            let (end, last, broker_epoch) = (broker.log.records.len(), broker.log.latest(), broker.epoch);
+            self.messages.push(Message::Fetch { from: id, broker_epoch, following, end, last });
+        }
+    }
+}

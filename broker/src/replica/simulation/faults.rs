@@ -1,0 +1,128 @@
+//! Faults and their repair. A fault destroys records only if another replica still has them.
+
+use metadata::MetadataImage;
+use metadata::image::ConfigResource;
+use rand::RngExt as _;
+use storage::{DirectoryUnavailable, State};
+use uuid::Uuid;
+use wire::ids::BrokerId;
+
+use super::broker::Disk;
+use super::{MIN_ISR, TOPIC, World};
+use crate::replica::role::Event;
+
+impl World {
+    pub(super) fn inject_fault(&mut self, id: i32) {
+        let broker = &self.brokers[&id];
+        let (is_alive, is_online) = (broker.is_alive, broker.is_ready && broker.disk == Disk::Online);
+        match self.random.random_range(0..12) {
+            0..8 if !is_alive => self.wipe(id),
+            0..2 => self.crash(id),
+            2 => {
+                self.crash(id);
+                self.wipe(id);
+            }
+            3 => {
+                self.crash(id);
+                self.lose_unsynced(id);
+            }
+            4 | 5 => self.broker(id).is_leaving = true,
+            6 if is_online => self.impair(id, Disk::Full),
+            7 if is_online => self.impair(id, Disk::Stalled),
+            8 | 9 => self.cut_off = Some(id),
+            10 => self.activate_controller(),
+            11 => {
+                self.partition().isr.clone().into_iter().for_each(|replica| self.crash(replica.0));
+                self.lose_unsynced(id);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn repair(&mut self, id: i32) {
+        self.cut_off.take_if(|cut_off| *cut_off == id);
+        if !self.brokers[&id].is_alive {
+            self.start(id);
+        } else if std::mem::take(&mut self.broker(id).disk) == Disk::Full {
+            assert!(self.register(id));
+        }
+    }
+
+    /// Whether the controller may be counting on records that are gone. No rule makes it safe to remove replicas then.
+    pub(super) fn has_hidden_loss(&self) -> bool {
+        self.lost_power.is_some() || self.brokers.values().any(|broker| broker.has_unreported_loss)
+    }
+
+    fn crash(&mut self, id: i32) {
+        self.stop(id, false);
+        let epoch = self.brokers[&id].epoch;
+        if self.random.random_bool(0.5) {
+            self.decide(|draft| draft.fence_dead(BrokerId(id), epoch));
+        }
+    }
+
+    fn impair(&mut self, id: i32, disk: Disk) {
+        self.trace(format_args!("broker {id}: disk is {disk:?}"));
+        self.broker(id).disk = disk;
+        let why = DirectoryUnavailable { path: "/d".into(), state: State::Saturated, reason: "fault".into() };
+        self.step(id, Event::Impaired(why));
+    }
+
+    /// Replaces the disk of a stopped broker, or removes only the partition's directory.
+    fn wipe(&mut self, id: i32) {
+        if self.lost_power.is_some()
+            || !self.partition().replicas.iter().any(|other| self.backs_up(*other, id))
+        {
+            return;
+        }
+        let new_disk = self.random.random_bool(0.5).then(|| Uuid::from_u128(self.random.random()));
+        self.trace(format_args!("broker {id} loses its log, new disk: {}", new_disk.is_some()));
+        let broker = self.broker(id);
+        broker.remove_log();
+        broker.has_unreported_loss = true;
+        if let Some(directory) = new_disk {
+            (broker.directory, broker.stopped_cleanly) = (directory, false);
+        }
+    }
+
+    /// A power loss. KIP-966 tolerates `min.insync.replicas` - 1 of them at a time.
+    fn lose_unsynced(&mut self, id: i32) {
+        let (partition, image) = (self.partition(), &self.versions.last().unwrap().0);
+        let mut complete = partition.isr.iter().chain(&partition.eligible);
+        if self.brokers[&id].is_alive
+            || self.has_hidden_loss()
+            || partition.is_reassigning()
+            || !partition.replicas.contains(&BrokerId(id))
+            || !tolerates_power_loss(image)
+            || !complete.any(|other| self.backs_up(*other, id))
+        {
+            return;
+        }
+        let log = &mut self.brokers.get_mut(&id).unwrap().log;
+        let kept = self.random.random_range(log.synced..=log.records.len());
+        log.truncate(kept);
+        self.trace(format_args!("broker {id} loses power and keeps {kept} records"));
+        self.lost_power = Some(id);
+    }
+
+    /// Whether `other` stays a replica, and has all that was or may yet be acknowledged on the strength of `id`'s copy.
+    fn backs_up(&self, other: BrokerId, id: i32) -> bool {
+        let is_assigned = |image: &MetadataImage| {
+            image.partition(self.topic, 0).is_some_and(|partition| partition.replicas.contains(&other))
+        };
+        let mut in_flight = self.produced.iter().filter(|(.., at, record)| self.has(id, *at, *record));
+        other.0 != id
+            && !self.partition().removing.contains(&other)
+            && self.versions[self.brokers[&other.0].version..].iter().all(|(image, _)| is_assigned(image))
+            && self.has_all(other.0)
+            && in_flight.all(|(.., at, record)| self.has(other.0, *at, *record))
+    }
+}
+
+fn tolerates_power_loss(image: &MetadataImage) -> bool {
+    let own = image.config(&ConfigResource::Topic(TOPIC.into()), MIN_ISR);
+    let has_overrides = image.configured().any(|it| matches!(it, ConfigResource::Broker(Some(_))));
+    let inherited = image.config(&ConfigResource::Broker(None), MIN_ISR).filter(|_| !has_overrides);
+    image.feature("eligible.leader.replicas.version") > 0
+        && own.or(inherited).is_some_and(|value| value != "1")
+}

@@ -1,0 +1,54 @@
+//! The checks after every step.
+
+use wire::ids::{BrokerId, Offset};
+
+use super::World;
+
+impl World {
+    pub(super) fn has(&self, id: i32, at: usize, record: u64) -> bool {
+        self.brokers[&id].log.records.get(at).is_some_and(|found| found.1 == record)
+    }
+
+    pub(super) fn has_all(&self, id: i32) -> bool {
+        self.acknowledged.iter().all(|(at, record)| self.has(id, *at, *record))
+    }
+
+    /// Acknowledges the records that their leader has committed.
+    pub(super) fn acknowledge(&mut self) {
+        for (id, epoch, at, record) in std::mem::take(&mut self.produced) {
+            let Some(leader) = self.brokers[&id].role.leadership().filter(|it| it.epoch() == epoch) else {
+                continue;
+            };
+            if leader.high_watermark() > Offset(at as i64) {
+                self.trace(format_args!("broker {id} acknowledges offset {at} in epoch {epoch}"));
+                let other = self.acknowledged.insert(at, record);
+                assert_eq!(other, None, "two records were acknowledged at offset {at}");
+            } else {
+                self.produced.push((id, epoch, at, record));
+            }
+        }
+    }
+
+    pub(super) fn check(&mut self) {
+        let partition = self.partition();
+        let is_kept = partition.replicas.iter().any(|id| self.has_all(id.0));
+        assert!(is_kept, "no replica has every acknowledged record");
+        assert!(partition.leader.is_none_or(|leader| partition.isr.contains(&leader)));
+        // The controller learns of lost records only when their broker is back.
+        for (set, members) in [("ISR", &partition.isr), ("ELR", &partition.eligible)] {
+            for BrokerId(id) in members.iter().filter(|id| self.brokers[&id.0].is_ready) {
+                assert!(self.has_all(*id), "broker {id} is in the {set}, and lacks acknowledged records");
+            }
+        }
+        let is_in_sync = |id: &i32| self.brokers[id].is_ready && partition.isr.contains(&BrokerId(*id));
+        self.lost_power = self.lost_power.filter(|id| !is_in_sync(id));
+    }
+
+    pub(super) fn has_converged(&self) -> bool {
+        let partition = self.partition();
+        let Some(leader) = partition.leader else { return false };
+        let log = |id: &BrokerId| &self.brokers[&id.0].log.records;
+        !partition.is_reassigning()
+            && partition.replicas.iter().all(|id| partition.isr.contains(id) && log(id) == log(&leader))
+    }
+}
