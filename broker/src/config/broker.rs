@@ -85,6 +85,8 @@ keys! {
     log_dir_ballast_bytes: i64 = "log.dir.ballast.bytes", Long(0), Some("41943040"), ReadOnly;
     /// What to do at start-up with a log directory that has no room for its ballast and was not saturated before.
     log_dir_ballast_startup_failure: String = "log.dir.ballast.startup.failure", OneOf(&["shutdown", "saturate"]), Some("shutdown"), ReadOnly;
+    /// Milliseconds that one disk operation may take before its directory counts as stalled and gives up leadership.
+    log_dir_stall_timeout_ms: i64 = "log.dir.stall.timeout.ms", Long(1), Some("20000"), ReadOnly;
     /// In a saturated directory, delete old segments before a new one is made.
     log_roll_delete_first: bool = "log.roll.delete.first", Boolean, Some("true"), ReadOnly;
     /// Threads that open and recover the logs of one directory at start-up.
