@@ -9,6 +9,7 @@ mod group;
 mod key;
 mod levels;
 mod node;
+mod security;
 mod topic;
 
 pub use broker::{BROKER, BrokerConfig};
@@ -17,4 +18,5 @@ pub use group::{GROUP, check_group, duration_of, group_key};
 pub use key::{ConfigError, Key, Kind, Properties, Update};
 pub use levels::{Entry, Levels, Setting, Source, broker_key};
 pub use node::{Endpoint, NodeConfig, Voter};
+pub(crate) use security::check_enforced;
 pub use topic::{TOPIC, TopicKey, inherited};

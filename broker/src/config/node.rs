@@ -87,6 +87,8 @@ impl NodeConfig {
         for endpoint in listeners.iter().chain(&controller_listeners) {
             check_plaintext(config, &endpoint.listener)?;
         }
+        // A node without the controller role connects through this listener.
+        controller_names.first().map_or(Ok(()), |name| check_plaintext(config, name))?;
         let advertised =
             endpoints("advertised.listeners", config.advertised_listeners.as_deref().unwrap_or_default())?;
         let inter_broker_listener = match &config.inter_broker_listener_name {
@@ -160,14 +162,15 @@ fn voters(given: &[String]) -> Result<Vec<Voter>, ConfigError> {
 /// Other protocols than PLAINTEXT are refused: silently serving a listener without encryption would be worse.
 fn check_plaintext(config: &BrokerConfig, listener: &str) -> Result<(), ConfigError> {
     let map = &config.listener_security_protocol_map;
-    let protocol = map.iter().filter_map(|entry| entry.split_once(':')).find(|(name, _)| *name == listener);
+    let mut entries = map.iter().filter_map(|entry| entry.split_once(':'));
+    let protocol = entries.rfind(|(name, _)| name.trim().eq_ignore_ascii_case(listener));
     // Kafka takes PLAINTEXT for a controller listener that the map does not name, as long as the map is its default.
     let protocol = match protocol {
         Some((_, protocol)) => protocol,
         None if config.controller_listener_names.iter().any(|name| name == listener) => "PLAINTEXT",
         None => "",
     };
-    if protocol == "PLAINTEXT" {
+    if protocol.trim().eq_ignore_ascii_case("PLAINTEXT") {
         return Ok(());
     }
     let allowed =
@@ -202,6 +205,16 @@ mod tests {
         assert_eq!(node.listeners[0].address(), "0.0.0.0:9092");
         assert_eq!(node.controller_listeners[0].to_string(), "CONTROLLER://localhost:9093");
         assert_eq!(node.controllers, ["localhost:9093"]);
+    }
+
+    #[test]
+    fn a_secured_controller_listener_is_never_used_as_plaintext() {
+        let map = ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,controller : SSL");
+        let voters = ("controller.quorum.voters", "2@localhost:9093");
+        let broker_only = [map, voters, ("process.roles", "broker"), ("listeners", "PLAINTEXT://:9092")];
+        for entries in [&[map][..], &broker_only] {
+            assert_eq!(read(entries).unwrap_err().key, map.0);
+        }
     }
 
     #[test]

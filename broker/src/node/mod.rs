@@ -20,7 +20,7 @@ use wire::ids::BrokerId;
 
 use crate::api::{FollowerSessions, Sessions};
 use crate::broker::Broker;
-use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, Properties};
+use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, Properties, check_enforced};
 use crate::coordinators::{CoordinatorConfig, Coordinators};
 use crate::lifecycle::{AdvertisedListener, Lifecycle, LifecycleConfig, Standing};
 use crate::metrics::BrokerCollector;
@@ -47,10 +47,18 @@ pub enum StartError {
     #[error(transparent)]
     Listener(#[from] ListenerError),
     /// A directory's identity cannot be read.
-    #[error(transparent)]
+    #[error(
+        "cannot identify a log directory. Check its disk and permissions; if meta.properties is damaged, restore \
+         it from a backup, or rewrite it with version=1, this node.id and the cluster's existing cluster.id"
+    )]
     MetaProperties(#[from] MetaPropertiesError),
     /// No directory says which cluster this is.
-    #[error("no log directory is formatted: run `plimsoll format -c FILE -t $(plimsoll random-uuid)` first")]
+    #[error(
+        "no log directory is formatted: none has a meta.properties. If this node ran before, check log.dirs and \
+         that its disks are mounted. For a new node, a replaced disk or a lost meta.properties, run `plimsoll \
+         format -c FILE -t CLUSTER_ID` with the id that the cluster's other nodes have; only a new cluster \
+         needs a new id"
+    )]
     Unformatted,
     /// The log directories cannot be used.
     #[error(transparent)]
@@ -110,9 +118,10 @@ impl Node {
     /// See [`StartError`].
     pub async fn start(properties: Properties) -> Result<Self, StartError> {
         let begun = Instant::now();
+        check_enforced(&properties)?;
         let config = BrokerConfig::read(&properties)?;
         let node = NodeConfig::read(&config)?;
-        let cluster_id = cluster_id(&config).ok_or(StartError::Unformatted)?;
+        let cluster_id = cluster_id(&config)?;
         let admission = Admission::new(settings::limits(&config));
         let mut registry = Registry::with_prefix("plimsoll");
         let mut controller = None;
@@ -303,10 +312,17 @@ pub fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
 }
 
 /// The cluster that the log directories were formatted for.
-fn cluster_id(config: &BrokerConfig) -> Option<String> {
-    // A directory that cannot be read may be broken: the storage decides what becomes of it.
-    let identity = |directory: PathBuf| MetaProperties::read(&directory).ok().flatten();
-    directories(config).into_iter().find_map(identity).map(|identity| identity.cluster_id)
+fn cluster_id(config: &BrokerConfig) -> Result<String, StartError> {
+    let mut first_error = None;
+    for directory in directories(config) {
+        match MetaProperties::read(&directory) {
+            Ok(Some(identity)) => return Ok(identity.cluster_id),
+            Ok(None) => tracing::warn!(path = %directory.display(), "directory has no meta.properties"),
+            // If another directory is readable, the storage decides what becomes of this one.
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    Err(first_error.map_or(StartError::Unformatted, Into::into))
 }
 
 /// Where clients are told to connect: what is configured, else where the listener is bound.

@@ -7,6 +7,7 @@ pub mod frame;
 pub mod guard;
 pub mod ids;
 pub mod messages;
+pub mod properties;
 pub mod records;
 pub mod request;
 pub mod share;

@@ -49,7 +49,7 @@ impl MetaProperties {
     pub fn read(directory: &Path) -> Result<Option<Self>, MetaPropertiesError> {
         let path = directory.join(FILE);
         let Some(content) = io::read(&path)? else { return Ok(None) };
-        let parsed = parse(&String::from_utf8_lossy(&content));
+        let parsed = parse(&content);
         parsed.map(Some).map_err(|(key, reason)| MetaPropertiesError::Damaged { path, key, reason })
     }
 
@@ -89,19 +89,17 @@ pub(super) fn append_id(directory: &Path, id: DirectoryId) -> Result<(), FileErr
     file.sync()
 }
 
-fn parse(text: &str) -> Result<MetaProperties, (&'static str, &'static str)> {
-    let value = |key: &'static str| {
-        let entries =
-            text.lines().filter(|line| !line.starts_with(['#', '!'])).filter_map(|line| line.split_once('='));
-        let found = entries.map(|(name, value)| (name.trim(), value.trim())).find(|(name, _)| *name == key);
-        // Java escapes a few characters that may be in a cluster's id.
-        found.map(|(_, value)| value.replace('\\', ""))
-    };
+fn parse(content: &[u8]) -> Result<MetaProperties, (&'static str, &'static str)> {
+    if content.is_empty() {
+        return Err(("version", "is missing: the file is empty"));
+    }
+    let properties = wire::properties::parse(content);
+    let value = |key: &str| properties.get(key).cloned();
     let required = |key| value(key).ok_or((key, "is missing"));
     if required("version")? != "1" {
         return Err((
             "version",
-            "is not 1: format the directory with Kafka 3.0 or later, or with `plimsoll format`",
+            "is not 1 (version 0 is ZooKeeper mode: migrate to KRaft with Apache Kafka first)",
         ));
     }
     Ok(MetaProperties {

@@ -230,7 +230,7 @@ pub(crate) fn sync_folder(path: &Path) -> Result<(), FileError> {
 
 /// A small file's content; `None` when there is no such file.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
-    let file = match DiskFile::open(path.to_owned()) {
+    let file = match DiskFile::open_with("open", path.to_owned(), OFlags::RDONLY, 0) {
         Ok(file) => file,
         Err(error) if is_not_found(&error) => return Ok(None),
         Err(error) => return Err(error),
