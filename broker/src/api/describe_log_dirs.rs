@@ -64,7 +64,7 @@ fn describe(directory: DirectoryStatus, logs: Vec<Described>) -> DescribeLogDirs
         is_cordoned: directory.cordoned.unwrap_or_default(),
         ..DescribeLogDirsResult::default()
     };
-    if matches!(directory.state, State::Offline | State::Detached) {
+    if directory.stalled || matches!(directory.state, State::Offline | State::Detached) {
         return DescribeLogDirsResult { error_code: ResponseError::KafkaStorageError.code(), ..result };
     }
     let mut topics: BTreeMap<TopicName, Vec<DescribeLogDirsPartition>> = BTreeMap::new();

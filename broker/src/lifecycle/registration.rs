@@ -240,8 +240,9 @@ impl Registrar {
     fn directories(&mut self) -> Directories {
         let me = self.config.node_id;
         let directories = self.directories.borrow_and_update();
-        let known = directories.iter().filter_map(|directory| Some((directory.id?, directory.state)));
-        let (usable, impaired): (Vec<_>, Vec<_>) = known.partition(|(_, state)| state.accepts_appends());
+        let known = directories.iter().filter_map(|directory| Some((directory.id?, directory)));
+        let (usable, impaired): (Vec<_>, Vec<_>) =
+            known.partition(|(_, status)| status.unavailable().is_none());
         let ids = |directories: Vec<(DirectoryId, _)>| directories.into_iter().map(|(id, _)| id).collect();
         let (mut usable, impaired): (HashSet<_>, HashSet<_>) = (ids(usable), ids(impaired));
         let can_lead = !usable.is_empty();

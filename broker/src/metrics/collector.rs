@@ -8,7 +8,7 @@ use metadata::{Holds, Movement};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
 use prometheus_client::metrics::MetricType;
-use storage::{DirectoryStatus, State};
+use storage::DirectoryStatus;
 
 use crate::broker::Broker;
 use crate::server::Admission;
@@ -104,14 +104,10 @@ fn encode_directories(encoder: &mut DescriptorEncoder<'_>, directories: &[Direct
         MetricType::Gauge,
     )?;
     for directory in directories {
-        for (state, name) in [
-            (State::Online, "online"),
-            (State::Saturated, "saturated"),
-            (State::Offline, "offline"),
-            (State::Detached, "detached"),
-        ] {
+        let current = directory.state_name();
+        for name in ["online", "saturated", "offline", "detached", "stalled"] {
             let label = StateLabel { path: directory.path.display().to_string(), state: name };
-            states.encode_family(&label)?.encode_gauge(&i64::from(directory.state == state))?;
+            states.encode_family(&label)?.encode_gauge(&i64::from(current == name))?;
         }
     }
     type Measure = (&'static str, &'static str, fn(&DirectoryStatus) -> u64);

@@ -4,12 +4,10 @@ use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::StartError;
-use crate::lifecycle::Standing;
 use crate::metrics::{Health, serve};
 
 /// `/metrics` and `/health`, while they are served.
@@ -20,19 +18,10 @@ pub(super) struct ServedMetrics {
 }
 
 impl ServedMetrics {
-    /// A node without a broker is well as long as it answers.
-    pub(super) async fn start(
-        address: &str,
-        registry: Registry,
-        standing: Option<watch::Receiver<Standing>>,
-    ) -> Result<Self, StartError> {
+    pub(super) async fn start(address: &str, registry: Registry, health: Health) -> Result<Self, StartError> {
         let listener = TcpListener::bind(address).await;
         let listener =
             listener.map_err(|source| StartError::Metrics { address: address.to_owned(), source })?;
-        let health: Health = Arc::new(move || match standing.as_ref().map(|standing| *standing.borrow()) {
-            Some(standing) if !standing.can_serve() => Err(format!("the broker is {:?}", standing.state)),
-            _ => Ok(()),
-        });
         let stop = CancellationToken::new();
         let serving = tokio::spawn(serve(listener, Arc::new(registry), health, stop.clone()));
         Ok(Self { stop, serving })

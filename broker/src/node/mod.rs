@@ -1,6 +1,7 @@
 //! One node: starts the parts that its roles need, in order, and stops them the other way round.
 
 mod controller;
+mod health;
 mod metrics;
 mod settings;
 mod settings_watch;
@@ -121,7 +122,7 @@ impl Node {
         check_enforced(&properties)?;
         let config = BrokerConfig::read(&properties)?;
         let node = NodeConfig::read(&config)?;
-        let cluster_id = cluster_id(&config)?;
+        let cluster_id = cluster_id(&config)?.ok_or(StartError::Unformatted)?;
         let admission = Admission::new(settings::limits(&config));
         let mut registry = Registry::with_prefix("plimsoll");
         let mut controller = None;
@@ -144,8 +145,8 @@ impl Node {
         }
         let mut metrics = None;
         if let Some(address) = metrics_address {
-            let standing = broker.as_ref().map(|running| running.lifecycle.standing());
-            metrics = Some(ServedMetrics::start(&address, registry, standing).await?);
+            let health = health::probe(broker.as_ref());
+            metrics = Some(ServedMetrics::start(&address, registry, health).await?);
         }
         tracing::info!(cluster = cluster_id, listeners = ?addresses, took = ?begun.elapsed(), "started");
         Ok(Self { cluster_id, addresses, controller, broker, metrics })
@@ -212,6 +213,7 @@ impl RunningBroker {
             listeners.push(Listener::bind(&endpoint.listener, &endpoint.address(), sockets).await?);
         }
         let logs = LogManager::start(settings::storage(&config, &cluster_id, defaults.clone())).await?;
+        logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
         let (ready, is_ready) = watch::channel(false);
         let lifecycle = LifecycleConfig {
             node_id: BrokerId(config.node_id),
@@ -312,17 +314,17 @@ pub fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
 }
 
 /// The cluster that the log directories were formatted for.
-fn cluster_id(config: &BrokerConfig) -> Result<String, StartError> {
+fn cluster_id(config: &BrokerConfig) -> Result<Option<String>, MetaPropertiesError> {
     let mut first_error = None;
     for directory in directories(config) {
         match MetaProperties::read(&directory) {
-            Ok(Some(identity)) => return Ok(identity.cluster_id),
+            Ok(Some(identity)) => return Ok(Some(identity.cluster_id)),
             Ok(None) => tracing::warn!(path = %directory.display(), "directory has no meta.properties"),
             // If another directory is readable, the storage decides what becomes of this one.
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Err(first_error.map_or(StartError::Unformatted, Into::into))
+    first_error.map_or(Ok(None), Err)
 }
 
 /// Where clients are told to connect: what is configured, else where the listener is bound.

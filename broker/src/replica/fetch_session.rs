@@ -38,6 +38,11 @@ impl FetchSession {
         self.told.is_empty() && self.changed.is_empty()
     }
 
+    /// Whether the leader has the partition in this session.
+    pub(super) fn contains(&self, key: Key) -> bool {
+        self.told.contains_key(&key)
+    }
+
     /// Begins anew: what the leader knows is uncertain. The next request ends the last session there.
     pub(super) fn restart(&mut self) {
         *self = Self { id: self.id, ..Self::default() };

@@ -10,6 +10,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use wire::client::{CallError, Client, ConnectError};
 use wire::ids::BrokerId;
@@ -94,6 +95,7 @@ impl Fetchers {
                 busy_until: Instant::now(),
                 swept: Instant::now(),
                 client: None,
+                blocked: JoinSet::new(),
             };
             spawn(fetcher.run().boxed());
             added
@@ -118,14 +120,16 @@ struct Fetcher {
     session: FetchSession,
     busy_until: Instant,
     swept: Instant,
-    client: Option<Client>,
+    client: Option<Arc<Client>>,
+    /// Appends that wait for a blocked disk. Their partitions are left out of the session until they complete.
+    blocked: JoinSet<(Copy, bool)>,
 }
 
 impl Fetcher {
     async fn run(mut self) {
         let mut failures = 0;
         loop {
-            if self.copies.is_empty() {
+            if self.copies.is_empty() && self.blocked.is_empty() {
                 self.client = None;
                 match self.added.recv().await {
                     Some(partition) => self.add(partition),
@@ -199,6 +203,12 @@ impl Fetcher {
         while let Ok(partition) = self.added.try_recv() {
             self.add(partition);
         }
+        while let Some(Ok((copy, taken))) = self.blocked.try_join_next() {
+            // The partition may have been added again, in a newer leader epoch.
+            if !self.copies.contains_key(&copy.key()) {
+                self.reschedule(copy, taken);
+            }
+        }
         let now = Instant::now();
         if now > self.swept + SWEEP {
             self.sweep();
@@ -211,7 +221,7 @@ impl Fetcher {
         let client = match self.client.take() {
             Some(client) => client,
             None => {
-                let client = self.connect().await?;
+                let client = Arc::new(self.connect().await?);
                 self.begin_session();
                 client
             }
@@ -293,40 +303,56 @@ impl Fetcher {
     }
 
     /// Appends what came, to all partitions at once.
-    async fn take(&mut self, response: FetchResponse, leader: &Client) {
+    async fn take(&mut self, response: FetchResponse, leader: &Arc<Client>) {
         let answers = response.responses.into_iter().flat_map(|topic| {
             let id = topic.topic_id;
             topic.partitions.into_iter().map(move |partition| ((id, partition.partition_index), partition))
         });
-        let throttle = &self.throttles.follower;
-        let taken = answers.filter_map(|(key, answer)| {
+        let appends = answers.filter_map(|(key, answer)| {
             let mut copy = self.copies.remove(&key)?;
+            let log = copy.partition.log().clone();
+            let (leader, throttles) = (Arc::clone(leader), Arc::clone(&self.throttles));
+            let mut append = Box::pin(async move {
+                let taken = copy.take(answer, &leader, &throttles.follower).await;
+                (copy, taken)
+            });
             Some(async move {
-                let taken = copy.take(answer, leader, throttle).await;
-                (key, copy, taken)
+                tokio::select! {
+                    biased;
+                    done = &mut append => Ok(done),
+                    () = log.writes_blocked() => Err((key, append)),
+                }
             })
         });
-        let taken = join_all(taken.collect::<Vec<_>>()).await;
-        for (key, mut copy, taken) in taken {
-            let now = Instant::now();
-            copy.failures = if taken { 0 } else { copy.failures + 1 };
-            let rests_until = match copy.failures.checked_sub(1) {
-                Some(failures) => Some(now + self.pause(failures)),
-                None => copy.held_back(&self.throttles.follower, now),
-            };
-            let (follows, has_moved) = (copy.follows(), copy.has_moved());
-            if follows {
-                self.copies.insert(key, copy);
-            }
-            match rests_until.filter(|_| follows) {
-                Some(until) => {
+        for outcome in join_all(appends.collect::<Vec<_>>()).await {
+            match outcome {
+                Ok((copy, taken)) => self.reschedule(copy, taken),
+                Err((key, append)) => {
                     self.session.forget(key);
-                    self.resting.insert((until, key));
+                    self.blocked.spawn(append);
                 }
-                None if !follows => self.session.forget(key),
-                None if has_moved => self.want(key),
-                None => {}
             }
+        }
+    }
+
+    /// Decides when a partition is fetched next, after its response was applied (`taken`) or has failed.
+    fn reschedule(&mut self, mut copy: Copy, taken: bool) {
+        let (key, now) = (copy.key(), Instant::now());
+        if !copy.follows() {
+            return self.session.forget(key);
+        }
+        copy.failures = if taken { 0 } else { copy.failures + 1 };
+        let paused_until = match copy.failures.checked_sub(1) {
+            Some(failures) => Some(now + self.pause(failures)),
+            None => copy.held_back(&self.throttles.follower, now),
+        };
+        let has_moved = copy.has_moved();
+        self.copies.insert(key, copy);
+        if let Some(until) = paused_until {
+            self.session.forget(key);
+            self.resting.insert((until, key));
+        } else if has_moved || !self.session.contains(key) {
+            self.want(key);
         }
     }
 }

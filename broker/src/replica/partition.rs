@@ -253,7 +253,7 @@ impl Partition {
         origin: Origin,
         acks: Acks,
     ) -> Result<Appending, ReplicaError> {
-        let arriving = Arc::clone(&self.appends).read_owned().await;
+        let arriving = self.log.unless_stalled(Arc::clone(&self.appends).read_owned()).await?;
         let epoch = self.admit(acks)?;
         if only.is_some_and(|only| only != epoch) {
             return Err(ReplicaError::NotLeader);
@@ -265,10 +265,11 @@ impl Partition {
             }
             drop(arriving);
         };
-        let appended = self.log.queue_leader(batches, epoch, origin, arrived).await?;
+        let appended =
+            self.log.unless_stalled(self.log.queue_leader(batches, epoch, origin, arrived)).await??;
         let leader = Arc::clone(self);
         let committed = async move {
-            let appended = appended.await?;
+            let appended = leader.log.unless_stalled(appended).await??;
             if let Acks::All(deadline) = acks {
                 leader.committed(appended.last_offset, epoch, deadline).await?;
             }

@@ -85,7 +85,12 @@ impl<'a> Sender<'a> {
         while !transfer.is_over() {
             // A reader that is slow is waited for here, not on the threads of the directories.
             self.writer.as_ref().async_io(Interest::WRITABLE, || is_writable(&socket)).await?;
-            transfer.go_on(&socket).await??;
+            let sent = transfer.go_on(&socket).await;
+            if sent.is_err() {
+                // A blocked I/O thread still holds the socket, so closing it would not end the connection.
+                let _ = rustix::net::shutdown(&socket, rustix::net::Shutdown::Both);
+            }
+            sent??;
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Kafka's logs on disk, and log directories that survive being full.
 
+mod activity;
 mod clock;
 mod config;
 mod directory;

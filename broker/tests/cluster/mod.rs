@@ -67,15 +67,25 @@ impl Cluster {
         let cluster_id = uuid_to_string(random_uuid());
         let mut cluster = Self { members: Vec::new(), controller: String::new() };
         for id in 1..=brokers {
-            let disk = QuotaDir::builder().quota(ROOMY).build().unwrap();
-            let (cluster_id, directory_id) = (cluster_id.clone(), Some(DirectoryId::random()));
-            let identity = MetaProperties { cluster_id, node_id: BrokerId(id), directory_id };
-            identity.write(disk.path()).unwrap();
-            let extra = extra(id).into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-            cluster.members.push(Member { id, disk, node: None, extra });
-            cluster.start_member(id).await;
+            cluster.add_member(id, &cluster_id, extra(id)).await;
         }
         cluster
+    }
+
+    /// Formats a disk and starts a broker on it.
+    pub async fn add_member(&mut self, id: i32, cluster_id: &str, extra: Vec<(&'static str, String)>) {
+        let disk = QuotaDir::builder().quota(ROOMY).build().unwrap();
+        let (cluster_id, directory_id) = (cluster_id.to_owned(), Some(DirectoryId::random()));
+        MetaProperties { cluster_id, node_id: BrokerId(id), directory_id }.write(disk.path()).unwrap();
+        let extra = extra.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
+        self.members.push(Member { id, disk, node: None, extra });
+        self.start_member(id).await;
+    }
+
+    /// The address of a running member's client listener.
+    pub fn address(&self, id: i32) -> std::net::SocketAddr {
+        let member = self.members.iter().find(|member| member.id == id).unwrap();
+        member.node.as_ref().unwrap().addresses()[0].1
     }
 
     pub fn member(&mut self, id: i32) -> &mut Member {
@@ -133,9 +143,7 @@ impl Cluster {
 
     /// Connects to a member.
     pub async fn client(&self, id: i32) -> Client {
-        let member = self.members.iter().find(|member| member.id == id).unwrap();
-        let address = member.node.as_ref().unwrap().addresses()[0].1;
-        Client::connect(address, "test").await.unwrap()
+        Client::connect(self.address(id), "test").await.unwrap()
     }
 
     async fn any_client(&self) -> Client {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, PartitionData};
-use storage::StoredRecords;
+use storage::{PartitionError, StoredRecords};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use wire::ids::{LeaderEpoch, Offset};
@@ -163,13 +163,19 @@ impl Fetch {
         if from >= upto || (bytes_max == 0 && total > 0) {
             return Ok((answer, StoredRecords::default()));
         }
-        let records =
-            log.find(from, bytes_max, upto, total == 0).await.map_err(|error| error.response_error())?;
-        let aborted = match self.reader {
-            Reader::Committed => Some(log.aborted_transactions(from, upto).await),
-            _ => None,
+        let read = async {
+            let records = log.find(from, bytes_max, upto, total == 0).await?;
+            let aborted = match self.reader {
+                Reader::Committed => Some(log.aborted_transactions(from, upto).await?),
+                _ => None,
+            };
+            Ok::<_, PartitionError>((records, aborted))
         };
-        let aborted = aborted.transpose().map_err(|error| error.response_error())?;
+        // The next fetch tries this partition again. The others in this one must not wait for its disk.
+        let Some(read) = log.unless_reads_blocked(read).await else {
+            return Ok((answer, StoredRecords::default()));
+        };
+        let (records, aborted) = read.map_err(|error| error.response_error())?;
         let aborted = aborted.map(|aborted| {
             let transaction = |aborted: storage::AbortedTransaction| {
                 AbortedTransaction::default()

@@ -84,7 +84,7 @@ pub struct Report {
 pub struct Directory {
     /// Its path, as configured.
     pub path: PathBuf,
-    /// `online`, `saturated`, `detached` or `offline`.
+    /// `online`, `saturated`, `stalled`, `detached` or `offline`.
     pub state: String,
     /// Why it is not online.
     pub reason: Option<String>,

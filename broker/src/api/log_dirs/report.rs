@@ -34,8 +34,8 @@ fn directory(broker: &Broker, status: DirectoryStatus) -> Directory {
         .collect();
     detached.sort_by(|a, b| a.partition.cmp(&b.partition));
     Directory {
-        state: status.state.to_string(),
-        reason: status.reason.as_deref().map(str::to_owned),
+        state: status.state_name(),
+        reason: status.unavailable().map(|unavailable| unavailable.reason.to_string()),
         total_bytes: status.total_bytes,
         usable_bytes: status.usable_bytes,
         ballast_bytes: status.ballast_bytes,

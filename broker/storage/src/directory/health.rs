@@ -56,7 +56,7 @@ impl LogDirectory {
     ) -> Result<T, DirectoryUnavailable> {
         for attempt in 1.. {
             self.admit(access)?;
-            let error = match work() {
+            let error = match self.stall.activity.track(&mut work) {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
@@ -104,7 +104,7 @@ impl LogDirectory {
 
     /// What an I/O error means, now.
     pub(super) fn event_of(&self, error: &FileError) -> Event {
-        space::event_of(error, Space::of(&self.path))
+        space::event_of(error, self.stall.activity.track(|| Space::of(&self.path)))
     }
 
     /// Held while the state and the ballast change, for as long as the disk takes: only the directory's threads take it.
@@ -165,8 +165,9 @@ impl LogDirectory {
 
     /// Looks how much space there is.
     pub(crate) fn look(&self) -> Option<Space> {
-        let space = Space::of(&self.path).ok()?;
-        let ballast_bytes = self.ballast.held_bytes();
+        let (space, ballast_bytes) =
+            self.stall.activity.track(|| (Space::of(&self.path), self.ballast.held_bytes()));
+        let space = space.ok()?;
         self.statuses.send_if_modified(|all| {
             if let Some(status) = all.get_mut(self.index) {
                 status.total_bytes = space.total_bytes;

@@ -8,6 +8,8 @@ use std::thread::JoinHandle;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::activity::Activity;
+
 /// A piece of work for one of the threads.
 pub(crate) type Job = Box<dyn FnOnce() + Send>;
 
@@ -26,6 +28,7 @@ pub(crate) struct Lane {
 struct Queue {
     jobs: Mutex<Jobs>,
     added: Condvar,
+    activity: Activity,
 }
 
 #[derive(Default)]
@@ -43,6 +46,11 @@ impl Lane {
         };
         let threads = (0..threads).map(start).collect::<io::Result<_>>()?;
         Ok(Self { queue, slots: Arc::new(Semaphore::new(slots)), threads: Mutex::new(threads) })
+    }
+
+    /// The threads that are running a job.
+    pub(crate) fn activity(&self) -> &Activity {
+        &self.queue.activity
     }
 
     /// Waits for room; `None` once the lane is closed.
@@ -94,7 +102,7 @@ impl Queue {
     fn work(&self) {
         while let Some(job) = self.next() {
             // Whoever waits for an answer gets none. The thread goes on: there are few.
-            if std::panic::catch_unwind(AssertUnwindSafe(job)).is_err() {
+            if self.activity.track(|| std::panic::catch_unwind(AssertUnwindSafe(job))).is_err() {
                 tracing::error!("an operation on a log directory ended with an internal error");
             }
         }

@@ -11,6 +11,7 @@ mod meta_properties;
 mod open;
 mod relief;
 mod space;
+mod stall;
 mod state;
 mod status;
 #[cfg(test)]
@@ -50,6 +51,7 @@ pub(crate) struct LogDirectory {
     pub(crate) writes: Lane,
     /// For reads, which do not wait behind writes.
     pub(crate) reads: Lane,
+    pub(crate) stall: stall::Stall,
     index: usize,
     statuses: Arc<Statuses>,
     /// How many logs lie here, or are about to.
@@ -141,7 +143,7 @@ impl LogDirectory {
         access: Access,
         work: impl FnMut() -> Result<T, FileError> + Send + 'static,
     ) -> Option<Result<T, DirectoryUnavailable>> {
-        if let Err(unavailable) = self.admit(access) {
+        if let Err(unavailable) = self.check_responsive().and_then(|()| self.admit(access)) {
             return Some(Err(unavailable));
         }
         let slot = self.writes.slot().await?;

@@ -12,6 +12,7 @@ use super::lane::Lane;
 use super::lock::DirectoryLock;
 use super::meta_properties::append_id;
 use super::space::{self, Space};
+use super::stall::Stall;
 use super::{DirectoryStatus, Event, LogDirectory, MetaProperties, MetaPropertiesError, State, Statuses};
 use crate::FileError;
 use crate::config::{BallastFailure, StorageConfig};
@@ -98,6 +99,7 @@ impl LogDirectory {
             id,
             writes: lane("write", WRITE_THREADS)?,
             reads: lane("read", READ_THREADS)?,
+            stall: Stall::default(),
             index,
             statuses,
             population: AtomicUsize::new(0),

@@ -32,6 +32,8 @@ pub struct DirectoryStatus {
     pub detached_logs: usize,
     /// Whether it takes no new replicas (`cordoned.log.dirs`); unknown until the broker's settings are.
     pub cordoned: Option<bool>,
+    /// Whether a disk operation has exceeded `log.dir.stall.timeout.ms`. It then serves nothing, in any state.
+    pub stalled: bool,
 }
 
 impl DirectoryStatus {
@@ -49,7 +51,14 @@ impl DirectoryStatus {
             relieved_count: 0,
             detached_logs: 0,
             cordoned: None,
+            stalled: false,
         }
+    }
+
+    /// The state that operators are shown: `stalled`, or the name of [`state`](Self::state).
+    #[must_use]
+    pub fn state_name(&self) -> String {
+        if self.stalled { "stalled".to_owned() } else { self.state.to_string() }
     }
 
     /// Whether files there were deleted or replaced that only this process still has.
@@ -61,6 +70,9 @@ impl DirectoryStatus {
     /// Why the directory takes no records, if it does not.
     #[must_use]
     pub fn unavailable(&self) -> Option<DirectoryUnavailable> {
+        if self.stalled {
+            return Some(DirectoryUnavailable::stalled(&self.path));
+        }
         let reason = self.reason.clone().unwrap_or_else(|| "it has just come back, try again".into());
         let unavailable = DirectoryUnavailable { path: self.path.clone(), state: self.state, reason };
         (self.state != State::Online).then_some(unavailable)
@@ -77,4 +89,12 @@ pub struct DirectoryUnavailable {
     pub state: State,
     /// What brought it there.
     pub reason: Arc<str>,
+}
+
+impl DirectoryUnavailable {
+    /// The error of a stalled directory, which callers treat as offline while the stall lasts.
+    pub(crate) fn stalled(path: &Path) -> Self {
+        let reason = "its disk is stalled; it comes back online when the disk responds".into();
+        Self { path: path.to_owned(), state: State::Offline, reason }
+    }
 }

@@ -16,11 +16,13 @@ use crate::FileError;
 pub(crate) mod fault;
 #[cfg(not(test))]
 mod fault {
-    //! Nothing fails but what fails by itself.
-    pub(super) const fn check(_operation: &str) -> Result<(), rustix::io::Errno> {
+    //! Outside tests, the hook before each system call only feeds stall detection.
+    pub(super) fn check(_operation: &str) -> Result<(), rustix::io::Errno> {
+        crate::activity::record_progress();
         Ok(())
     }
-    pub(super) const fn check_write(bytes: usize) -> Result<usize, rustix::io::Errno> {
+    pub(super) fn check_write(bytes: usize) -> Result<usize, rustix::io::Errno> {
+        crate::activity::record_progress();
         Ok(bytes)
     }
 }

@@ -114,7 +114,10 @@ impl LogManager {
                 Ok(Arc::clone(directory))
             }
             _ => {
-                let online = self.directories.iter().filter(|directory| directory.state() == State::Online);
+                let online = self
+                    .directories
+                    .iter()
+                    .filter(|directory| directory.state() == State::Online && !directory.is_stalled());
                 // Whoever has chosen a broker whose directories are all cordoned has a reason.
                 let emptiest =
                     online.min_by_key(|directory| (directory.is_cordoned(), directory.population()));

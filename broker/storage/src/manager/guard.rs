@@ -137,7 +137,7 @@ impl Guard {
         // It is being deleted, moved or restored.
         let writer = writer.as_mut()?;
         memory.watches.add(Some(log.topic_partition()), writer.folder());
-        let missing = writer.missing().ok()?;
+        let missing = self.directory.stall.activity.track(|| writer.missing()).ok()?;
         let was_detached = matches!(place.condition(), Condition::Detached(_));
         if let Some(first) = missing.records.first() {
             let reason = format!("{} was deleted or replaced", first.display());
@@ -165,7 +165,8 @@ impl Guard {
     /// Keeps the files with records open, as far as the limit of open files goes.
     fn hold(&self, log: &Log, memory: &mut Memory) {
         // One that cannot be opened is missed at the next look.
-        let held = log.hold_records(memory.files_left).unwrap_or_default();
+        let held =
+            self.directory.stall.activity.track(|| log.hold_records(memory.files_left)).unwrap_or_default();
         memory.files_left = memory.files_left.saturating_sub(held);
     }
 }

@@ -76,6 +76,9 @@ impl Keeper {
             directories: config.log_dirs.len(),
         };
         threads.push(named("guard").spawn(|| guard.run())?);
+        let (watched, timer) = (Arc::clone(&directory), Arc::clone(&letters));
+        threads
+            .push(named("stall-detector").spawn(move || watched.detect_stalls(|pause| timer.rest(pause)))?);
         let work = Work { directory: Arc::clone(&directory), logs, config, letters: Arc::clone(&letters) };
         threads.push(named("keeper").spawn(|| work.run())?);
         Ok(Self { letters, directory, threads: Mutex::new(threads) })

@@ -20,6 +20,7 @@ mod touched;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use tokio::sync::watch;
 use wire::ids::{BrokerEpoch, TopicPartition};
@@ -84,6 +85,13 @@ impl LogManager {
             }
             changed
         });
+    }
+
+    /// Sets `log.dir.stall.timeout.ms`.
+    pub fn set_stall_timeout(&self, timeout: Duration) {
+        for directory in &self.directories {
+            *directory.stall.timeout.lock() = timeout;
+        }
     }
 
     /// Keeps full directories from returning although they have space, or lets them.

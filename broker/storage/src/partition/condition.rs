@@ -64,7 +64,8 @@ impl PartitionLog {
     /// Why the log takes no records, if it does not.
     #[must_use]
     pub fn unavailable(&self) -> Option<DirectoryUnavailable> {
-        self.at().admit(Access::Append).err()
+        let place = self.at();
+        place.directory.check_responsive().and_then(|()| place.admit(Access::Append)).err()
     }
 
     /// Which of the log's files was deleted or replaced, if any.

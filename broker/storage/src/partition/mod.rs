@@ -7,6 +7,7 @@ mod place;
 mod queue;
 mod queued;
 mod records;
+mod stall;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -147,6 +148,7 @@ impl PartitionLog {
     {
         let staying = Arc::clone(&self.0.gate).read_owned().await;
         let place = self.place();
+        place.directory.check_responsive()?;
         place.admit(access)?;
         let slot = place.directory.writes.slot().await.ok_or(PartitionError::Closed)?;
         let (answer, answered) = oneshot::channel();
@@ -188,14 +190,18 @@ impl PartitionLog {
     ) -> Result<T, PartitionError> {
         let (partition, directory) = (Arc::clone(place), &place.directory);
         directory.admit(Access::Administer)?;
-        let slot = directory.reads.slot().await.ok_or(PartitionError::Closed)?;
+        directory.check_responsive()?;
+        let slot = directory.unless_stalled(directory.reads.slot()).await?.ok_or(PartitionError::Closed)?;
         let (answer, answered) = oneshot::channel();
         directory.reads.push(Box::new(move || {
+            if answer.is_closed() {
+                return;
+            }
             let result = partition.read(work);
             drop(slot);
             let _ = answer.send(result);
         }));
-        answered.await.unwrap_or(Err(PartitionError::Closed))
+        directory.unless_stalled(answered).await?.unwrap_or(Err(PartitionError::Closed))
     }
 
     /// Appends batches as the leader: checks them as `origin` calls for, gives them offsets and stamps `epoch`.

@@ -3,13 +3,14 @@
 use std::io::IoSlice;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use rustix::io::Errno;
 
 use super::{PartitionError, PartitionLog};
-use crate::FileError;
 use crate::log::{SendError, Slice};
+use crate::{DirectoryUnavailable, FileError};
 
 /// A part of what is sent.
 #[derive(Debug)]
@@ -55,6 +56,10 @@ struct Reached {
 /// What `writev` takes at once (`IOV_MAX`).
 const SLICES_MAX: usize = 1024;
 
+/// A response that is partly sent cannot skip a blocked directory. After this time it fails, so that the
+/// client reconnects and fetches the other directories' records.
+const SEND_TIMEOUT: Duration = Duration::from_secs(3);
+
 impl Transfer {
     /// Begins to send `pieces`.
     #[must_use]
@@ -95,7 +100,14 @@ impl Transfer {
             });
             Ok(sent?.map(|()| transfer.reached))
         });
-        Ok(sending.await?.map(|reached| self.reached = reached))
+        let sent = tokio::select! {
+            biased;
+            sent = sending => sent?,
+            true = log.reads_blocked_for(SEND_TIMEOUT) => {
+                return Err(DirectoryUnavailable::stalled(&log.place().directory.path).into());
+            }
+        };
+        Ok(sent.map(|reached| self.reached = reached))
     }
 
     /// Sends on the current thread. `send_stored` sends a part of a log from so many bytes on, or leaves it to another one.

@@ -1,0 +1,95 @@
+//! Measures how long threads have been blocked in a single disk operation.
+//!
+//! Long work that keeps making system calls, such as compaction or recovery, is not blocked.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+thread_local! {
+    /// The number of disk operations that this thread has begun.
+    static OPERATIONS: Arc<AtomicU64> = Arc::default();
+}
+
+/// Records that the current thread begins another disk operation.
+pub(crate) fn record_progress() {
+    OPERATIONS.with(|count| count.fetch_add(1, Ordering::Relaxed));
+}
+
+/// A set of threads that are using a disk.
+#[derive(Debug, Default)]
+pub(crate) struct Activity {
+    threads: Mutex<Vec<Tracked>>,
+    /// The result of the last sample.
+    longest: watch::Sender<Duration>,
+}
+
+#[derive(Debug)]
+struct Tracked {
+    operations: Arc<AtomicU64>,
+    sampled: Option<u64>,
+    blocked: Duration,
+}
+
+/// Stops tracking the current thread when dropped, also in a panic.
+struct Tracking<'a>(&'a Activity);
+
+impl Activity {
+    /// Tracks the current thread while it runs `work`.
+    pub(crate) fn track<T>(&self, work: impl FnOnce() -> T) -> T {
+        let operations = OPERATIONS.with(Arc::clone);
+        self.threads.lock().push(Tracked { operations, sampled: None, blocked: Duration::ZERO });
+        let _tracking = Tracking(self);
+        work()
+    }
+
+    /// Returns the longest time that a thread has made no progress. Intervals are added up, not read from a
+    /// clock, so that a paused process does not look like a stalled disk.
+    pub(crate) fn sample(&self, interval: Duration) -> Duration {
+        let mut longest = Duration::ZERO;
+        for thread in self.threads.lock().iter_mut() {
+            let count = thread.operations.load(Ordering::Relaxed);
+            let is_blocked = thread.sampled.replace(count) == Some(count);
+            thread.blocked = if is_blocked { thread.blocked + interval } else { Duration::ZERO };
+            longest = longest.max(thread.blocked);
+        }
+        self.longest.send_if_modified(|last| std::mem::replace(last, longest) != longest);
+        longest
+    }
+
+    /// Waits until a thread has been blocked for `duration`.
+    pub(crate) async fn blocked_for(&self, duration: Duration) {
+        // This cannot fail, because `self` owns the sender.
+        let _ = self.longest.subscribe().wait_for(|longest| *longest >= duration).await;
+    }
+}
+
+impl Drop for Tracking<'_> {
+    fn drop(&mut self) {
+        let mut threads = self.0.threads.lock();
+        let is_current = |thread: &Tracked| OPERATIONS.with(|own| Arc::ptr_eq(own, &thread.operations));
+        if let Some(index) = threads.iter().rposition(is_current) {
+            threads.remove(index);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_time_without_progress_counts() {
+        let activity = Activity::default();
+        let sample = || activity.sample(Duration::from_secs(1)).as_secs();
+        activity.track(|| {
+            assert_eq!([sample(), sample(), sample()], [0, 1, 2]);
+            record_progress();
+            assert_eq!([sample(), sample()], [0, 1]);
+        });
+        assert_eq!([sample(), sample()], [0, 0]);
+    }
+}

@@ -1,0 +1,98 @@
+//! Detects a disk that does not complete an operation.
+//!
+//! A stall is independent of [`State`](super::State): a state changes under a lock that a blocked thread may hold, and a
+//! saturated directory is still saturated when its disk responds again. Operations that are already queued
+//! still run, in order. New ones are refused.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::{DirectoryUnavailable, LogDirectory};
+use crate::activity::Activity;
+
+/// The default of `log.dir.stall.timeout.ms`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(20);
+/// A stall ends after this long without a blocked operation, so that leadership does not flap.
+const RECOVERY: Duration = Duration::from_secs(2);
+
+/// The stall detector of one directory.
+#[derive(Debug)]
+pub(crate) struct Stall {
+    /// Every thread that is using the directory's files.
+    pub(crate) activity: Activity,
+    pub(crate) timeout: Mutex<Duration>,
+    is_stalled: watch::Sender<bool>,
+}
+
+impl Default for Stall {
+    fn default() -> Self {
+        let timeout = Mutex::new(DEFAULT_TIMEOUT);
+        Self { activity: Activity::default(), timeout, is_stalled: watch::Sender::new(false) }
+    }
+}
+
+impl LogDirectory {
+    /// Samples the directory's threads until `sleep` returns false. It never touches the disk.
+    pub(crate) fn detect_stalls(&self, sleep: impl Fn(Duration) -> bool) {
+        const INTERVAL: Duration = Duration::from_millis(200);
+        let mut responsive = Duration::ZERO;
+        while sleep(INTERVAL) {
+            self.reads.activity().sample(INTERVAL);
+            self.writes.activity().sample(INTERVAL);
+            let blocked = self.stall.activity.sample(INTERVAL);
+            let timeout = *self.stall.timeout.lock();
+            responsive =
+                if blocked < timeout.min(RECOVERY / 2) { responsive + INTERVAL } else { Duration::ZERO };
+            let path = self.path.display();
+            if blocked >= timeout && !self.is_stalled() {
+                tracing::error!(
+                    %path, ?timeout,
+                    "log directory is stalled: a disk operation did not complete within \
+                     log.dir.stall.timeout.ms. Its replicas give up leadership, and rejoin when the disk responds"
+                );
+                self.set_stalled(true);
+            } else if responsive >= RECOVERY && self.is_stalled() {
+                tracing::info!(%path, "log directory is no longer stalled");
+                self.set_stalled(false);
+            }
+        }
+    }
+
+    fn set_stalled(&self, stalled: bool) {
+        self.stall.is_stalled.send_replace(stalled);
+        self.statuses.send_modify(|all| {
+            if let Some(status) = all.get_mut(self.index) {
+                status.stalled = stalled;
+            }
+        });
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        *self.stall.is_stalled.borrow()
+    }
+
+    /// Refuses a new operation while the disk is stalled.
+    pub(crate) fn check_responsive(&self) -> Result<(), DirectoryUnavailable> {
+        if self.is_stalled() { Err(DirectoryUnavailable::stalled(&self.path)) } else { Ok(()) }
+    }
+
+    /// Waits for `operation`, but not beyond the start of a stall. It may still take effect after the error.
+    pub(crate) async fn unless_stalled<T>(
+        &self,
+        operation: impl Future<Output = T>,
+    ) -> Result<T, DirectoryUnavailable> {
+        let stalled = async { self.stall.is_stalled.subscribe().wait_for(|stalled| *stalled).await.is_ok() };
+        tokio::select! {
+            biased;
+            done = operation => Ok(done),
+            _ = stalled => Err(DirectoryUnavailable::stalled(&self.path)),
+        }
+    }
+
+    /// Whether the broker has other log directories, which this one could delay.
+    pub(crate) fn has_siblings(&self) -> bool {
+        self.statuses.borrow().len() > 1
+    }
+}
