@@ -7,7 +7,6 @@ use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use metadata::{MetadataImage, TopicImage};
 
-use crate::api::is_valid_name;
 use crate::broker::Broker;
 
 /// A client that asked is kept waiting for so long, so that its first answer has the topic with its leaders.
@@ -19,11 +18,16 @@ pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// The topic of what share groups have read.
 pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
+/// Whether a coordinator keeps its state in the topic.
+pub(crate) fn is_internal(topic: &str) -> bool {
+    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC].contains(&topic)
+}
+
 /// Asks the controller for topics that are not there, and waits until they have leaders. What goes wrong is logged: the
 /// client will find the topic missing and ask again.
 pub async fn create_missing(broker: &Broker, names: Vec<String>) {
     let topics: Vec<_> =
-        names.iter().filter(|name| is_valid_name(name)).map(|name| topic(broker, name)).collect();
+        names.iter().filter(|name| may_create(broker, name)).map(|name| topic(broker, name)).collect();
     if topics.is_empty() {
         return;
     }
@@ -43,6 +47,18 @@ pub async fn create_missing(broker: &Broker, names: Vec<String>) {
     let created = |image: &MetadataImage| names.iter().all(|name| image.topic(name).is_some_and(has_leaders));
     let mut metadata = broker.metadata.clone();
     let _ = tokio::time::timeout(PATIENCE, metadata.wait_for(|metadata| created(&metadata.image))).await;
+}
+
+/// An empty topic must not take the name of stray logs: its clients would not notice that records are missing.
+fn may_create(broker: &Broker, name: &str) -> bool {
+    let has_strays = !broker.logs.strays(|stray| stray.partition.topic.as_str() == name).is_empty();
+    if has_strays {
+        tracing::warn!(
+            topic = name,
+            "not auto-creating a topic that has stray logs; see `plimsoll log-dirs`"
+        );
+    }
+    wire::ids::TopicName::is_valid(name) && !has_strays
 }
 
 fn has_leaders(topic: &TopicImage) -> bool {
@@ -100,7 +116,7 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
         .with_configs(configs)
 }
 
-fn property(name: &'static str, value: &str) -> CreatableTopicConfig {
+pub(crate) fn property(name: &'static str, value: &str) -> CreatableTopicConfig {
     CreatableTopicConfig::default()
         .with_name(StrBytes::from_static_str(name))
         .with_value(Some(StrBytes::from_string(value.to_owned())))

@@ -8,6 +8,7 @@ use wire::messages::{
 use wire::share::{ShareAcknowledgeRequest, ShareFetchRequest};
 
 use self::log_dirs::{LogDirsReportRequest, RestoreLogDirsRequest};
+use self::strays::StraysRequest;
 use crate::broker::Broker;
 use crate::server::{RequestContext, apis};
 
@@ -32,12 +33,12 @@ mod offset_for_leader_epoch;
 mod produce;
 mod share;
 mod share_state;
+pub(crate) mod strays;
 mod topics;
 mod transaction;
 
 pub(crate) use api_versions::served;
 pub use fetch::{FollowerSessions, Sessions};
-pub(crate) use topics::is_valid_name;
 
 apis! { Broker, permits, share::left:
     ProduceRequest 3..=13 => produce,
@@ -108,6 +109,7 @@ apis! { Broker, permits, share::left:
 
     LogDirsReportRequest 0..=0 => log_dirs::report,
     RestoreLogDirsRequest 0..=0 => log_dirs::restore,
+    StraysRequest 0..=0 => strays,
 }
 
 /// No authorizer is configured: everyone may do everything, as in Kafka.

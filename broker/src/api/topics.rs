@@ -25,8 +25,7 @@ pub(super) fn is_internal(topic: &str) -> bool {
 
 /// Whether Kafka allows a topic of that name.
 pub(crate) fn is_valid_name(topic: &str) -> bool {
-    let is_valid = |letter: u8| letter.is_ascii_alphanumeric() || b"._-".contains(&letter);
-    !matches!(topic, "" | "." | "..") && topic.len() <= 249 && topic.bytes().all(is_valid)
+    TopicName::is_valid(topic)
 }
 
 /// Whether clients are told of a broker. A full one is fenced so that it leads nothing, but it is the one that operators ask.

@@ -12,6 +12,7 @@ use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
 
 use super::log_dirs::bytes;
 use crate::api::log_dirs::{Directory, LogDirsReportRequest};
+use crate::topic_creation::is_internal;
 
 /// Topics and replicas that are named for each directory.
 const NAMED: usize = 5;
@@ -133,21 +134,15 @@ fn describe(text: &mut String, directory: &Directory, me: i32, survey: &Survey, 
             replicas.push((size_bytes, topic.name.to_string(), partition.partition_index));
         }
     }
+    describe_moves(text, replicas, (me, &path), survey, address);
+    // Deleting from an internal topic would lose committed offsets and transactions.
+    topics.retain(|topic, _| !is_internal(topic));
     let mut topics: Vec<_> = topics.into_iter().collect();
     topics.sort_by_key(|(_, size_bytes)| std::cmp::Reverse(*size_bytes));
     let _ = writeln!(
         text,
-        "Topics by what they take here. Deleting one frees all of it at once, and its records are gone:"
+        "DELETES RECORDS, read or not: a shorter retention frees the older part. Half of the present one, as an example:"
     );
-    for (topic, size_bytes) in topics.iter().take(NAMED) {
-        let _ = writeln!(
-            text,
-            "  {:>10}  kafka-topics --bootstrap-server {address} --delete --topic {topic}",
-            bytes(*size_bytes)
-        );
-    }
-    let _ =
-        writeln!(text, "\nA shorter retention frees the older part. Half of the present one, as an example:");
     for (topic, size_bytes) in topics.iter().take(NAMED) {
         let retention_ms = survey.retention.get(topic).and_then(|value| value.parse::<i64>().ok());
         let Some(half_ms) =
@@ -162,21 +157,40 @@ fn describe(text: &mut String, directory: &Directory, me: i32, survey: &Survey, 
             bytes(*size_bytes)
         );
     }
+    let _ = writeln!(text, "\nDELETES ALL RECORDS of the topic, on every broker:");
+    for (topic, size_bytes) in topics.iter().take(NAMED) {
+        let _ = writeln!(
+            text,
+            "  {:>10}  kafka-topics --bootstrap-server {address} --delete --topic {topic}",
+            bytes(*size_bytes)
+        );
+    }
+    text.push('\n');
+}
+
+/// Describes the reassignments that would free space. `replicas` are size, topic and partition.
+fn describe_moves(
+    text: &mut String,
+    mut replicas: Vec<(u64, String, i32)>,
+    (me, path): (i32, &str),
+    survey: &Survey,
+    address: &str,
+) {
     replicas.sort_by_key(|(size_bytes, ..)| std::cmp::Reverse(*size_bytes));
     let moves: Vec<_> = replicas
         .iter()
         .filter_map(|(size_bytes, topic, partition)| {
             let kept_by = survey.replicas(topic, *partition);
-            let refuge = survey.refuges((me, path.as_str()), *size_bytes, &kept_by).into_iter().next()?;
+            let refuge = survey.refuges((me, path), *size_bytes, &kept_by).into_iter().next()?;
             Some((*size_bytes, plan(topic, *partition, me, &kept_by, &refuge), refuge))
         })
         .take(NAMED)
         .collect();
     if moves.is_empty() {
-        let _ = writeln!(text, "\nNo other directory of the cluster has room for a replica of this one.\n");
+        let _ = writeln!(text, "No other directory of the cluster has room for a replica of this one.\n");
         return;
     }
-    let _ = writeln!(text, "\nReplicas that could move, and lose nothing:");
+    let _ = writeln!(text, "Replicas that could move, and lose nothing:");
     for (size_bytes, plan, refuge) in moves {
         let _ = writeln!(
             text,

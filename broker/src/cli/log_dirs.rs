@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use clap::Args;
 use wire::client::Client;
 
-use super::advice;
+use super::{advice, strays};
 use crate::api::log_dirs::{
     Directory, LogDirsReportRequest, Report, Restoration, RestoreLogDirsRequest, RestoredLog,
 };
@@ -26,12 +26,25 @@ pub(super) struct LogDirs {
     /// Answer in JSON.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    strays: strays::StrayOptions,
+}
+
+/// The output of `--json`.
+#[derive(serde::Serialize)]
+struct JsonReport {
+    #[serde(flatten)]
+    report: Report,
+    strays: Vec<crate::api::strays::StrayLog>,
 }
 
 impl LogDirs {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let place = || format!("asking the broker at {}", self.broker);
         let client = Client::connect(self.broker.as_str(), "plimsoll-log-dirs").await.with_context(place)?;
+        if self.strays.is_requested() {
+            return self.strays.run(&client).await;
+        }
         if self.restore {
             let answer = client.call(RestoreLogDirsRequest::default()).await.with_context(place)?;
             let restoration = answer.read().with_context(place)?;
@@ -49,10 +62,11 @@ impl LogDirs {
         }
         let answer = client.call(LogDirsReportRequest::default()).await.with_context(place)?;
         let report = answer.read().with_context(place)?;
+        let strays = strays::list(&client).await.with_context(place)?;
         if self.json {
-            println!("{}", serde_json::to_string_pretty(&report)?);
+            println!("{}", serde_json::to_string_pretty(&JsonReport { report, strays })?);
         } else {
-            print!("{}", described(&report));
+            print!("{}{}", described(&report), strays::describe(&strays, &self.broker));
         }
         Ok(())
     }

@@ -5,7 +5,9 @@ mod dev;
 mod format;
 mod hold;
 mod log_dirs;
+mod rebuild;
 mod server;
+mod strays;
 
 use std::process::ExitCode;
 
@@ -45,6 +47,8 @@ enum Command {
     LogDirs(log_dirs::LogDirs),
     /// Keep the cluster from moving things by itself for a while, or show what it is kept from.
     Hold(hold::Hold),
+    /// Register topics again from the stray logs on all brokers, after the cluster metadata was lost.
+    RebuildTopics(rebuild::RebuildTopics),
     /// Print an id for a new cluster.
     RandomUuid,
 }
@@ -70,6 +74,7 @@ pub fn run() -> ExitCode {
         Command::Format(format) => format.run(),
         Command::Hold(hold) => block_on(hold.run()),
         Command::LogDirs(log_dirs) => block_on(log_dirs.run()),
+        Command::RebuildTopics(rebuild) => block_on(rebuild.run()),
         Command::RandomUuid => {
             println!("{}", wire::ids::uuid_to_string(wire::ids::random_uuid()));
             Ok(())

@@ -76,6 +76,10 @@ impl Collector for BrokerCollector {
         gauge("connections", "Open connections", count(self.admission.connections()))?;
         let help = "Bytes of requests that are not yet answered";
         gauge("queued_request_bytes", help, count(self.admission.queued_bytes()))?;
+        let strays = self.broker.logs.strays(|_| true);
+        gauge("stray_logs", "Logs kept on disk that the metadata does not account for", count(strays.len()))?;
+        let stray_bytes: u64 = strays.iter().map(|stray| stray.size_bytes).sum();
+        gauge("stray_log_bytes", "Size of the stray logs", stray_bytes.try_into().unwrap_or(i64::MAX))?;
         encode_holds(&mut encoder, &Holds::of(&self.broker.image()))?;
         encode_directories(&mut encoder, &self.broker.logs.directories())
     }

@@ -1,5 +1,7 @@
 //! Makes the replicas on this broker what the newest metadata says, as far as their directories let it.
 
+mod disposition;
+mod local_log;
 pub(super) mod log_report;
 mod settle;
 
@@ -169,7 +171,7 @@ impl ReplicaManager {
         let mut metadata = self.metadata.clone();
         let mut directories = self.logs.watch_directories();
         let is_whole = |metadata: &Metadata| metadata.offset.0 > 0 && metadata.offset >= metadata.committed;
-        // Before the metadata is whole, a topic that is not in it yet would be taken for deleted.
+        // Before the metadata is whole, a topic that is not in it yet would be taken for a stray.
         if metadata.wait_for(is_whole).await.is_err() || reporter.report_start().await.is_none() {
             return;
         }

@@ -19,5 +19,8 @@ pub use log::{
     AbortedTransaction, AppendError, Appended, Incoming, LogConfig, Origin, Producer, Restored, SendError,
     Slice, TimedOffset,
 };
-pub use manager::{CreateError, LogManager, Placement, RelocateError, RestoredDirectory, StartError};
+pub use manager::{
+    CreateError, LogIdentity, LogManager, Placement, RelocateError, RestoredDirectory, StartError, Stray,
+    StrayError,
+};
 pub use partition::{PartitionError, PartitionLog, Piece, Queued, Records, StoredRecords, Transfer};

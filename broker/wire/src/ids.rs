@@ -164,6 +164,13 @@ pub fn random_uuid() -> Uuid {
 pub struct TopicName(Arc<str>);
 
 impl TopicName {
+    /// Whether Kafka allows a topic of this name.
+    #[must_use]
+    pub fn is_valid(name: &str) -> bool {
+        let is_valid = |letter: u8| letter.is_ascii_alphanumeric() || b"._-".contains(&letter);
+        !matches!(name, "" | "." | "..") && name.len() <= 249 && name.bytes().all(is_valid)
+    }
+
     /// The name as text.
     #[must_use]
     pub fn as_str(&self) -> &str {

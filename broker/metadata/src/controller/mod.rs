@@ -2,6 +2,7 @@
 //! last heard of, to records and an answer. Nothing here waits, writes or asks for the time.
 
 mod active;
+mod adoption;
 mod alter_partition;
 mod brokers;
 mod configs;
@@ -22,6 +23,7 @@ mod sessions;
 mod topics;
 
 pub use active::{Controller, ControllerConfig, NotController};
+pub use adoption::Adoption;
 pub use alter_partition::alter_partition;
 pub use brokers::{heartbeat, register, unregister};
 pub use configs::{alter_configs, incremental_alter_configs};

@@ -13,6 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::{BrokerId, TopicId, TopicName};
 use wire::records::metadata::{ConfigRecord, RemoveTopicRecord, TopicRecord};
 
+use super::adoption::Adoption;
 use super::draft::{Draft, Refusal};
 use super::min_isr::MIN_ISR;
 use crate::image::ConfigResource;
@@ -42,6 +43,9 @@ pub fn create_topics(draft: &mut Draft<'_>, request: CreateTopicsRequest) -> Cre
 }
 
 fn create(draft: &mut Draft<'_>, topic: CreatableTopic) -> Result<CreatableTopicResult, Refusal> {
+    if let Some(adoption) = Adoption::of(&topic) {
+        return adoption.apply(draft, &topic);
+    }
     let name = TopicName::from(&*topic.name.0);
     check_name(draft, name.as_str())?;
     let partitions =
@@ -73,9 +77,8 @@ fn create(draft: &mut Draft<'_>, topic: CreatableTopic) -> Result<CreatableTopic
         .with_configs(Some(configs)))
 }
 
-fn check_name(draft: &Draft<'_>, name: &str) -> Result<(), Refusal> {
-    let is_valid = |letter: u8| letter.is_ascii_alphanumeric() || b"._-".contains(&letter);
-    if matches!(name, "" | "." | "..") || name.len() > NAME_BYTES_MAX || !name.bytes().all(is_valid) {
+pub(super) fn check_name(draft: &Draft<'_>, name: &str) -> Result<(), Refusal> {
+    if !TopicName::is_valid(name) {
         let message =
             format!("`{name}` is no topic name: up to {NAME_BYTES_MAX} of a-z, A-Z, 0-9, `.`, `_` and `-`");
         return Err(Refusal::new(ResponseError::InvalidTopicException, message));

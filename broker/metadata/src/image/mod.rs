@@ -2,6 +2,7 @@
 
 mod broker;
 mod config;
+mod removals;
 mod snapshot;
 mod topic;
 
@@ -17,6 +18,7 @@ use wire::records::metadata::{
 
 pub use broker::BrokerImage;
 pub use config::ConfigResource;
+pub use removals::Removals;
 pub use topic::{PartitionImage, TopicImage};
 
 /// Everything that the records up to some offset say. A clone shares all but what is changed after it, so that each
@@ -31,6 +33,7 @@ pub struct MetadataImage {
     features: OrdMap<String, i16>,
     next_producer_id: ProducerId,
     access: AccessImage,
+    removals: Removals,
 }
 
 /// Rules, credentials and quotas, as their records say them: carried for whoever enforces them.
@@ -165,6 +168,12 @@ impl MetadataImage {
         &self.access
     }
 
+    /// The topics that were deleted and the replicas that were moved away.
+    #[must_use]
+    pub fn removals(&self) -> &Removals {
+        &self.removals
+    }
+
     /// Takes in the next record of the log. A record about something that is not there changes nothing: the
     /// controller writes none. Transactions are up to whoever reads the log: their three records change nothing.
     pub fn apply(&mut self, record: MetadataRecord) {
@@ -244,16 +253,27 @@ impl MetadataImage {
         if let Some(name) = self.topic_names.remove(&id) {
             self.configs.remove(&ConfigResource::Topic(name.clone()));
             self.topics.remove(&name);
+            self.removals.delete_topic(id, name);
+        }
+    }
+
+    fn record_removed_replicas(&mut self, topic: TopicId, index: i32, replicas: &[BrokerId]) {
+        if let Some(before) = self.partition(topic, index).cloned() {
+            self.removals.change_replicas(topic, index, &before, replicas);
         }
     }
 
     fn put_partition(&mut self, record: PartitionRecord) {
+        self.record_removed_replicas(record.topic_id, record.partition_id, &record.replicas);
         self.change_topic(record.topic_id, |topic| {
             topic.partitions.insert(record.partition_id, Arc::new(record.into()));
         });
     }
 
     fn change_partition(&mut self, change: PartitionChangeRecord) {
+        if let Some(replicas) = &change.replicas {
+            self.record_removed_replicas(change.topic_id, change.partition_id, replicas);
+        }
         self.change_topic(change.topic_id, |topic| {
             if let Some(partition) = topic.partitions.get_mut(&change.partition_id) {
                 Arc::make_mut(partition).apply(change);

@@ -22,6 +22,7 @@ impl MetadataImage {
         features
             .chain(self.controllers().cloned().map(Into::into))
             .chain(self.brokers().map(|broker| RegisterBrokerRecord::from(broker).into()))
+            .chain(self.removals.topic_records())
             .chain(self.topic_records())
             .chain(self.config_records())
             .chain(self.producer_id_record())
@@ -33,6 +34,7 @@ impl MetadataImage {
             let record = TopicRecord { name: topic.name.clone(), topic_id: topic.id };
             let partitions = topic.partitions.iter();
             std::iter::once(record.into())
+                .chain(self.removals.replica_records(topic.id))
                 .chain(partitions.map(|(index, partition)| partition.to_record(topic.id, *index).into()))
         })
     }

@@ -63,7 +63,7 @@ impl RestoreLogDirsResponse {
     }
 }
 
-fn to_json(value: &impl Serialize) -> Bytes {
+pub(super) fn to_json(value: &impl Serialize) -> Bytes {
     // Writing fails for no type that is used here.
     serde_json::to_vec(value).unwrap_or_default().into()
 }

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
 
 use super::ReplicaManager;
+use super::disposition::{Disposition, decide};
 use crate::lifecycle::{Controllers, Standing};
 
 /// The shortest time between two reports.
@@ -90,6 +91,18 @@ impl<'a> StoredLogs<'a> {
         Self { manager, names, directories }
     }
 
+    /// Whether the log is this broker's replica, even if its `partition.metadata` needs repair.
+    fn is_replica(&self, log: &PartitionLog) -> bool {
+        let (image, me) = (&self.manager.metadata.borrow().image, self.manager.node_id());
+        let disposition = decide(image, me, log.topic_partition(), log.into());
+        matches!(disposition, Disposition::Keep | Disposition::RepairTopicId(_))
+    }
+
+    /// Whether the replica is about to adopt a stray.
+    fn may_be_stray(&self, id: &TopicIdPartition, assigned: DirectoryId) -> bool {
+        self.manager.own_stray(id, Some(assigned)).is_some()
+    }
+
     /// Whether a log that was not found may be in a directory that cannot be listed. No empty log replaces it then.
     fn may_be_offline(&self, assigned: DirectoryId) -> bool {
         let is_offline = |directory: &DirectoryStatus| directory.state == State::Offline;
@@ -112,8 +125,9 @@ impl LocalLogs for StoredLogs<'_> {
             return None;
         }
         Some(match self.manager.logs.get(name) {
-            Some(log) if log.topic_id() == id.topic_id => LogState::Open(log_end(&log)),
+            Some(log) if self.is_replica(&log) => LogState::Open(log_end(&log)),
             None if self.names.contains(name) || self.may_be_offline(assigned) => LogState::Unreadable,
+            _ if self.may_be_stray(id, assigned) => LogState::Unreadable,
             _ => LogState::Missing,
         })
     }

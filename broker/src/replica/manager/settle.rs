@@ -104,33 +104,16 @@ impl ReplicaManager {
         let topic = image.topic(name.topic.as_str());
         let wanted = topic.and_then(|topic| Some((topic.id, topic.partitions.get(&name.partition)?)));
         let wanted = wanted.filter(|(_, partition)| partition.replicas.contains(&self.config.node_id));
-        // A log of an older topic of that name goes first.
-        let log = self.logs.get(name);
-        if wanted.is_none_or(|(topic_id, _)| log.is_some_and(|log| log.topic_id() != topic_id)) {
-            self.delete(name).await;
-        }
+        let has_log = match self.reconcile_log(name, &image).await {
+            Ok(has_log) => has_log,
+            Err(error) => {
+                return tracing::warn!(partition = %name, %error, "cannot reconcile the log until its directory is available");
+            }
+        };
         if let Some((topic_id, partition)) = wanted {
             let id = TopicIdPartition { topic_id, topic_partition: name.clone() };
-            self.host(id, partition, &image).await;
-        }
-    }
-
-    async fn delete(&self, name: &TopicPartition) {
-        let removed = {
-            let mut partitions = self.partitions.write().unwrap_or_else(PoisonError::into_inner);
-            let topic = partitions.get_mut(&name.topic);
-            let removed = topic.and_then(|topic| topic.remove(&name.partition));
-            partitions.retain(|_, topic| !topic.is_empty());
-            removed
-        };
-        if let Some(partition) = removed {
-            partition.step(Event::Deleted);
-        }
-        match self.logs.delete(name).await {
-            Ok(true) => tracing::info!(partition = %name, "deleted the replica"),
-            Ok(false) => {}
-            Err(error) => {
-                tracing::warn!(partition = %name, %error, "the replica is deleted when its directory is back")
+            if has_log || self.adopt_stray(&id, partition, &image).await {
+                self.host(id, partition, &image).await;
             }
         }
     }

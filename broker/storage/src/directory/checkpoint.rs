@@ -36,6 +36,11 @@ pub(crate) fn write(directory: &Path, all: &Checkpointed) -> Result<(), FileErro
     })
 }
 
+/// Removes the checkpoints in a directory.
+pub(crate) fn remove(directory: &Path) -> Result<(), FileError> {
+    Checkpoint::ALL.into_iter().try_for_each(|checkpoint| io::remove(&checkpoint.path(directory)))
+}
+
 /// Whether a directory has any.
 pub(crate) fn exist(directory: &Path) -> bool {
     Checkpoint::RecoveryPoint.path(directory).exists()

@@ -19,6 +19,21 @@ pub(super) const HOLES: &str = "plimsoll.holes";
 /// Begins the end of a name that a file gets which belongs to no log.
 pub(super) const ASIDE: &str = ".aside";
 
+/// Whether a file of this name shows that its directory is a Kafka log.
+pub(crate) fn is_log_file(name: &str) -> bool {
+    let name = [DELETED, CLEANED, SWAP].iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name);
+    [EPOCHS, PARTITION_METADATA].contains(&name) || Kind::parse(name).is_some()
+}
+
+/// Turns the directory name `topic-0` into `topic-0.ID-suffix`. The topic is shortened where the result would
+/// exceed the longest file name.
+pub(crate) fn with_unique_suffix(name: &str, suffix: &str) -> String {
+    const NAME_BYTES_MAX: usize = 255;
+    let (topic, partition) = name.rsplit_once('-').unwrap_or((name, "0"));
+    let end = format!("-{partition}.{}-{suffix}", uuid::Uuid::new_v4().simple());
+    topic.chars().take(NAME_BYTES_MAX.saturating_sub(end.len())).collect::<String>() + &end
+}
+
 /// The files that lie beside each other for one offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {

@@ -9,7 +9,7 @@ use wire::ids::{Offset, TopicId};
 use super::compaction::{finish_interrupted, upgrade};
 use super::epochs::Epochs;
 use super::io;
-use super::names::{CLEANED, DELETED, Kind, PARTITION_METADATA, SWAP};
+use super::names::{CLEANED, DELETED, Kind, SWAP, with_unique_suffix};
 use super::recent::Recent;
 use super::recovery;
 use super::segment::Segment;
@@ -84,7 +84,7 @@ impl Listing {
 }
 
 impl Log {
-    /// Makes a log in a new folder, or opens the one that is there. Records of a deleted topic of the same name go.
+    /// Makes a log in a new folder, or opens the one that is there. A log of another topic is renamed `-stray`.
     ///
     /// # Errors
     /// When a file cannot be made; what was made stays and is used next time.
@@ -96,16 +96,15 @@ impl Log {
         now_ms: i64,
     ) -> Result<Self, OpenError> {
         io::create_folder(folder)?;
-        let known = partition_metadata::load(folder, false)?;
+        let known = partition_metadata::load(folder)?;
         match known {
             Some(known) if known == topic_id => {}
-            Some(deleted) => {
-                // A name has one topic at a time: the controller has deleted the other one.
-                tracing::warn!(folder = %folder.display(), %deleted, "removed the records of a topic that had this name");
-                // The id goes last, with `save`: until then a crash leaves the rest to the next try.
-                for name in io::list(folder)?.iter().filter(|name| *name != PARTITION_METADATA) {
-                    io::remove(&folder.join(name))?;
-                }
+            Some(other) => {
+                let name = folder.file_name().unwrap_or_default().to_string_lossy();
+                let stray = folder.with_file_name(with_unique_suffix(&name, "stray"));
+                io::rename(folder, &stray)?;
+                tracing::warn!(path = %stray.display(), topic_id = %other, "kept another topic's log as a stray");
+                io::create_folder(folder)?;
                 partition_metadata::save(folder, topic_id)?;
                 folder.parent().map_or(Ok(()), io::sync_folder)?;
             }
@@ -129,9 +128,7 @@ impl Log {
     ) -> Result<Self, OpenError> {
         let folder: Arc<Path> = folder.into();
         let listing = tidy(&folder)?;
-        // An empty log syncs nothing, not even when it is closed.
-        let was_synced = last_stop.offsets.recovery_point > last_stop.offsets.start;
-        let topic_id = partition_metadata::load(&folder, was_synced)?;
+        let topic_id = partition_metadata::load(&folder)?;
         let saved_epochs = Epochs::load(&folder)?;
         let mut epochs = saved_epochs.clone();
         // Messages from before Kafka 0.11 have no epoch.

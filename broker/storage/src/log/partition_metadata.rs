@@ -5,29 +5,35 @@ use std::path::Path;
 use wire::ids::TopicId;
 
 use super::io::DiskFile;
-use super::{OpenError, io, names};
+use super::{Log, io, names};
 use crate::FileError;
 
-/// Reads the topic's id. Folders from before topics had ids have no such file. A power loss leaves it empty or full of zeros,
-/// but only before the first [`sync`], and is then removed: where that `was_synced`, it is damage.
-pub(super) fn load(folder: &Path, was_synced: bool) -> Result<Option<TopicId>, OpenError> {
+/// Reads the topic id. The file is absent in logs older than topic ids, and may be empty after a power loss.
+/// Without an id the log still opens, and the cluster metadata decides whose it is.
+pub(crate) fn load(folder: &Path) -> Result<Option<TopicId>, FileError> {
     let path = folder.join(names::PARTITION_METADATA);
     let Some(content) = io::read(&path)? else { return Ok(None) };
-    if !was_synced && content.iter().all(|&byte| byte == 0) {
-        // Its first sync would make the zeros damage.
-        io::remove(&path)?;
-        return Ok(None);
-    }
     let parsed = std::str::from_utf8(&content).ok().and_then(|content| {
         let mut lines = content.lines();
         let version = lines.next()?.strip_prefix("version:")?.trim();
         let topic_id = lines.next()?.strip_prefix("topic_id:")?.trim();
         if version == "0" { topic_id.parse().ok() } else { None }
     });
-    parsed.map(Some).ok_or_else(|| OpenError::damaged(&path, 0, "it does not name a topic id"))
+    if parsed.is_none() {
+        tracing::warn!(path = %path.display(), "the file is damaged: it names no topic id");
+    }
+    Ok(parsed)
 }
 
-pub(super) fn save(folder: &Path, topic_id: TopicId) -> Result<(), FileError> {
+impl Log {
+    /// Replaces a missing or damaged topic id.
+    pub(crate) fn set_topic_id(&mut self, topic_id: TopicId) -> Result<(), FileError> {
+        self.topic_id = Some(topic_id);
+        save(&self.folder, topic_id)
+    }
+}
+
+pub(crate) fn save(folder: &Path, topic_id: TopicId) -> Result<(), FileError> {
     io::replace(&folder.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
 }
 

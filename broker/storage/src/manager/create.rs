@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use wire::ids::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
+use super::folder::Content;
 use super::{LogManager, checkpoints};
 use crate::clock::now_ms;
 use crate::directory::{Access, Berth, LogDirectory, State};
@@ -89,6 +90,14 @@ impl LogManager {
         let directory = self.choose(placement)?;
         let _berth = Berth::take(&directory);
         let (topic_id, folder) = (partition.topic_id, directory.path.join(name.to_string()));
+        let path = folder.clone();
+        let content = directory.run(Access::Append, move || Content::of(&path)).await;
+        if content.ok_or(CreateError::Stopped)?? == Content::Foreign {
+            let reason =
+                "it exists but is not a readable Kafka log: fix its permissions or move it, then restart"
+                    .into();
+            return Err(DirectoryUnavailable { path: folder, state: State::Offline, reason }.into());
+        }
         let (target, logs) = (Arc::clone(&directory), Arc::clone(&self.logs));
         let create = move || {
             // They may have offsets of a deleted log with this name, which recovery would take for this one's.

@@ -1,6 +1,7 @@
 //! Deleting a replica's log.
 
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,7 +73,13 @@ pub(super) fn remove_folder(path: &Path) -> Result<(), FileError> {
     let is_gone = |error: &FileError| error.source.kind() == ErrorKind::NotFound;
     match io::list(path) {
         Err(error) if is_gone(&error) => return Ok(()),
-        names => names?.iter().try_for_each(|name| io::truncate(&path.join(name)))?,
+        names => names?.iter().try_for_each(|name| release_space(&path.join(name)))?,
     }
     std::fs::remove_dir_all(path).map_err(FileError::of("remove", path))
+}
+
+/// Truncates a file, unless another name leads to its data, as in a backup made of hard links.
+fn release_space(path: &Path) -> Result<(), FileError> {
+    let file = path.symlink_metadata().map_err(FileError::of("stat", path))?;
+    if file.is_file() && file.nlink() == 1 { io::truncate(path) } else { Ok(()) }
 }

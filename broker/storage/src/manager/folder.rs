@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
-use uuid::Uuid;
-use wire::ids::TopicPartition;
+use wire::ids::{TopicName, TopicPartition};
+
+use crate::FileError;
+use crate::log::{io, is_log_file, with_unique_suffix};
 
 /// What a folder in a log directory is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,51 +16,84 @@ pub(super) enum Folder {
     Future(TopicPartition),
     /// What waits for its removal: `topic-0.ID-delete`.
     Deleted,
+    /// A log that the metadata does not account for: `topic-0.ID-stray`.
+    Stray(TopicPartition),
     /// None of the above: left alone.
     Other,
 }
 
-const NAME_BYTES_MAX: usize = 255;
 /// Apache Kafka's controllers keep their log beside the partitions'; it is none of the broker's.
 const METADATA_LOG: &str = "__cluster_metadata-0";
 
 impl Folder {
     pub(super) fn of(path: &Path) -> Self {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if name == METADATA_LOG {
-            return Self::Other;
+        if let Some(partition) = parse_partition(name) {
+            return Self::Log(partition);
         }
-        if name.ends_with("-delete") {
-            return Self::Deleted;
-        }
-        let parse = |name: &str| {
-            let (topic, partition) = name.rsplit_once('-')?;
-            let partition = partition.parse().ok().filter(|partition| *partition >= 0)?;
-            (!topic.is_empty()).then(|| TopicPartition::new(topic, partition))
-        };
-        let future = name.strip_suffix("-future").and_then(|name| name.rsplit_once('.'));
-        match (future, parse(name)) {
-            (Some((name, _)), _) => parse(name).map_or(Self::Other, Self::Future),
-            (None, Some(partition)) => Self::Log(partition),
-            (None, None) => Self::Other,
+        match parse_suffixed(name) {
+            Some((_, "delete")) => Self::Deleted,
+            Some((partition, "future")) => Self::Future(partition),
+            Some((partition, "stray")) => Self::Stray(partition),
+            _ => Self::Other,
         }
     }
 
     /// A new name for a log that is to be deleted.
     pub(super) fn deleted(partition: &TopicPartition) -> String {
-        Self::with_suffix(partition, "delete")
+        with_unique_suffix(&partition.to_string(), "delete")
     }
 
     /// A new name for a log that is to take `partition`'s place.
     pub(super) fn future(partition: &TopicPartition) -> String {
-        Self::with_suffix(partition, "future")
+        with_unique_suffix(&partition.to_string(), "future")
     }
 
-    fn with_suffix(partition: &TopicPartition, suffix: &str) -> String {
-        let end = format!("-{}.{}-{suffix}", partition.partition, Uuid::new_v4().simple());
-        // A topic's name may fill the longest possible file name by itself.
-        let topic: String = partition.topic.as_str().chars().take(NAME_BYTES_MAX - end.len()).collect();
-        topic + &end
+    /// A new name for a log that is kept, but not used.
+    pub(super) fn stray(partition: &TopicPartition) -> String {
+        with_unique_suffix(&partition.to_string(), "stray")
+    }
+}
+
+/// Parses `topic-0`, exactly as a broker would write it.
+fn parse_partition(name: &str) -> Option<TopicPartition> {
+    let (topic, index) = name.rsplit_once('-')?;
+    let partition = TopicPartition::new(topic, index.parse().ok()?);
+    (TopicName::is_valid(topic) && partition.to_string() == name && name != METADATA_LOG).then_some(partition)
+}
+
+/// Parses `topic-0.ID-suffix`.
+fn parse_suffixed(name: &str) -> Option<(TopicPartition, &str)> {
+    let (partition, rest) = name.rsplit_once('.')?;
+    let (id, suffix) = rest.split_once('-')?;
+    let is_id = id.len() == 32 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
+    parse_partition(partition).filter(|_| is_id).map(|partition| (partition, suffix))
+}
+
+/// The content of a directory whose name could be a partition's, such as `orders-0` or `backup-2024`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Content {
+    /// The directory is empty or absent.
+    Nothing,
+    /// It has files of a Kafka log.
+    Log,
+    /// It is someone else's, and is never changed.
+    Foreign,
+}
+
+impl Content {
+    pub(super) fn of(path: &Path) -> Result<Self, FileError> {
+        use std::io::ErrorKind::{NotADirectory, PermissionDenied};
+        match io::list(path) {
+            Ok(names) if names.is_empty() => Ok(Self::Nothing),
+            Ok(names) if names.iter().any(|name| is_log_file(name)) => Ok(Self::Log),
+            Ok(_) => Ok(Self::Foreign),
+            Err(error) if io::is_not_found(&error) => Ok(Self::Nothing),
+            Err(error) if matches!(error.source.kind(), NotADirectory | PermissionDenied) => {
+                Ok(Self::Foreign)
+            }
+            Err(error) => Err(error),
+        }
     }
 }
 
@@ -73,7 +108,11 @@ mod tests {
             ("a.b-c-7", Folder::Log(partition.clone())),
             ("a.b-c-7.0123456789abcdef0123456789abcdef-future", Folder::Future(partition.clone())),
             ("a.b-c-7.0123456789abcdef0123456789abcdef-delete", Folder::Deleted),
-            ("a.b-c-7.0123456789abcdef0123456789abcdef-stray", Folder::Other),
+            ("a.b-c-7.0123456789abcdef0123456789abcdef-stray", Folder::Stray(partition.clone())),
+            ("do-not-delete", Folder::Other),
+            ("orders-0.old-delete", Folder::Other),
+            ("backup-2024-01", Folder::Other),
+            ("Copy of orders-0", Folder::Other),
             ("__cluster_metadata-0", Folder::Other),
             ("lost+found", Folder::Other),
             ("-1", Folder::Other),
@@ -83,6 +122,6 @@ mod tests {
         assert_eq!(Folder::of(Path::new(&Folder::deleted(&partition))), Folder::Deleted);
         assert_eq!(Folder::of(Path::new(&Folder::future(&partition))), Folder::Future(partition));
         let longest = TopicPartition::new("t".repeat(249), 0);
-        assert!(Folder::deleted(&longest).len() <= NAME_BYTES_MAX);
+        assert!(Folder::deleted(&longest).len() <= 255);
     }
 }

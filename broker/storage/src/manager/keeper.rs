@@ -274,6 +274,7 @@ impl Work {
 
     /// Removes the files of deleted segments whose time has come; in a full directory, all of them.
     fn sweep(&self, state: State) {
+        self.logs.strays.refresh(&self.directory);
         for log in self.current() {
             self.with(&log, |log| {
                 let delay_ms = if state == State::Saturated { 0 } else { log.config().file_delete_delay_ms };

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use wire::ids::{BrokerEpoch, TopicPartition};
 
 use super::delete::remove_folder;
-use super::folder::Folder;
+use super::folder::{Content, Folder};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, checkpoint, clean_stop};
 use crate::log::{LastStop, Log};
@@ -67,20 +67,17 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     let mut checkpointed = checkpoint::read(path)?;
     let mut found = |partition, folder| {
         let offsets = checkpointed.remove(&partition).unwrap_or_default();
-        Unopened {
-            last_stop: LastStop { clean: stop.is_some(), offsets },
-            is_deleted: Arc::default(),
-            directory: Arc::clone(directory),
-            partition,
-            folder,
-        }
+        Unopened::new(partition, Arc::clone(directory), folder, LastStop { clean: stop.is_some(), offsets })
     };
     for folder in folders(path)? {
         match Folder::of(&folder) {
             Folder::Future(partition) => loaded.futures.push(found(partition, folder)),
+            Folder::Log(_) if Content::of(&folder)? != Content::Log => {
+                tracing::warn!(path = %folder.display(), "ignoring a directory without readable log files");
+            }
             Folder::Log(partition) => loaded.unopened.push(found(partition, folder)),
             Folder::Deleted => loaded.deleted.push(folder),
-            Folder::Other => {}
+            Folder::Stray(_) | Folder::Other => {}
         }
     }
     if !checkpointed.is_empty() {
@@ -95,7 +92,8 @@ fn folders(path: &Path) -> Result<Vec<PathBuf>, FileError> {
     let mut folders = Vec::new();
     for entry in std::fs::read_dir(path).map_err(error())? {
         let entry = entry.map_err(error())?;
-        if entry.file_type().map_err(error())?.is_dir() {
+        let kind = entry.file_type().map_err(error())?;
+        if kind.is_dir() || kind.is_symlink() && entry.path().is_dir() {
             folders.push(entry.path());
         }
     }
@@ -130,6 +128,20 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
 }
 
 impl Unopened {
+    pub(super) fn new(
+        partition: TopicPartition,
+        directory: Arc<LogDirectory>,
+        folder: PathBuf,
+        last_stop: LastStop,
+    ) -> Self {
+        Self { partition, directory, folder, last_stop, is_deleted: Arc::default() }
+    }
+
+    /// Keeps it from being opened, and waits for an attempt that is under way.
+    pub(super) fn close(&self) {
+        *self.is_deleted.lock().unwrap_or_else(PoisonError::into_inner) = true;
+    }
+
     /// Opens the log; `None` when its directory cannot do that now.
     pub(super) fn open(&self, defaults: &LogConfig) -> Option<PartitionLog> {
         let is_deleted = self.is_deleted.lock().unwrap_or_else(PoisonError::into_inner);
@@ -149,8 +161,7 @@ impl Unopened {
 
     /// Deletes it, with its files.
     pub(super) fn delete(&self) -> Result<(), FileError> {
-        let mut is_deleted = self.is_deleted.lock().unwrap_or_else(PoisonError::into_inner);
-        *is_deleted = true;
+        self.close();
         remove_folder(&self.folder)
     }
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 use wire::ids::TopicPartition;
 
 use super::load::Unopened;
+use super::strays::Strays;
 use crate::directory::LogDirectory;
 use crate::{LogConfig, PartitionLog};
 
@@ -16,6 +17,8 @@ pub(super) struct Logs {
     pub(super) current: Table,
     /// Copies in other directories that will take their place.
     pub(super) future: Table,
+    /// Those that the metadata does not account for.
+    pub(super) strays: Strays,
     /// Those that a full disk has no room to recover, yet: they can be deleted.
     unopened: Mutex<Vec<Unopened>>,
 }

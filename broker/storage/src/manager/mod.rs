@@ -15,6 +15,8 @@ mod relocate;
 mod restore;
 mod start;
 mod stop;
+mod stray_admin;
+mod strays;
 mod touched;
 
 use std::path::Path;
@@ -35,6 +37,8 @@ use relocate::Moves;
 pub use relocate::RelocateError;
 pub use restore::RestoredDirectory;
 pub use start::StartError;
+pub use stray_admin::{LogIdentity, StrayError};
+pub use strays::Stray;
 
 /// The broker's log directories and logs.
 #[derive(Debug)]

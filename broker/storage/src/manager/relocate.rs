@@ -1,5 +1,6 @@
 //! Moving a replica's log to another directory of the same broker, while it is in use. This also relieves a full directory.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,7 +10,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use wire::ids::{DirectoryId, LeaderEpoch, Offset, TopicPartition};
 
 use super::create::Claim;
-use super::folder::Folder;
+use super::folder::{Content, Folder};
 use super::keeper::Keeper;
 use super::load::Unopened;
 use super::logs::Logs;
@@ -53,6 +54,8 @@ enum Halt {
     Log(#[from] PartitionError),
     #[error("the copy is one of another topic")]
     OtherTopic,
+    #[error("the target already has a directory with the partition's name")]
+    NameTaken,
     #[error("the log has no record at its end; it can move once it is written again")]
     NoLastRecord,
     /// The next start goes on with the copy.
@@ -146,6 +149,7 @@ impl LogManager {
         let relocation = Relocation {
             folder,
             begun,
+            is_renamed: Cell::new(false),
             logs: Arc::clone(&self.logs),
             statuses: Arc::clone(&self.statuses),
             source_keeper: self.keeper(&source).cloned(),
@@ -170,6 +174,8 @@ struct Relocation {
     folder: PathBuf,
     /// What is known of a copy that is there from before.
     begun: Option<LastStop>,
+    /// Whether the copy has been given the log's name.
+    is_renamed: Cell<bool>,
     logs: Arc<Logs>,
     statuses: Arc<Statuses>,
     source_keeper: Option<Arc<Keeper>>,
@@ -196,8 +202,9 @@ impl Relocation {
                 tracing::warn!(%partition, %to, %error, "the log stays where it was");
                 // What cannot be removed now is told from the log itself at the next start.
                 let _ = self.target.attempt(Access::Administer, || {
-                    delete::remove_folder(&self.folder)?;
-                    delete::remove_folder(&self.final_folder())
+                    // Until the copy has the log's name, a directory of that name is not this move's.
+                    let copy = if self.is_renamed.get() { &self.final_folder() } else { &self.folder };
+                    delete::remove_folder(copy)
                 });
             }
         }
@@ -288,7 +295,12 @@ impl Relocation {
         let recovery_point = copy.flush()?;
         drop(copy.close());
         let folder = self.final_folder();
-        self.target.attempt(Access::Append, || rename_synced(&self.folder, &folder))?;
+        if self.target.attempt(Access::Append, || Content::of(&folder))? != Content::Nothing {
+            return Err(Halt::NameTaken);
+        }
+        self.target.attempt(Access::Append, || io::rename(&self.folder, &folder))?;
+        self.is_renamed.set(true);
+        self.target.attempt(Access::Append, || io::sync_folder(&self.target.path))?;
         let known = source.reader().offsets();
         // The copy was made before the last compaction, perhaps.
         let offsets = Offsets { recovery_point, first_dirty: Offset(0), ..known };
@@ -338,7 +350,7 @@ fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError>
 }
 
 /// Renames a log's folder for good.
-fn rename_synced(from: &Path, to: &Path) -> Result<(), FileError> {
+pub(super) fn rename_synced(from: &Path, to: &Path) -> Result<(), FileError> {
     io::rename(from, to)?;
     io::sync_folder(to.parent().unwrap_or(to))
 }

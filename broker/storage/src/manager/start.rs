@@ -10,7 +10,8 @@ use super::load::{Loaded, Unopened, load};
 use super::logs::Logs;
 use super::relocate::Moves;
 use super::{LogManager, parallel};
-use crate::directory::{LogDirectory, OpenDirectoryError, State, Statuses};
+use crate::directory::{Access, LogDirectory, OpenDirectoryError, State, Statuses};
+use crate::log::partition_metadata;
 use crate::{DirectoryStatus, PartitionLog, StorageConfig};
 
 /// Why the storage did not start. The broker shuts down with this message.
@@ -77,6 +78,7 @@ impl LogManager {
         let last_epoch = last_epoch.filter(|_| loaded.iter().all(|loaded| loaded.broker_epoch == last_epoch));
         let (mut keepers, mut copies, mut doubles) = (Vec::new(), Vec::new(), Vec::new());
         for (directory, loaded) in directories.iter().zip(loaded) {
+            logs.strays.refresh(directory);
             doubles.extend(logs.current.add(loaded.logs));
             logs.unopened().extend(loaded.unopened);
             copies.extend(loaded.futures);
@@ -89,7 +91,7 @@ impl LogManager {
             let index = directories.iter().position(|directory| double.is_in(directory));
             let keeper = index.and_then(|index| keepers.get(index));
             let used = logs.current.get(double.topic_partition());
-            used.zip(keeper).into_iter().for_each(|(used, keeper)| give_up(&double, &used, keeper));
+            used.zip(keeper).into_iter().for_each(|(used, keeper)| give_up(&double, &used, keeper, &logs));
         }
         let (in_progress, moves) = (InProgress::default(), Moves::default());
         Ok((Self { statuses, directories, keepers, logs, in_progress, moves, last_epoch }, copies))
@@ -99,8 +101,11 @@ impl LogManager {
     fn resume_or_remove(&self, copy: &Unopened) {
         let (partition, path) = (&copy.partition, copy.folder.display());
         let log = self.get(partition);
-        if log.is_none() && self.logs.unopened_log(partition).is_none() {
-            tracing::error!(%path, "this copy is all that is left of a log; it is kept, and not used");
+        let topic_id = partition_metadata::load(&copy.folder).ok().flatten();
+        if log.is_none_or(|log| topic_id.is_some_and(|id| id != log.topic_id())) {
+            tracing::error!(%path, "the log that was being moved here is missing or unreadable");
+            // After an error the copy keeps its name, and the next start tries again.
+            let _ = copy.directory.attempt(Access::Administer, || self.logs.strays.keep_unopened(copy));
             return;
         }
         // What lies where the copy would go is removed first.
@@ -115,7 +120,7 @@ impl LogManager {
 }
 
 /// Removes a log that another directory has as well, if nothing is in it that the other does not have.
-fn give_up(double: &PartitionLog, used: &PartitionLog, keeper: &Keeper) {
+fn give_up(double: &PartitionLog, used: &PartitionLog, keeper: &Keeper, logs: &Logs) {
     let place = double.place();
     let folder = place.directory.path.join(double.topic_partition().to_string());
     let path = folder.display();
@@ -126,7 +131,9 @@ fn give_up(double: &PartitionLog, used: &PartitionLog, keeper: &Keeper) {
         drop(place.close());
         keeper.remove(folder, Duration::ZERO);
     } else {
-        tracing::error!(%path, "another directory has a log of this partition too, and they differ: this one is not used");
+        tracing::error!(%path, "another directory has a different log of this partition");
+        // After an error the log keeps its name, and the next start tries again.
+        let _ = place.directory.attempt(Access::Administer, || logs.strays.keep_open(double));
     }
 }
 

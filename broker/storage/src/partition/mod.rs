@@ -43,7 +43,7 @@ pub struct PartitionLog(Arc<Handle>);
 #[derive(Debug)]
 struct Handle {
     name: TopicPartition,
-    topic_id: TopicId,
+    topic_id: parking_lot::RwLock<TopicId>,
     place: RwLock<Arc<Partition>>,
     /// Held for reading by every write on its way. The last step of a move holds it for writing.
     gate: Arc<Gate<()>>,
@@ -62,7 +62,7 @@ impl PartitionLog {
     ) -> Self {
         Self(Arc::new(Handle {
             name,
-            topic_id: log.topic_id().unwrap_or_default(),
+            topic_id: log.topic_id().unwrap_or_default().into(),
             place: RwLock::new(Partition::new(directory, log)),
             gate: Arc::default(),
             is_configured: AtomicBool::new(configured),
@@ -108,7 +108,16 @@ impl PartitionLog {
     /// The topic's identity.
     #[must_use]
     pub fn topic_id(&self) -> TopicId {
-        self.0.topic_id
+        *self.0.topic_id.read()
+    }
+
+    /// Replaces a missing or damaged topic id, and rewrites `partition.metadata`.
+    ///
+    /// # Errors
+    /// When the file cannot be written. The log has the id until the broker stops even so.
+    pub async fn set_topic_id(&self, topic_id: TopicId) -> Result<(), PartitionError> {
+        *self.0.topic_id.write() = topic_id;
+        self.write(Access::Administer, move |log| log.set_topic_id(topic_id)).await
     }
 
     /// The log directory that holds it.

@@ -1,0 +1,97 @@
+//! The connections to all brokers, and the requests that a rebuild sends.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use kafka_protocol::messages::DescribeClusterRequest;
+use wire::client::Client;
+use wire::ids::TopicId;
+
+use crate::api::log_dirs::LogDirsReportRequest;
+use crate::api::strays::{StrayCommand, StrayLog};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time that brokers get to recover the logs of one topic.
+const ADOPTION_TIMEOUT: Duration = Duration::from_secs(120);
+
+pub(super) struct Brokers(BTreeMap<i32, Client>);
+
+impl Brokers {
+    /// Connects to every registered broker. One that is left out could have the most complete log.
+    pub(super) async fn connect(bootstrap: &Client, allow_missing: bool) -> anyhow::Result<Self> {
+        let cluster =
+            bootstrap.call(DescribeClusterRequest::default().with_include_fenced_brokers(true)).await?;
+        let mut clients = BTreeMap::new();
+        for broker in cluster.brokers {
+            let id = broker.broker_id.0;
+            match connect(&broker.host, broker.port, allow_missing).await {
+                Ok(client) => drop(clients.insert(id, client)),
+                Err(error) if allow_missing => eprintln!("skipping broker {id}: {error:#}"),
+                Err(error) => {
+                    let advice = "bring it back, or pass --allow-missing to go on without its logs";
+                    return Err(error.context(format!("broker {id} is unavailable; {advice}")));
+                }
+            }
+        }
+        println!("reading stray logs on brokers {:?}", Vec::from_iter(clients.keys()));
+        Ok(Self(clients))
+    }
+
+    pub(super) async fn strays(&self) -> anyhow::Result<Vec<StrayLog>> {
+        let mut strays = Vec::new();
+        for broker in self.0.keys() {
+            strays.extend(self.send(*broker, StrayCommand::List).await?);
+        }
+        Ok(strays)
+    }
+
+    /// Returns the strays with their ends.
+    pub(super) async fn inspect(&self, strays: Vec<StrayLog>) -> anyhow::Result<Vec<StrayLog>> {
+        let mut inspected = Vec::new();
+        for StrayLog { broker, path, .. } in strays {
+            inspected.extend(self.send(broker, StrayCommand::Inspect { path }).await?);
+        }
+        Ok(inspected)
+    }
+
+    pub(super) async fn set_topic_id(&self, strays: &[StrayLog], topic_id: TopicId) -> anyhow::Result<()> {
+        let topic_id = topic_id.to_string();
+        for stray in strays.iter().filter(|stray| stray.topic_id.as_ref() != Some(&topic_id)) {
+            let command = StrayCommand::SetTopicId { path: stray.path.clone(), topic_id: topic_id.clone() };
+            self.send(stray.broker, command).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until none of these logs is a stray any more.
+    pub(super) async fn wait_for_adoption(&self, adopted: &[StrayLog]) -> anyhow::Result<()> {
+        let deadline = tokio::time::Instant::now() + ADOPTION_TIMEOUT;
+        let is_pending =
+            |stray: &StrayLog| adopted.iter().any(|it| it.broker == stray.broker && it.path == stray.path);
+        while let Some(StrayLog { broker, path, .. }) = self.strays().await?.into_iter().find(is_pending) {
+            ensure!(
+                tokio::time::Instant::now() < deadline,
+                "broker {broker} has not adopted {} yet: see its log",
+                path.display()
+            );
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        Ok(())
+    }
+
+    async fn send(&self, broker: i32, command: StrayCommand) -> anyhow::Result<Vec<StrayLog>> {
+        let client = self.0.get(&broker).with_context(|| format!("broker {broker} is not registered"))?;
+        command.send(client).await.with_context(|| format!("broker {broker}"))
+    }
+}
+
+async fn connect(host: &str, port: i32, allow_missing: bool) -> anyhow::Result<Client> {
+    let connecting = Client::connect((host, u16::try_from(port)?), "plimsoll-rebuild-topics");
+    let client = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await??;
+    for directory in client.call(LogDirsReportRequest::default()).await?.read()?.directories {
+        let is_readable = matches!(directory.state.as_str(), "online" | "saturated");
+        ensure!(is_readable || allow_missing, "{} is {}", directory.path.display(), directory.state);
+    }
+    Ok(client)
+}

@@ -1,0 +1,81 @@
+//! Derives a topic's partitions and replicas from its stray logs.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::api::strays::StrayLog;
+
+/// More missing partitions than this suggest a directory such as `orders-20240131`, not a lost disk.
+const MISSING_MAX: usize = 1000;
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum PlanError {
+    #[error(
+        "no broker has a log of partition {0}. Start the broker that has it, or pass --allow-missing to \
+         create the partition empty"
+    )]
+    Missing(i32),
+    #[error("more than {MISSING_MAX} partitions below partition {0} have no log")]
+    TooManyMissing(i32),
+    #[error("broker {broker} has two stray logs of partition {partition}: move one out of its log directory")]
+    Duplicate { broker: i32, partition: i32 },
+}
+
+/// Assigns the partitions from `first` on to the brokers that have their logs, the most complete log first.
+pub(super) fn assignments(
+    strays: &[StrayLog],
+    first: i32,
+    allow_missing: bool,
+) -> Result<BTreeMap<i32, Vec<i32>>, PlanError> {
+    let mut sorted: Vec<&StrayLog> = strays.iter().filter(|stray| stray.partition >= first).collect();
+    // Equal logs take turns, so that leadership is spread over the brokers.
+    let modulus = strays.iter().map(|stray| i64::from(stray.broker) + 1).max().unwrap_or(1).max(1);
+    sorted.sort_by_key(|stray| {
+        (Reverse(stray.end), (i64::from(stray.broker) + i64::from(stray.partition)) % modulus)
+    });
+    let mut partitions: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
+    for &StrayLog { broker, partition, .. } in sorted {
+        let replicas = partitions.entry(partition).or_default();
+        if replicas.contains(&broker) {
+            return Err(PlanError::Duplicate { broker, partition });
+        }
+        replicas.push(broker);
+    }
+    let Some((&last, replicas)) = partitions.last_key_value() else { return Ok(partitions) };
+    let missing = (first..last).filter(|index| !partitions.contains_key(index)).take(MISSING_MAX + 1);
+    let missing: Vec<_> = missing.map(|index| (index, replicas.clone())).collect();
+    match missing.first() {
+        _ if missing.len() > MISSING_MAX => Err(PlanError::TooManyMissing(last)),
+        Some((index, _)) if !allow_missing => Err(PlanError::Missing(*index)),
+        _ => Ok(partitions.into_iter().chain(missing).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stray(partition: i32, broker: i32, epoch: i32, end: i64) -> StrayLog {
+        StrayLog { partition, broker, end: Some((epoch, end)), ..StrayLog::default() }
+    }
+
+    #[test]
+    fn the_latest_epoch_leads_and_then_the_longest_log() {
+        let strays = [stray(0, 1, 4, 900), stray(0, 2, 5, 70), stray(0, 3, 5, 80)];
+        assert_eq!(assignments(&strays, 0, false), Ok([(0, vec![3, 2, 1])].into()));
+    }
+
+    #[test]
+    fn nothing_is_guessed() {
+        let gap = [stray(1, 7, 0, 1)];
+        assert_eq!(assignments(&gap, 0, false), Err(PlanError::Missing(0)));
+        assert_eq!(assignments(&gap, 0, true), Ok([(0, vec![7]), (1, vec![7])].into()));
+        assert_eq!(assignments(&gap, 1, false), Ok([(1, vec![7])].into()));
+        assert_eq!(
+            assignments(&[stray(i32::MAX, 1, 0, 1)], 0, true),
+            Err(PlanError::TooManyMissing(i32::MAX))
+        );
+        let twice = [stray(0, 1, 0, 1), stray(0, 1, 0, 2)];
+        assert_eq!(assignments(&twice, 0, true), Err(PlanError::Duplicate { broker: 1, partition: 0 }));
+    }
+}

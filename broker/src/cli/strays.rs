@@ -1,0 +1,82 @@
+//! The options of `plimsoll log-dirs` for stray logs.
+
+use std::fmt::Write as _;
+use std::path::PathBuf;
+
+use clap::Args;
+use wire::client::{CallError, Client};
+
+use super::log_dirs::bytes;
+use super::rebuild::{self, Options};
+use crate::api::strays::{StrayCommand, StrayLog};
+
+#[derive(Debug, Args)]
+pub(super) struct StrayOptions {
+    /// Register the topic of this stray log again, with its stray partitions on all brokers.
+    #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["restore", "advise", "json", "delete_stray"])]
+    adopt_stray: Option<PathBuf>,
+    /// Adopt the stray as a new topic of this name.
+    #[arg(long = "as", value_name = "TOPIC", requires = "adopt_stray")]
+    new_name: Option<String>,
+    /// Adopt although a broker is unreachable or a partition has no log; such a partition starts empty.
+    #[arg(long, requires = "adopt_stray")]
+    allow_missing: bool,
+    /// Permanently delete these stray logs and their records.
+    #[arg(long, value_name = "DIRECTORY", num_args = 1.., conflicts_with_all = ["restore", "advise", "json"])]
+    delete_stray: Vec<PathBuf>,
+}
+
+impl StrayOptions {
+    pub(super) fn is_requested(&self) -> bool {
+        self.adopt_stray.is_some() || !self.delete_stray.is_empty()
+    }
+
+    pub(super) async fn run(self, client: &Client) -> anyhow::Result<()> {
+        for path in self.delete_stray {
+            for stray in (StrayCommand::Delete { path }).send(client).await? {
+                println!("deleted {} ({})", stray.path.display(), bytes(stray.size_bytes));
+            }
+        }
+        let Some(path) = self.adopt_stray else { return Ok(()) };
+        let only = StrayCommand::Inspect { path }.send(client).await?.pop();
+        let options =
+            Options { only, new_name: self.new_name, allow_missing: self.allow_missing, dry_run: false };
+        rebuild::run(client, &options).await
+    }
+}
+
+/// The strays of a broker. A release without the API keeps none.
+pub(super) async fn list(client: &Client) -> anyhow::Result<Vec<StrayLog>> {
+    match StrayCommand::List.send(client).await {
+        Err(error) if matches!(error.downcast_ref(), Some(CallError::Unsupported { .. })) => Ok(Vec::new()),
+        listed => listed,
+    }
+}
+
+/// Lists strays, with the commands that adopt or delete them.
+pub(super) fn describe(strays: &[StrayLog], address: &str) -> String {
+    if strays.is_empty() {
+        return String::new();
+    }
+    let address = quote(address);
+    let mut text =
+        "\nStray logs, which the metadata does not account for. Each may be the only copy of its records:\n"
+            .to_owned();
+    // Writing to a String cannot fail.
+    for stray in strays {
+        let (size, path) = (bytes(stray.size_bytes), quote(&stray.path.to_string_lossy()));
+        let _ = writeln!(text, "  {}-{}, {size}. To adopt its topic:", stray.topic, stray.partition);
+        let _ = writeln!(text, "    plimsoll log-dirs --broker {address} --adopt-stray {path}");
+    }
+    let _ = writeln!(text, "To adopt all:\n    plimsoll rebuild-topics --broker {address}");
+    let _ = writeln!(
+        text,
+        "To delete one and lose its records:\n    plimsoll log-dirs --broker {address} --delete-stray DIRECTORY"
+    );
+    text
+}
+
+/// Quotes a word for a shell. Only a NUL, which no path or address has, cannot be quoted.
+fn quote(word: &str) -> String {
+    shlex::try_quote(word).unwrap_or_default().into_owned()
+}

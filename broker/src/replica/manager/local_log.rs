@@ -1,0 +1,110 @@
+//! Brings the log on disk in line with the metadata, before its replica takes a role.
+
+use std::sync::PoisonError;
+
+use metadata::{MetadataImage, PartitionImage};
+use storage::{DirectoryUnavailable, Stray};
+use wire::ids::{DirectoryId, TopicIdPartition, TopicPartition};
+
+use super::ReplicaManager;
+use super::disposition::{Disposition, decide};
+use crate::replica::directories::Placed;
+use crate::replica::role::Event;
+
+impl ReplicaManager {
+    /// Keeps, repairs, deletes or renames the log of this name. Returns whether one remains.
+    pub(super) async fn reconcile_log(
+        &self,
+        name: &TopicPartition,
+        image: &MetadataImage,
+    ) -> Result<bool, DirectoryUnavailable> {
+        let Some(identity) = self.logs.identify(name).await? else { return Ok(false) };
+        match decide(image, self.config.node_id, name, identity) {
+            Disposition::Keep => Ok(true),
+            Disposition::RepairTopicId(topic_id) => {
+                if let Some(log) = self.logs.get(name) {
+                    tracing::warn!(partition = %name, %topic_id, "rebuilding a missing or damaged partition.metadata");
+                    if let Err(error) = log.set_topic_id(topic_id).await {
+                        tracing::warn!(partition = %name, %error, "cannot write partition.metadata");
+                    }
+                }
+                Ok(true)
+            }
+            Disposition::Delete => {
+                self.stop_replica(name);
+                self.logs.delete(name).await?;
+                tracing::info!(partition = %name, "deleted the replica");
+                Ok(false)
+            }
+            Disposition::Stray => {
+                self.stop_replica(name);
+                self.logs.mark_stray(name).await.map(|()| false)
+            }
+        }
+    }
+
+    fn stop_replica(&self, name: &TopicPartition) {
+        let removed = {
+            let mut partitions = self.partitions.write().unwrap_or_else(PoisonError::into_inner);
+            let removed = partitions.get_mut(&name.topic).and_then(|topic| topic.remove(&name.partition));
+            partitions.retain(|_, topic| !topic.is_empty());
+            removed
+        };
+        if let Some(partition) = removed {
+            partition.step(Event::Deleted);
+        }
+    }
+
+    /// The stray that has a replica's topic id and lies in its assigned directory.
+    pub(super) fn own_stray(&self, id: &TopicIdPartition, assigned: Option<DirectoryId>) -> Option<Stray> {
+        let name = &id.topic_partition;
+        let is_unplaced = matches!(assigned, Some(DirectoryId::UNASSIGNED | DirectoryId::LOST));
+        let is_own = |stray: &Stray| {
+            stray.topic_id == Some(id.topic_id)
+                && stray.partition.partition == name.partition
+                && (is_unplaced || stray.directory() == assigned)
+        };
+        let rank = |stray: &Stray| (stray.partition == *name, stray.size_bytes);
+        self.logs.strays(is_own).into_iter().max_by_key(rank)
+    }
+
+    /// Gives a replica without a log its stray back, if it has one. Returns false if the replica must stay
+    /// offline, because an empty log would hide records that may be in a stray.
+    pub(super) async fn adopt_stray(
+        &self,
+        id: &TopicIdPartition,
+        wanted: &PartitionImage,
+        image: &MetadataImage,
+    ) -> bool {
+        let (me, name) = (self.config.node_id, &id.topic_partition);
+        // A stray from an earlier assignment may belong to another history. The leader has the right one.
+        if wanted.adding.contains(&me) {
+            return true;
+        }
+        let assigned = wanted.directory_of(me);
+        let problem = if let Some(stray) = self.own_stray(id, assigned) {
+            tracing::info!(partition = %name, path = %stray.path.display(), "adopting a stray log");
+            let config = self.topic_config(name.topic.as_str(), image).0;
+            self.logs.adopt_stray(&stray, name, config).await.err().map(|error| error.to_string())
+        } else if wanted.leader.is_none_or(|leader| leader == me) {
+            let is_candidate =
+                |stray: &Stray| stray.topic_id.is_none() && stray.partition == *name && stray.has_records;
+            let unidentified = self.logs.strays(is_candidate).pop();
+            unidentified
+                .map(|stray| format!("{} has no topic id and may hold its records", stray.path.display()))
+        } else {
+            None
+        };
+        let Some(problem) = problem else { return true };
+        tracing::error!(partition = %name, problem, "replica is offline; see `plimsoll log-dirs`");
+        if assigned != Some(DirectoryId::LOST) {
+            // The receiver is gone only when the broker stops.
+            let _ = self.placed.send(Placed {
+                topic_id: id.topic_id,
+                partition: name.partition,
+                directory: DirectoryId::LOST,
+            });
+        }
+        false
+    }
+}

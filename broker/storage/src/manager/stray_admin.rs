@@ -1,0 +1,185 @@
+//! Operations that turn a log into a stray, and that adopt or delete a stray.
+
+use std::sync::Arc;
+
+use wire::ids::{LeaderEpoch, Offset, TopicId, TopicPartition};
+
+use super::delete::remove_folder;
+use super::folder::Content;
+use super::load::Unopened;
+use super::relocate::rename_synced;
+use super::{LogManager, Stray, checkpoints};
+use crate::clock::now_ms;
+use crate::directory::{Access, LogDirectory, checkpoint};
+use crate::log::{LastStop, Log, OpenError, partition_metadata};
+use crate::{DirectoryUnavailable, FileError, LogConfig, PartitionLog};
+
+/// The facts by which a local log is matched with the cluster metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogIdentity {
+    /// The id in its `partition.metadata`, if that is readable.
+    pub topic_id: Option<TopicId>,
+    /// Its highest leader epoch, if it is open and has one.
+    pub latest_epoch: Option<LeaderEpoch>,
+}
+
+impl From<&PartitionLog> for LogIdentity {
+    fn from(log: &PartitionLog) -> Self {
+        Self { topic_id: Some(log.topic_id()).filter(|id| !id.0.is_nil()), latest_epoch: log.latest_epoch() }
+    }
+}
+
+/// A failed operation on a stray log.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StrayError {
+    /// The log directory cannot be used.
+    #[error(transparent)]
+    Unavailable(#[from] DirectoryUnavailable),
+    /// The stray cannot be opened.
+    #[error(transparent)]
+    Unreadable(#[from] OpenError),
+    /// The partition already has a directory.
+    #[error("a directory named {0} already exists")]
+    NameTaken(TopicPartition),
+    /// Another operation is using the stray or its partition.
+    #[error("another operation on {0} is in progress")]
+    InProgress(TopicPartition),
+}
+
+impl LogManager {
+    /// Identifies the log of a partition, open or not; `None` if there is none.
+    ///
+    /// # Errors
+    /// When the log is not open and its directory cannot be read.
+    pub async fn identify(
+        &self,
+        partition: &TopicPartition,
+    ) -> Result<Option<LogIdentity>, DirectoryUnavailable> {
+        // In this order, a log that is opened meanwhile is not missed.
+        let unopened = self.logs.unopened_log(partition);
+        if let Some(log) = self.get(partition) {
+            return Ok(Some((&log).into()));
+        }
+        let Some(Unopened { directory, folder, .. }) = unopened else { return Ok(None) };
+        let topic_id = administer(&directory, move || partition_metadata::load(&folder)).await?;
+        Ok(Some(LogIdentity { topic_id, latest_epoch: None }))
+    }
+
+    /// Closes the log of a partition and renames it `-stray`.
+    ///
+    /// # Errors
+    /// When its directory is unavailable.
+    pub async fn mark_stray(&self, partition: &TopicPartition) -> Result<(), DirectoryUnavailable> {
+        let logs = Arc::clone(&self.logs);
+        if let Some(log) = self.get(partition) {
+            let (_staying, stray) = (log.stay().await, log.clone());
+            administer(&log.place().directory, move || logs.strays.keep_open(&stray)).await?;
+            self.logs.current.write().remove(partition);
+            log.place().directory.outdate_checkpoints();
+        } else if let Some(log) = self.logs.unopened_log(partition) {
+            let stray = log.clone();
+            administer(&log.directory, move || logs.strays.keep_unopened(&stray)).await?;
+            self.logs.unopened().retain(|other| other.folder != log.folder);
+            log.directory.outdate_checkpoints();
+        }
+        Ok(())
+    }
+
+    /// The stray logs that `filter` accepts, ordered by path.
+    #[must_use]
+    pub fn strays(&self, filter: impl Fn(&Stray) -> bool) -> Vec<Stray> {
+        self.logs.strays.matching(filter)
+    }
+
+    /// Recovers a stray as at start-up, and returns its latest leader epoch and its end offset.
+    ///
+    /// # Errors
+    /// When it cannot be opened.
+    pub async fn stray_end(&self, stray: &Stray) -> Result<(Option<LeaderEpoch>, Offset), StrayError> {
+        let open = |stray: &Stray| {
+            let last_stop = LastStop { clean: false, offsets: stray.offsets };
+            let reader = Log::open(&stray.path, LogConfig::default(), last_stop, now_ms())?.reader();
+            Ok((reader.latest_epoch(), reader.end_offset()))
+        };
+        // A stray that cannot be opened is no reason to take its log directory offline.
+        self.with_stray(stray, move |stray| Ok(open(stray))).await?
+    }
+
+    /// Assigns a stray to another topic.
+    ///
+    /// # Errors
+    /// When its `partition.metadata` cannot be written.
+    pub async fn set_stray_topic_id(&self, stray: &Stray, topic_id: TopicId) -> Result<(), StrayError> {
+        self.with_stray(stray, move |stray| partition_metadata::save(&stray.path, topic_id)).await?;
+        self.logs.strays.insert(Stray { topic_id: Some(topic_id), ..stray.clone() });
+        // A replica may be waiting for this decision.
+        stray.directory.announce();
+        Ok(())
+    }
+
+    /// Deletes a stray with its records.
+    ///
+    /// # Errors
+    /// When its directory is unavailable.
+    pub async fn delete_stray(&self, stray: &Stray) -> Result<(), StrayError> {
+        self.with_stray(stray, |stray| remove_folder(&stray.path)).await?;
+        self.logs.strays.remove(&stray.path);
+        stray.directory.announce();
+        Ok(())
+    }
+
+    /// Makes a stray the log of `partition`.
+    ///
+    /// # Errors
+    /// When the partition has a directory there already, or the log directory is unavailable.
+    pub async fn adopt_stray(
+        &self,
+        stray: &Stray,
+        partition: &TopicPartition,
+        config: LogConfig,
+    ) -> Result<(), StrayError> {
+        let (logs, partition) = (Arc::clone(&self.logs), partition.clone());
+        let adopt = move |stray: &Stray| {
+            let directory = &stray.directory;
+            let path = directory.path.join(partition.to_string());
+            if Content::of(&path)? != Content::Nothing {
+                return Ok(Err(StrayError::NameTaken(partition.clone())));
+            }
+            // The checkpoints may still have the offsets of a deleted log with this name.
+            directory.renew_checkpoints(|| checkpoints::offsets(directory, &logs))?;
+            rename_synced(&stray.path, &path)?;
+            logs.strays.remove(&stray.path);
+            let last_stop = LastStop { clean: false, offsets: stray.offsets };
+            let unopened = Unopened::new(partition.clone(), Arc::clone(directory), path.clone(), last_stop);
+            match unopened.open(&config) {
+                Some(log) => drop(logs.current.add(vec![log])),
+                None => logs.unopened().push(unopened),
+            }
+            directory.outdate_checkpoints();
+            checkpoint::remove(&path).map(Ok)
+        };
+        self.with_stray(stray, adopt).await?
+    }
+
+    /// Runs `work` on the directory's threads, with exclusive use of the stray.
+    async fn with_stray<T: Send + 'static>(
+        &self,
+        stray: &Stray,
+        work: impl Fn(&Stray) -> Result<T, FileError> + Send + 'static,
+    ) -> Result<T, StrayError> {
+        // The stray's unique name keeps this claim apart from that of a replica of the same partition.
+        let claim = self.in_progress.claim(&TopicPartition::new(stray.path.to_string_lossy(), 0));
+        let claim = claim.ok_or_else(|| StrayError::InProgress(stray.partition.clone()))?;
+        let (mut claim, claimed) = (Some(claim), stray.clone());
+        let work = move || work(&claimed).inspect(|_| drop(claim.take()));
+        Ok(administer(&stray.directory, work).await?)
+    }
+}
+
+async fn administer<T: Send + 'static>(
+    directory: &Arc<LogDirectory>,
+    work: impl FnMut() -> Result<T, FileError> + Send + 'static,
+) -> Result<T, DirectoryUnavailable> {
+    directory.run(Access::Administer, work).await.unwrap_or_else(|| Err(directory.unavailable()))
+}

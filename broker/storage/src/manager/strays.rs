@@ -1,0 +1,144 @@
+//! The list of stray logs: logs that are kept on disk, but belong to no replica.
+
+use std::collections::{BTreeMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use wire::ids::{DirectoryId, TopicId, TopicPartition};
+
+use super::folder::{Content, Folder};
+use super::load::Unopened;
+use super::relocate::rename_synced;
+use crate::directory::{Access, LogDirectory, checkpoint};
+use crate::log::{Log, Offsets, io, partition_metadata};
+use crate::{FileError, PartitionLog};
+
+/// A log in a directory named `topic-0.ID-stray`. Only an operator's command deletes it.
+#[derive(Clone, Debug)]
+pub struct Stray {
+    /// The log's own directory.
+    pub path: PathBuf,
+    /// The partition that it was named after.
+    pub partition: TopicPartition,
+    /// The id in its `partition.metadata`, if that is readable.
+    pub topic_id: Option<TopicId>,
+    /// The size of its files.
+    pub size_bytes: u64,
+    /// Whether any of its segments is not empty.
+    pub has_records: bool,
+    pub(super) directory: Arc<LogDirectory>,
+    /// Its checkpointed offsets when it became a stray.
+    pub(super) offsets: Offsets,
+}
+
+impl Stray {
+    /// The log directory that holds it.
+    #[must_use]
+    pub fn directory(&self) -> Option<DirectoryId> {
+        self.directory.id
+    }
+
+    fn read(directory: &Arc<LogDirectory>, path: PathBuf, named: TopicPartition) -> Result<Self, FileError> {
+        // The checkpoints have the whole name of a topic that is shortened in the directory's name.
+        let (partition, offsets) =
+            checkpoint::read(&path)?.pop_first().unwrap_or((named, Offsets::default()));
+        let topic_id = partition_metadata::load(&path)?;
+        let (mut size_bytes, mut has_records) = (0, false);
+        for name in io::list(&path)? {
+            let file_bytes = io::size_bytes(&path.join(&name))?;
+            size_bytes += file_bytes;
+            has_records |= file_bytes > 0 && name.ends_with(".log");
+        }
+        Ok(Self {
+            path,
+            partition,
+            topic_id,
+            size_bytes,
+            has_records,
+            directory: Arc::clone(directory),
+            offsets,
+        })
+    }
+}
+
+/// The strays of all log directories, by path.
+#[derive(Debug, Default)]
+pub(super) struct Strays(Mutex<BTreeMap<PathBuf, Stray>>);
+
+impl Strays {
+    pub(super) fn matching(&self, filter: impl Fn(&Stray) -> bool) -> Vec<Stray> {
+        self.0.lock().values().filter(|stray| filter(stray)).cloned().collect()
+    }
+
+    pub(super) fn insert(&self, stray: Stray) {
+        self.0.lock().insert(stray.path.clone(), stray);
+    }
+
+    pub(super) fn remove(&self, path: &Path) {
+        self.0.lock().remove(path);
+    }
+
+    /// Brings the list up to date with a directory, where an operator may add or remove strays.
+    pub(super) fn refresh(&self, directory: &Arc<LogDirectory>) {
+        let known = self.matching(|stray| Arc::ptr_eq(&stray.directory, directory));
+        let mut unseen: HashSet<PathBuf> = known.into_iter().map(|stray| stray.path).collect();
+        let Ok(names) = directory.attempt(Access::Administer, || io::list(&directory.path)) else { return };
+        for path in names.iter().filter(|name| name.ends_with("-stray")).map(|name| directory.path.join(name))
+        {
+            if let Folder::Stray(partition) = Folder::of(&path)
+                && !unseen.remove(&path)
+                && matches!(Content::of(&path), Ok(Content::Log))
+            {
+                tracing::warn!(path = %path.display(), "found a stray log; `plimsoll log-dirs` lists the options");
+                match Stray::read(directory, path, partition) {
+                    Ok(stray) => self.insert(stray),
+                    Err(error) => tracing::warn!(%error, "cannot read the stray log"),
+                }
+            }
+        }
+        unseen.iter().for_each(|path| self.remove(path));
+    }
+
+    /// Closes a log and renames it `-stray`.
+    pub(super) fn keep_open(&self, log: &PartitionLog) -> Result<(), FileError> {
+        let (place, partition) = (log.place(), log.topic_partition());
+        unless_full(place.close().map(Log::close).transpose().map(drop))?;
+        let from = place.directory.path.join(partition.to_string());
+        self.keep(&place.directory, &from, partition, place.reader().offsets())
+    }
+
+    /// Renames a log `-stray` that is not open.
+    pub(super) fn keep_unopened(&self, log: &Unopened) -> Result<(), FileError> {
+        log.close();
+        self.keep(&log.directory, &log.folder, &log.partition, log.last_stop.offsets)
+    }
+
+    fn keep(
+        &self,
+        directory: &Arc<LogDirectory>,
+        from: &Path,
+        partition: &TopicPartition,
+        offsets: Offsets,
+    ) -> Result<(), FileError> {
+        let path = directory.path.join(Folder::stray(partition));
+        rename_synced(from, &path)?;
+        tracing::warn!(
+            %partition, path = %path.display(),
+            "kept a log as a stray: it is not a replica of this broker, and the metadata records no deletion of \
+             it. `plimsoll log-dirs` shows how to adopt or delete it"
+        );
+        // Without its log start offset, adoption would bring back records that DeleteRecords removed.
+        if offsets != Offsets::default() {
+            unless_full(checkpoint::write(&path, &[(partition.clone(), offsets)].into()))?;
+        }
+        self.insert(Stray { offsets, ..Stray::read(directory, path, partition.clone())? });
+        directory.outdate_checkpoints();
+        Ok(())
+    }
+}
+
+/// Ignores a lack of space, for files that a stray can do without.
+fn unless_full(result: Result<(), FileError>) -> Result<(), FileError> {
+    result.or_else(|error| if io::is_full(&error) { Ok(()) } else { Err(error) })
+}

@@ -1,0 +1,153 @@
+//! A log is deleted only on evidence. Any other is kept as a stray, which an operator can adopt or delete.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod cluster;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use cluster::{Cluster, until};
+
+/// Runs a command against a broker. Returns its output, or its error output if it fails.
+async fn plimsoll(cluster: &Cluster, broker: i32, arguments: &[&str]) -> Result<String, String> {
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_plimsoll"));
+    let output = command
+        .args(arguments)
+        .arg("--broker")
+        .arg(cluster.address(broker).to_string())
+        .output()
+        .await
+        .unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
+async fn strays(cluster: &Cluster, broker: i32) -> Vec<String> {
+    let report = plimsoll(cluster, broker, &["log-dirs", "--json"]).await.unwrap();
+    let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+    report["strays"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|stray| stray["path"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+/// Two brokers, with the record "a" in the topic "t" on the second. Returns that one's log directory too.
+async fn with_topic() -> (Cluster, PathBuf) {
+    let mut cluster = Cluster::start_with(2, |_| vec![("log.segment.delete.delay.ms", "0".to_owned())]).await;
+    cluster.create_topic_on("t", &[2]).await;
+    cluster.produce_until_accepted("t", "a", 100).await;
+    let directory = cluster.member(2).disk.path().to_owned();
+    (cluster, directory)
+}
+
+fn names(directory: &Path) -> Vec<String> {
+    fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir(to).unwrap();
+    for name in names(from) {
+        fs::copy(from.join(&name), to.join(&name)).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleting_a_topic_frees_its_log_and_none_of_the_operators_files() {
+    let (mut cluster, directory) = with_topic().await;
+    cluster.stop_member(2).await;
+    let segment = directory.join("t-0/00000000000000000000.log");
+    let records = fs::read(&segment).unwrap();
+    let foreign = ["backup-2024", "do-not-delete", "t-0.old-future"].map(|name| directory.join(name));
+    for path in &foreign {
+        fs::create_dir(path).unwrap();
+        fs::hard_link(&segment, path.join("saved.tmp")).unwrap();
+    }
+    copy(&directory.join("t-0"), &directory.join("copy-0"));
+    cluster.delete_topic("t", 1).await;
+    cluster.start_member(2).await;
+
+    let is_log = |name: &String| name == "t-0" || name.starts_with("t-0.") && name.ends_with("-delete");
+    until("the log is deleted", async || !names(&directory).iter().any(is_log)).await;
+    for path in &foreign {
+        assert_eq!(names(path), ["saved.tmp"]);
+        assert_eq!(fs::read(path.join("saved.tmp")).unwrap(), records);
+        let refused = plimsoll(&cluster, 2, &["log-dirs", "--delete-stray", path.to_str().unwrap()]).await;
+        assert!(refused.unwrap_err().contains("no stray log"));
+    }
+    let stray = strays(&cluster, 2).await.remove(0);
+    plimsoll(&cluster, 2, &["log-dirs", "--adopt-stray", &stray, "--as", "restored"]).await.unwrap();
+    assert_eq!(cluster.read_all("restored").await, ["a"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stray_survives_restarts_until_it_is_deleted_by_command() {
+    let (mut cluster, directory) = with_topic().await;
+    copy(&directory.join("t-0"), &directory.join("copy-0"));
+    for _ in 0..2 {
+        cluster.stop_member(2).await;
+        cluster.start_member(2).await;
+    }
+    let stray = strays(&cluster, 2).await.remove(0);
+    assert!(plimsoll(&cluster, 2, &["log-dirs"]).await.unwrap().contains(&format!("--adopt-stray {stray}")));
+    plimsoll(&cluster, 2, &["log-dirs", "--delete-stray", &stray]).await.unwrap();
+    assert!(!Path::new(&stray).exists() && strays(&cluster, 2).await.is_empty());
+    assert_eq!(cluster.read_all("t").await, ["a"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_without_topic_id_waits_for_the_operator_if_its_name_was_reused() {
+    let (mut cluster, directory) = with_topic().await;
+    cluster.delete_topic("t", 1).await;
+    until("the log is deleted", async || !directory.join("t-0").exists()).await;
+    cluster.create_topic_on("t", &[2]).await;
+    cluster.produce_until_accepted("t", "b", 100).await;
+    cluster.stop_member(2).await;
+    fs::remove_file(directory.join("t-0/partition.metadata")).unwrap();
+    cluster.start_member(2).await;
+
+    let is_offline =
+        async || cluster.partition("t", 2).await.is_some_and(|it| !it.offline_replicas.is_empty());
+    until("the replica is offline", is_offline).await;
+    cluster.produce("t", "refused", 100).await.unwrap_err();
+    let stray = strays(&cluster, 2).await.remove(0);
+    plimsoll(&cluster, 2, &["log-dirs", "--adopt-stray", &stray]).await.unwrap();
+    cluster.produce_until_accepted("t", "c", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["b", "c"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn topics_are_rebuilt_from_the_most_complete_replica() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.create_topic_on("t", &[2, 3]).await;
+    cluster.produce_until_accepted("t", "a", 100).await;
+    cluster.stop_member(2).await;
+    cluster.produce_until_accepted("t", "b", 100).await;
+    cluster.stop_member(3).await;
+    cluster.stop_member(1).await;
+    let lost = cluster.members.remove(0);
+    let cluster_id = storage::MetaProperties::read(lost.disk.path()).unwrap().unwrap().cluster_id;
+    cluster.add_member(1, &cluster_id, Vec::new()).await;
+    cluster.members.rotate_right(1);
+    for id in [2, 3] {
+        cluster.start_member(id).await;
+        assert!(cluster.partition("t", id).await.is_none(), "the name is not auto-created");
+    }
+
+    cluster.stop_member(3).await;
+    let refused = plimsoll(&cluster, 1, &["rebuild-topics"]).await.unwrap_err();
+    assert!(refused.contains("broker 3 is unavailable"), "{refused}");
+    cluster.start_member(3).await;
+    let plan = plimsoll(&cluster, 3, &["rebuild-topics", "--dry-run"]).await.unwrap();
+    assert!(plan.contains("t-0: replicas [3, 2]") && strays(&cluster, 3).await.len() == 1, "{plan}");
+    plimsoll(&cluster, 3, &["rebuild-topics"]).await.unwrap();
+    cluster.until_partition("both replicas are in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    cluster.stop_member(3).await;
+    cluster.produce_until_accepted("t", "c", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["a", "b", "c"]);
+    cluster.stop().await;
+}
