@@ -13,6 +13,7 @@ use rdkafka::message::Message as _;
 use super::history::{Clock, Read};
 use super::reader;
 use super::record::Stamp;
+use super::threads::join_or_detach;
 
 const POLL: Duration = Duration::from_millis(50);
 
@@ -55,7 +56,7 @@ impl Group {
                     .set("auto.commit.interval.ms", "500")
                     .set("session.timeout.ms", "10000")
                     .set("heartbeat.interval.ms", "500")
-                    .create_with_context(Assignments(AtomicU32::new(0)))
+                    .create_with_context(Assignments::default())
                     .context("making a member")?;
                 consumer.subscribe(&[topic])?;
                 let shared = Arc::clone(&shared);
@@ -86,9 +87,7 @@ impl Group {
 
     fn leave(&mut self) {
         self.shared.stop.store(true, Ordering::Relaxed);
-        for member in self.members.drain(..) {
-            let _ = member.join();
-        }
+        join_or_detach(&mut self.members);
     }
 }
 
@@ -104,7 +103,14 @@ pub(super) fn leave<C: ConsumerContext + 'static>(consumer: BaseConsumer<C>) {
 }
 
 /// Counts a member's assignments.
-struct Assignments(AtomicU32);
+#[derive(Default)]
+pub(super) struct Assignments(AtomicU32);
+
+impl Assignments {
+    pub(super) fn count(&self) -> u32 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
 
 impl ClientContext for Assignments {}
 
@@ -119,7 +125,7 @@ fn read(number: u32, consumer: &BaseConsumer<Assignments>, shared: &Shared) {
         let Some(Ok(message)) = consumer.poll(POLL) else { continue };
         let read = Read {
             reader: number,
-            assignment: consumer.context().0.load(Ordering::Relaxed),
+            assignment: consumer.context().count(),
             partition: message.partition(),
             offset: message.offset(),
             stamp: message.payload().and_then(Stamp::decode),

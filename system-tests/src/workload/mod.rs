@@ -6,6 +6,7 @@ mod pipeline;
 mod producer;
 mod reader;
 mod record;
+mod threads;
 mod transaction;
 
 pub use group::Group;

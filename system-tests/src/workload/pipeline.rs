@@ -15,7 +15,8 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use rdkafka::topic_partition_list::TopicPartitionList;
 use rdkafka::util::Timeout;
 
-use super::group::leave;
+use super::group::{Assignments, leave};
+use super::threads::join_or_detach;
 use super::{reader, transaction};
 use crate::wait;
 
@@ -63,9 +64,7 @@ impl Pipeline {
 impl Drop for Pipeline {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        for worker in self.workers.drain(..) {
-            let _ = worker.join();
-        }
+        join_or_detach(&mut self.workers);
     }
 }
 
@@ -82,35 +81,40 @@ impl Worker {
     fn run(&self) {
         while !self.stop.load(Ordering::Relaxed) {
             // A worker that cannot go on begins anew, as a process that its supervisor restarts.
-            let _error = self.live();
+            if let Err(error) = self.live() {
+                eprintln!("  restarting copier-{}: {error:#}", self.number);
+                wait::pause(POLL);
+            }
         }
     }
 
     /// Copies until something goes wrong.
     fn live(&self) -> anyhow::Result<()> {
-        let consumer: BaseConsumer = reader::client(&self.bootstrap)
+        let consumer: BaseConsumer<Assignments> = reader::client(&self.bootstrap)
             .set("group.id", format!("copiers-of-{}", self.from))
             .set("enable.auto.commit", "false")
             .set("session.timeout.ms", "10000")
             .set("heartbeat.interval.ms", "500")
-            .create()?;
+            .create_with_context(Assignments::default())?;
         let copied = self.copy_all(&consumer);
         leave(consumer);
         copied
     }
 
-    fn copy_all(&self, consumer: &BaseConsumer) -> anyhow::Result<()> {
+    fn copy_all(&self, consumer: &BaseConsumer<Assignments>) -> anyhow::Result<()> {
         consumer.subscribe(&[&self.from])?;
         let producer: BaseProducer = ClientConfig::new()
             .set("bootstrap.servers", &self.bootstrap)
             .set("transactional.id", format!("copier-of-{}-{}", self.from, self.number))
             .set("transaction.timeout.ms", "30000")
             .set("message.timeout.ms", "30000")
+            .set("socket.timeout.ms", transaction::REQUEST_TIMEOUT.as_millis().to_string())
             .set("linger.ms", "5")
             .set("retry.backoff.ms", "50")
             .set("reconnect.backoff.ms", "50")
             .set("reconnect.backoff.max.ms", "500")
             .create()?;
+        let producer = Arc::new(producer);
         patiently(|timeout| producer.init_transactions(timeout))?;
         while !self.stop.load(Ordering::Relaxed) {
             let records = gather(consumer);
@@ -118,10 +122,8 @@ impl Worker {
                 continue;
             }
             producer.begin_transaction()?;
-            if let Err(error) = self.copy(consumer, &producer, &records) {
-                patiently(|timeout| producer.abort_transaction(timeout))?;
-                return Err(error);
-            }
+            // After an error, the next producer's `init_transactions` fences this one and aborts its transaction.
+            self.copy(consumer, &producer, &records)?;
             self.copied.fetch_add(records.len() as u64, Ordering::Relaxed);
         }
         Ok(())
@@ -129,8 +131,8 @@ impl Worker {
 
     fn copy(
         &self,
-        consumer: &BaseConsumer,
-        producer: &BaseProducer,
+        consumer: &BaseConsumer<Assignments>,
+        producer: &Arc<BaseProducer>,
         records: &[OwnedMessage],
     ) -> anyhow::Result<()> {
         let mut offsets = TopicPartitionList::new();
@@ -146,7 +148,7 @@ impl Worker {
             }
         }
         let group = consumer.group_metadata().context("the consumer is in no group")?;
-        patiently(|timeout| producer.send_offsets_to_transaction(&offsets, &group, timeout))?;
+        transaction::send_offsets(producer, offsets, group)?;
         loop {
             match patiently(|timeout| producer.commit_transaction(timeout)) {
                 Ok(()) => return Ok(()),
@@ -163,10 +165,16 @@ fn patiently(step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(), 
 }
 
 /// What arrives in a moment, up to a limit.
-fn gather(consumer: &BaseConsumer) -> Vec<OwnedMessage> {
+fn gather(consumer: &BaseConsumer<Assignments>) -> Vec<OwnedMessage> {
     let mut records = Vec::new();
     while records.len() < RECORDS_MAX {
-        match consumer.poll(POLL) {
+        let assignment = consumer.context().count();
+        let polled = consumer.poll(POLL);
+        if consumer.context().count() != assignment {
+            // The partitions were revoked: their next owner reads these records again from the committed offsets.
+            records.clear();
+        }
+        match polled {
             Some(Ok(message)) => records.push(message.detach()),
             // The client goes on by itself after an error.
             Some(Err(_)) => {}

@@ -17,7 +17,9 @@ use rdkafka::util::Timeout;
 
 use super::history::{Clock, Fate, Fates, Outcome, Sent};
 use super::record::{RecordId, Stamp};
+use super::threads::join_or_detach;
 use super::transaction::patiently;
+use crate::wait;
 
 /// How long a client goes on trying with a record: longer than any scenario keeps a disk full.
 const RETRY_FOR: Duration = Duration::from_secs(600);
@@ -161,7 +163,7 @@ impl Shared {
     }
 
     fn is_abandoned(&self) -> bool {
-        self.abandon.load(Ordering::Relaxed)
+        self.abandon.load(Ordering::Relaxed) || (self.stopped() && wait::is_interrupted())
     }
 }
 
@@ -239,9 +241,7 @@ impl Drop for Producers {
     fn drop(&mut self) {
         self.shared.abandon.store(true, Ordering::Relaxed);
         self.shared.stop.store(true, Ordering::Relaxed);
-        for worker in self.workers.drain(..) {
-            let _ = worker.join();
-        }
+        join_or_detach(&mut self.workers);
     }
 }
 

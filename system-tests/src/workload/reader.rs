@@ -13,6 +13,7 @@ use rdkafka::topic_partition_list::TopicPartitionList;
 
 use super::history::{Clock, Read};
 use super::record::Stamp;
+use crate::wait::{self, WaitError};
 
 const POLL: Duration = Duration::from_millis(100);
 
@@ -55,6 +56,9 @@ pub fn read_all(
     let mut contents = Contents { unfinished: ends.keys().copied().collect(), ..Contents::default() };
     let mut next = BTreeMap::new();
     while !contents.unfinished.is_empty() && started.elapsed() < patience {
+        if wait::is_interrupted() {
+            return Err(WaitError::Interrupted.into());
+        }
         match consumer.poll(POLL) {
             Some(Ok(message)) => {
                 next.insert(message.partition(), message.offset() + 1);

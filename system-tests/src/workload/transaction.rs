@@ -1,14 +1,44 @@
 //! Steps of a transaction, which the client takes as long as the cluster does.
 
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use anyhow::Context as _;
+use rdkafka::TopicPartitionList;
+use rdkafka::consumer::ConsumerGroupMetadata;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
+use rdkafka::producer::{BaseProducer, Producer as _};
 use rdkafka::util::Timeout;
 
 /// How long a step may take.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How often to look whether anybody still wants to know.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The timeout of [`send_offsets`], and the `socket.timeout.ms` of its producer.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longer than the call's timeout plus that of its last request, so that a slow broker shows as the client's own error.
+const SEND_OFFSETS_DEADLINE: Duration = Duration::from_secs(15);
+
+/// Adds consumed offsets to the open transaction. After an error, the producer must be replaced.
+///
+/// librdkafka 2.16 applies no timeout while this call waits for a connection to the group coordinator (`rdkafka_coord.c`
+/// never reads `creq_ts_timeout`). If the cached coordinator has dropped out of the Metadata response, the client has
+/// decommissioned that broker, and waits until some other connection opens or closes. The call therefore runs on a
+/// thread that can be abandoned.
+pub(super) fn send_offsets(
+    producer: &Arc<BaseProducer>,
+    offsets: TopicPartitionList,
+    group: ConsumerGroupMetadata,
+) -> anyhow::Result<()> {
+    let (producer, (sender, receiver)) = (Arc::clone(producer), mpsc::sync_channel(1));
+    std::thread::Builder::new()
+        .name("send-offsets".into())
+        .spawn(move || sender.send(producer.send_offsets_to_transaction(&offsets, &group, REQUEST_TIMEOUT)))
+        .context("starting a thread")?;
+    let result = receiver.recv_timeout(SEND_OFFSETS_DEADLINE).ok();
+    Ok(result.context("librdkafka's send_offsets_to_transaction ignored its timeout")??)
+}
 
 /// Has the client go on with `step` until it is done, takes too long, or `is_over`. The client resumes a step that is called again
 /// after its time was up (librdkafka's `rd_kafka_commit_transaction`).
@@ -22,11 +52,14 @@ pub(super) fn patiently(
     let started = Instant::now();
     loop {
         match step(Timeout::After(LOOK_INTERVAL)) {
-            Err(error)
-                if error.rdkafka_error_code() == Some(RDKafkaErrorCode::OperationTimedOut)
-                    && started.elapsed() < PATIENCE
-                    && !is_over() => {}
+            Err(error) if is_resumable(&error) && started.elapsed() < PATIENCE && !is_over() => {}
             result => return result,
         }
     }
+}
+
+/// When `init_transactions` times out, it reports the broker's last error in place of the timeout.
+fn is_resumable(error: &KafkaError) -> bool {
+    error.rdkafka_error_code() == Some(RDKafkaErrorCode::OperationTimedOut)
+        || matches!(error, KafkaError::Transaction(error) if error.is_retriable())
 }
