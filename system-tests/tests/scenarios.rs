@@ -1,4 +1,6 @@
-//! Every scenario as a test: those of the default run that are quick and steady always, the others in the soak profile.
+//! Every scenario as a test: those named `soak_…` in the soak profile, the others always.
+
+use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use system_tests::scenario::{self, Options, Suite};
@@ -60,12 +62,26 @@ scenarios! {
     soak_transactions_survive: "transactions-survive",
     soak_rolling_upgrade: "rolling-upgrade",
     soak_exactly_once: "exactly-once",
+    unknown_directories: "unknown-directories",
+    lost_metadata: "lost-metadata",
+    damaged_metadata: "damaged-metadata",
+    damaged_segment: "damaged-segment",
+    wiped_disk: "wiped-disk",
+    retargeted_reassignment: "retargeted-reassignment",
+    min_isr_changes: "min-isr-changes",
+    stalled_leader: "stalled-leader",
+    stalled_controller: "stalled-controller",
+    slow_quorum: "slow-quorum",
+    refused_starts: "refused-starts",
+    group_coordinator_dies: "group-coordinator-dies",
+    upgrade_under_load: "upgrade-under-load",
 }
 
 fn play(name: &str) -> anyhow::Result<()> {
     let cast = Cast::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
     let mut suite =
         Suite::new(Options { cast, seed: 1, patience: PATIENCE, report: None, view: View::new() })?;
+    suite.report_failures_in(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name));
     let scenario = scenario::find(name).with_context(|| format!("no scenario is called {name}"))?;
     ensure!(suite.play(scenario)?, "{name} did not hold");
     Ok(())

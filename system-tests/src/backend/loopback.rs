@@ -10,8 +10,8 @@ use anyhow::Context as _;
 use super::local::{LocalHost, Network};
 use super::{Backend, Host};
 
-/// The port that stands for the claim to a network; nothing is served there.
-const CLAIM_PORT: u16 = 9;
+/// The port that stands for the claim to a network; nothing is served there. Binding it needs no privileges.
+const CLAIM_PORT: u16 = 29_009;
 
 /// Processes on this machine, each with an address of its own. Anyone can run them, and nobody can cut their network.
 #[derive(Clone, Copy, Debug, Default)]

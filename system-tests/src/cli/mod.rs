@@ -10,7 +10,7 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -22,12 +22,19 @@ use crate::cluster::RunFolder;
 use crate::sabotage::{self, Sabotage};
 use crate::{report, scenario, wait};
 
+/// Time from a signal to the exit of any command. A scenario's watchdog acts earlier, and writes the report.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(120);
+/// timeout(1) signals both its child and the process group, which must count as one request.
+const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(100);
+
 /// Puts clusters under water, and shows what held.
 #[derive(Debug, Parser)]
-#[command(version)]
-struct Arguments {
+#[command(version, args_conflicts_with_subcommands = true)]
+struct CommandLine {
     #[command(subcommand)]
     command: Option<Command>,
+    #[command(flatten)]
+    run: run::Arguments,
 }
 
 #[derive(Debug, Subcommand)]
@@ -105,7 +112,8 @@ impl Machines {
 /// Does what the command line says.
 #[must_use]
 pub fn main() -> ExitCode {
-    let command = Arguments::parse().command.unwrap_or_else(|| Command::Run(run::Arguments::default()));
+    let CommandLine { command, run } = CommandLine::parse();
+    let command = command.unwrap_or(Command::Run(run));
     let result = interruptible().and_then(|()| match command {
         Command::Run(arguments) => arguments.run(),
         Command::List => {
@@ -140,12 +148,17 @@ fn agent() -> anyhow::Result<()> {
 fn interruptible() -> anyhow::Result<()> {
     let mut signals = Signals::new(TERM_SIGNALS)?;
     std::thread::spawn(move || {
-        for _ in signals.forever() {
-            if wait::is_interrupted() {
-                std::process::exit(130);
-            }
-            eprintln!("taking everything down; once more to leave at once");
-            wait::interrupt();
+        let mut signals = signals.forever();
+        signals.next();
+        let first = Instant::now();
+        wait::interrupt();
+        std::thread::spawn(|| {
+            std::thread::sleep(EXIT_TIMEOUT);
+            std::process::exit(130);
+        });
+        eprintln!("taking everything down; once more to leave at once");
+        if signals.any(|_| first.elapsed() >= DUPLICATE_SIGNAL_WINDOW) {
+            std::process::exit(130);
         }
     });
     Ok(())

@@ -14,7 +14,7 @@ use crate::target::{ApacheKafka, Cast, Plimsoll};
 use crate::view::View;
 use crate::wait;
 
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Args)]
 pub(super) struct Arguments {
     /// Names of scenarios, as `list` shows them.
     scenarios: Vec<String>,
@@ -32,6 +32,9 @@ pub(super) struct Arguments {
     /// What a node is upgraded to, in place of the same program again.
     #[arg(long, value_enum)]
     upgrade_to: Option<TargetName>,
+    /// Start the nodes with this older plimsoll binary; upgrade scenarios replace it with the current one.
+    #[arg(long, value_name = "BINARY", conflicts_with_all = ["upgrade_to", "target", "sabotage"])]
+    upgrade_from: Option<PathBuf>,
     /// Repeats the choices of another run.
     #[arg(long)]
     seed: Option<u64>,
@@ -54,7 +57,11 @@ impl Arguments {
             .iter()
             .map(|name| {
                 let cast = cast(*name, &view)?.sabotaged(self.sabotage)?;
-                Ok(Cast { next: next.clone(), backend: self.machines.backend(), ..cast })
+                let cast = Cast { next: next.clone(), backend: self.machines.backend(), ..cast };
+                Ok(match &self.upgrade_from {
+                    Some(older) => cast.upgraded_from(Plimsoll::at(older)?),
+                    None => cast,
+                })
             })
             .collect::<anyhow::Result<Vec<_>>>()?;
         let seed = self.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
@@ -62,6 +69,8 @@ impl Arguments {
         let patience = self.patience.unwrap_or(wait::PATIENCE);
         let options = Options { cast, seed, patience, report: self.report.clone(), view };
         let mut suite = Suite::new(options)?;
+        let started_at_ms = suite.record().started_at_ms;
+        suite.report_failures_in(std::env::temp_dir().join(format!("plimsoll-failed-{started_at_ms}")));
         for scenario in scenarios {
             for cast in &casts {
                 if !wait::is_interrupted() {

@@ -167,9 +167,14 @@ impl Disk {
     /// # Errors
     /// When it fails.
     pub fn shell(&self, script: &str) -> anyhow::Result<()> {
+        self.output(script).map(drop)
+    }
+
+    /// Runs a shell script on the disk and returns its trimmed output.
+    pub(crate) fn output(&self, script: &str) -> anyhow::Result<String> {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("cd \"$1\" && {script}"), "sh"]).arg(self.path());
-        self.succeed(shell).map(drop)
+        Ok(self.succeed(shell)?.trim().to_owned())
     }
 
     /// Uses up all free space with a file that is not the broker's.

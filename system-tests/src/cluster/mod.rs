@@ -1,5 +1,6 @@
 //! Clusters of broker processes, every directory of theirs a filesystem with a quota.
 
+mod delay;
 mod disk;
 mod layout;
 mod metrics;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
+pub(crate) use delay::DelayProxy;
 pub use disk::Disk;
 pub use layout::{Layout, MIB};
 pub use node::Node;
@@ -64,13 +66,13 @@ impl Cluster {
         let mut nodes = Vec::new();
         for ((id, role, target), host) in players.into_iter().zip(hosts) {
             let home = folder.join(format!("node-{id}"));
-            let mut node = create_node(&home, layout, &addresses, (id, role), target, host)?;
+            let mut node = create_node(&home, layout, &cluster_id, &addresses, (id, role), target, host)?;
             node.next = cast.next.clone().filter(|_| role != Role::Controller);
             nodes.push(node);
         }
         // The controller is there before those who look for it.
         for node in nodes.iter_mut().rev() {
-            node.format(&cluster_id)?;
+            node.format()?;
             node.start()?;
         }
         let controller = nodes.pop_if(|node| node.id == i32::from(CONTROLLER_ID));
@@ -225,7 +227,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         // Nobody can be killed who waits for a disk.
-        for disk in self.nodes.iter().flat_map(|node| &node.directories) {
+        for disk in self.nodes.iter().flat_map(Node::disks) {
             let _ = disk.mend();
         }
     }
@@ -235,6 +237,7 @@ impl Drop for Cluster {
 fn create_node(
     home: &Path,
     layout: &Layout,
+    cluster_id: &str,
     addresses: &Addresses,
     (id, role): (u8, Role),
     target: &Arc<dyn Target>,
@@ -262,6 +265,8 @@ fn create_node(
         directories,
         metadata,
         properties: host.write("server.properties", &properties::to_text(&all))?,
+        settings: all,
+        cluster_id: cluster_id.to_owned(),
         log: home.join("server.log"),
         clock: layout.clocks.then(|| WallClock::new(&host)).transpose()?,
         target: Arc::clone(target),

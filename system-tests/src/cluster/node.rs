@@ -1,5 +1,6 @@
 //! One node: its disks, its process, its log.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -10,6 +11,7 @@ use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 
 use super::disk::Disk;
+use super::properties;
 use super::wall_clock::WallClock;
 use crate::backend::{Host, Link, Process};
 use crate::target::Target;
@@ -35,14 +37,17 @@ pub struct Node {
     pub(super) target: Arc<dyn Target>,
     pub(super) next: Option<Arc<dyn Target>>,
     pub(super) properties: PathBuf,
+    /// The contents of `properties`.
+    pub(super) settings: BTreeMap<String, String>,
+    pub(super) cluster_id: String,
     pub(super) log: PathBuf,
     pub(super) clock: Option<WallClock>,
 }
 
 impl Node {
     /// Formats the node's directories.
-    pub(super) fn format(&self, cluster_id: &str) -> anyhow::Result<()> {
-        let output = self.host.run(self.target.format(&self.properties, cluster_id))?;
+    pub(super) fn format(&self) -> anyhow::Result<()> {
+        let output = self.host.run(self.target.format(&self.properties, &self.cluster_id))?;
         ensure!(
             output.status.success(),
             "node {} could not be formatted:\n{}{}",
@@ -50,6 +55,22 @@ impl Node {
             String::from_utf8_lossy(&output.stdout),
             String::from_utf8_lossy(&output.stderr)
         );
+        Ok(())
+    }
+
+    /// Erases and formats every disk of a stopped node, as after replacing them.
+    pub(crate) fn reformat(&self) -> anyhow::Result<()> {
+        self.disks().try_for_each(Disk::clear)?;
+        self.format()
+    }
+
+    /// Sets or removes a property for the next start.
+    pub(crate) fn configure(&mut self, key: &str, value: Option<&str>) -> anyhow::Result<()> {
+        match value {
+            Some(value) => self.settings.insert(key.into(), value.into()),
+            None => self.settings.remove(key),
+        };
+        self.properties = self.host.write("server.properties", &properties::to_text(&self.settings))?;
         Ok(())
     }
 

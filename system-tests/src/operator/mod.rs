@@ -4,6 +4,7 @@
 //! requests are made directly. Records only ever travel through the real client (see [`crate::workload`]).
 
 mod connection;
+mod leaders;
 mod log_dirs;
 mod topics;
 
@@ -17,6 +18,7 @@ use kafka_protocol::error::ResponseError;
 use connection::Answered;
 pub use connection::CallError;
 pub(crate) use connection::Connection;
+pub use leaders::QuorumView;
 pub use log_dirs::LogDir;
 pub use topics::{NewTopic, PartitionView};
 

@@ -22,8 +22,9 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::{Operator, OperatorError, accepted};
 
-const TIMEOUT_MS: i32 = 10_000;
+pub(super) const TIMEOUT_MS: i32 = 10_000;
 const RESOURCE_TOPIC: i8 = 2;
+const RESOURCE_BROKER: i8 = 4;
 const OPERATION_SET: i8 = 0;
 
 /// A topic to make.
@@ -210,6 +211,28 @@ impl Operator {
     /// # Errors
     /// When no broker answers or the cluster refuses.
     pub fn configure_topic(&self, topic: &str, configs: &[(&str, &str)]) -> Result<(), OperatorError> {
+        self.configure(RESOURCE_TOPIC, topic, configs)
+    }
+
+    /// Sets dynamic properties of one broker, or the cluster's defaults.
+    pub(crate) fn configure_brokers(
+        &self,
+        node: Option<i32>,
+        configs: &[(&str, &str)],
+    ) -> Result<(), OperatorError> {
+        // A broker's own properties must be sent to that broker.
+        let brokers = self.brokers.iter().filter(|(id, _)| node.is_none_or(|node| node == *id));
+        let name = node.map(|id| id.to_string()).unwrap_or_default();
+        Self::new(brokers.copied().collect()).configure(RESOURCE_BROKER, &name, configs)
+    }
+
+    fn configure(
+        &self,
+        resource_type: i8,
+        name: &str,
+        configs: &[(&str, &str)],
+    ) -> Result<(), OperatorError> {
+        let kind = if resource_type == RESOURCE_TOPIC { "topic" } else { "broker" };
         let configs = configs.iter().map(|(key, value)| {
             AlterableConfig::default()
                 .with_name(text(key))
@@ -217,13 +240,13 @@ impl Operator {
                 .with_value(Some(text(value)))
         });
         let resource = AlterConfigsResource::default()
-            .with_resource_type(RESOURCE_TOPIC)
-            .with_resource_name(text(topic))
+            .with_resource_type(resource_type)
+            .with_resource_name(text(name))
             .with_configs(configs.collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
         for result in self.ask_any(&request, 1)?.responses {
             accepted(
-                || format!("configuring topic {topic}"),
+                || format!("configuring {kind} {name}"),
                 result.error_code,
                 result.error_message.as_deref(),
             )?;
@@ -276,11 +299,11 @@ impl Operator {
     }
 }
 
-fn text(text: &str) -> StrBytes {
+pub(super) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn name(topic: &str) -> TopicName {
+pub(super) fn name(topic: &str) -> TopicName {
     TopicName(text(topic))
 }
 

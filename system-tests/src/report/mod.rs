@@ -10,4 +10,5 @@ mod recorder;
 pub use folder::{read, write};
 pub(crate) use html::document;
 pub use record::{DiskSeries, LoadSeries, RunRecord, ScenarioRecord, Step, Verdict};
+pub(crate) use recorder::Activity;
 pub use recorder::Recorder;

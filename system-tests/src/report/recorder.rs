@@ -18,6 +18,21 @@ pub struct Recorder {
     record: Mutex<ScenarioRecord>,
     running: Mutex<Running>,
     metrics: Mutex<BTreeMap<i32, String>>,
+    /// The latest activity and its time.
+    activity: Mutex<(Activity, Duration)>,
+}
+
+/// The latest event in a scenario's sequence of steps.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Activity {
+    #[default]
+    Starting,
+    /// The step of this name began.
+    Running(String),
+    /// The step of this name succeeded.
+    Passed(String),
+    /// A step failed with this message.
+    Failed(String),
 }
 
 /// The loads that run.
@@ -36,7 +51,14 @@ impl Recorder {
     /// Begins a record.
     #[must_use]
     pub fn new(clock: Clock, view: View, record: ScenarioRecord) -> Self {
-        Self { clock, view, record: Mutex::new(record), running: Mutex::default(), metrics: Mutex::default() }
+        Self {
+            clock,
+            view,
+            record: Mutex::new(record),
+            running: Mutex::default(),
+            metrics: Mutex::default(),
+            activity: Mutex::default(),
+        }
     }
 
     /// The clock of all that is recorded.
@@ -51,12 +73,27 @@ impl Recorder {
     /// Those of the step, and an interruption before it.
     pub fn step<T>(&self, name: &str, step: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
         let from_s = self.now_s();
+        self.set_activity(Activity::Running(name.into()));
         self.view.step_begins(name);
         let result = if is_interrupted() { Err(WaitError::Interrupted.into()) } else { step() };
         let to_s = self.now_s();
         self.view.step_ends(name, to_s - from_s, result.is_ok());
         self.record().steps.push(Step { name: name.into(), from_s, to_s, held: result.is_ok() });
+        self.set_activity(match &result {
+            Ok(_) => Activity::Passed(name.into()),
+            Err(error) => Activity::Failed(format!("{name}: {error:#}")),
+        });
         result.map_err(|error| error.context(name.to_owned()))
+    }
+
+    fn set_activity(&self, activity: Activity) {
+        *self.activity.lock().unwrap_or_else(PoisonError::into_inner) = (activity, self.clock.now());
+    }
+
+    /// The latest activity and its age.
+    pub(crate) fn activity(&self) -> (Activity, Duration) {
+        let (activity, at) = self.activity.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        (activity, self.clock.now().saturating_sub(at))
     }
 
     /// The last step that had begun at a time.

@@ -2,7 +2,9 @@
 
 mod orders;
 mod stage;
+mod steps;
 mod suite;
+mod watchdog;
 
 use crate::scenarios;
 
@@ -70,6 +72,19 @@ pub const ALL: &[Scenario] = &[
     scenarios::transactions_survive::SCENARIO,
     scenarios::rolling_upgrade::SCENARIO,
     scenarios::exactly_once::SCENARIO,
+    scenarios::unknown_directories::SCENARIO,
+    scenarios::lost_metadata::SCENARIO,
+    scenarios::damaged_metadata::SCENARIO,
+    scenarios::damaged_segment::SCENARIO,
+    scenarios::wiped_disk::SCENARIO,
+    scenarios::retargeted_reassignment::SCENARIO,
+    scenarios::min_isr_changes::SCENARIO,
+    scenarios::stalled_leader::SCENARIO,
+    scenarios::stalled_controller::SCENARIO,
+    scenarios::slow_quorum::SCENARIO,
+    scenarios::refused_starts::SCENARIO,
+    scenarios::group_coordinator_dies::SCENARIO,
+    scenarios::upgrade_under_load::SCENARIO,
 ];
 
 /// The scenario called `name`.

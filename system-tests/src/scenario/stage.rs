@@ -35,8 +35,19 @@ impl Stage {
     /// # Errors
     /// When it does not.
     pub fn cluster(&self, layout: &Layout) -> anyhow::Result<Cluster> {
+        self.start_cluster(layout, &self.cast)
+    }
+
+    /// Starts a cluster whose controller is a separate node, so that any number of brokers can be down.
+    pub(crate) fn cluster_with_controller(&self, layout: &Layout) -> anyhow::Result<Cluster> {
+        let mut cast = self.cast.clone();
+        cast.controller.get_or_insert_with(|| Arc::clone(&self.cast.brokers));
+        self.start_cluster(layout, &cast)
+    }
+
+    fn start_cluster(&self, layout: &Layout, cast: &Cast) -> anyhow::Result<Cluster> {
         self.step(&format!("start {} node(s)", layout.nodes), || {
-            let mut cluster = Cluster::start(&self.folder, layout, &self.cast)?;
+            let mut cluster = Cluster::start(&self.folder, layout, cast)?;
             cluster.record(&self.recorder);
             Ok(cluster)
         })

@@ -4,17 +4,18 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
 
-use super::{Scenario, Stage};
+use super::{Scenario, Stage, watchdog};
 use crate::backend::Unable;
 use crate::cluster::RunFolder;
-use crate::report::{Recorder, RunRecord, ScenarioRecord, Verdict};
+use crate::report::{self, Recorder, RunRecord, ScenarioRecord, Verdict};
 use crate::target::Cast;
 use crate::view::View;
+use crate::wait::WaitError;
 use crate::workload::Clock;
 
 /// How scenarios are run.
@@ -38,6 +39,7 @@ pub struct Suite {
     options: Options,
     folder: RunFolder,
     record: RunRecord,
+    failure_report: Option<PathBuf>,
 }
 
 impl Suite {
@@ -53,7 +55,12 @@ impl Suite {
             seed: options.seed,
             scenarios: Vec::new(),
         };
-        Ok(Self { options, folder, record })
+        Ok(Self { options, folder, record, failure_report: None })
+    }
+
+    /// Names the directory that receives the report and logs once a scenario fails, unless [`Options::report`] is set.
+    pub fn report_failures_in(&mut self, directory: PathBuf) {
+        self.failure_report = Some(directory);
     }
 
     /// Plays a scenario; whether it held, or could not be played here.
@@ -65,6 +72,8 @@ impl Suite {
     }
 
     /// Plays anything that can be done on a stage, under this name.
+    ///
+    /// If the scenario or its teardown blocks past its deadline, the report is written and the process exits with code 1.
     ///
     /// # Errors
     /// When its folder cannot be made.
@@ -92,31 +101,71 @@ impl Suite {
             seed: self.options.seed,
             patience: self.options.patience,
         };
-        // A scenario that panics has not held, and the others still run.
-        let result = catch_unwind(AssertUnwindSafe(|| play(&stage)))
-            .unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_text(panic.as_ref()))));
-        let unable = |error: &anyhow::Error| {
-            error.chain().find_map(|cause| cause.downcast_ref::<Unable>().map(ToString::to_string))
-        };
-        let verdict = match result {
-            Ok(()) => Verdict::Held,
-            Err(error) => {
-                unable(&error).map_or_else(|| Verdict::Failed(format!("{error:#}")), Verdict::Skipped)
-            }
-        };
+        let result = self.supervise(&stage, play);
+        let is_interruption =
+            |error: &anyhow::Error| matches!(error.downcast_ref(), Some(WaitError::Interrupted));
+        let interrupted = result.as_ref().is_err_and(is_interruption);
+        let verdict = verdict(result);
+        let passed = verdict.failure().is_none();
+        if !passed && !interrupted {
+            self.enable_report();
+        }
+        self.conclude(&stage, verdict)?;
+        fs::remove_dir_all(&folder).with_context(|| format!("removing {}", folder.display()))?;
+        Ok(passed)
+    }
+
+    /// Runs a scenario beside its watchdog. It stays on this thread, which owns its processes and network namespace.
+    fn supervise(
+        &mut self,
+        stage: &Stage,
+        play: impl FnOnce(&Stage) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        std::thread::scope(|scope| {
+            let (_running, receiver) = mpsc::sync_channel(0);
+            scope.spawn(move || {
+                if let Some(failure) = watchdog::watch(&stage.recorder, stage.patience, &receiver) {
+                    self.abort(stage, failure);
+                }
+            });
+            // A scenario that panics has failed, and the others still run.
+            catch_unwind(AssertUnwindSafe(|| play(stage)))
+                .unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_text(panic.as_ref()))))
+        })
+    }
+
+    /// Reports a blocked scenario and exits. Nodes and mounts end with the process; the next run removes the files.
+    fn abort(&mut self, stage: &Stage, failure: String) -> ! {
+        self.enable_report();
+        if let Err(error) = self.conclude(stage, Verdict::Failed(failure)) {
+            eprintln!("error: {error:#}");
+        }
+        eprintln!("FAILED: the scenario is blocked, so the run ends here (seed {})", stage.seed);
+        std::process::exit(1)
+    }
+
+    fn enable_report(&mut self) {
+        self.options.report = self.options.report.take().or(self.failure_report.take());
+    }
+
+    /// Records a verdict and updates the report, so that it survives whatever happens to later scenarios.
+    fn conclude(&mut self, stage: &Stage, verdict: Verdict) -> anyhow::Result<()> {
+        let view = &self.options.view;
         if let Verdict::Skipped(reason) | Verdict::Failed(reason) = &verdict {
             view.say(&format!("  {reason}"));
         }
         view.clear();
-        let held = !matches!(verdict, Verdict::Failed(_));
-        let scenario = recorder.finish(verdict);
-        if let Some(report) = &self.options.report {
-            let kept = report.join("logs").join(format!("{name}-{}", scenario.target.replace(' ', "-")));
-            keep(&folder, &recorder.last_metrics(), &kept)?;
-        }
-        fs::remove_dir_all(&folder).with_context(|| format!("removing {}", folder.display()))?;
+        let failed = verdict.failure().is_some();
+        let scenario = stage.recorder.finish(verdict);
+        let logs = format!("logs/{}-{}", scenario.name, scenario.target.replace(' ', "-"));
         self.record.scenarios.push(scenario);
-        Ok(held)
+        let Some(directory) = &self.options.report else { return Ok(()) };
+        report::write(directory, &self.record)?;
+        keep(&stage.folder, &stage.recorder.last_metrics(), &directory.join(logs))?;
+        if failed {
+            view.say(&format!("  report and logs: {}", directory.display()));
+        }
+        Ok(())
     }
 
     /// Plays what follows on other brokers.
@@ -128,6 +177,14 @@ impl Suite {
     #[must_use]
     pub const fn record(&self) -> &RunRecord {
         &self.record
+    }
+}
+
+fn verdict(result: anyhow::Result<()>) -> Verdict {
+    let Err(error) = result else { return Verdict::Held };
+    match error.chain().find_map(|cause| cause.downcast_ref::<Unable>()) {
+        Some(unable) => Verdict::Skipped(unable.to_string()),
+        None => Verdict::Failed(format!("{error:#}")),
     }
 }
 

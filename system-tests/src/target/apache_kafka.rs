@@ -38,7 +38,7 @@ impl ApacheKafka {
             None => cache.join("libs"),
         };
         std::fs::create_dir_all(&cache).with_context(|| format!("creating {}", cache.display()))?;
-        if !libs.join(format!("kafka_2.13-{VERSION}.jar")).exists() {
+        if !libs.read_dir().is_ok_and(|mut jars| jars.next().is_some()) {
             progress("fetching Apache Kafka from Maven Central");
             fetch(&cache, &libs)?;
         }

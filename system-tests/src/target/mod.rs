@@ -43,6 +43,11 @@ impl Cast {
         self
     }
 
+    /// Starts the nodes as `older`, to be upgraded to these brokers.
+    pub(crate) fn upgraded_from(self, older: impl Target + 'static) -> Self {
+        Self { next: Some(self.brokers), brokers: Arc::new(older), ..self }
+    }
+
     /// Breaks every broker on purpose, if that is wanted.
     ///
     /// # Errors

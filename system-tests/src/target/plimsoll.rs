@@ -18,6 +18,13 @@ pub struct Plimsoll {
 }
 
 impl Plimsoll {
+    /// The binary at `path`.
+    pub(crate) fn at(path: &Path) -> anyhow::Result<Self> {
+        let program =
+            path.canonicalize().with_context(|| format!("finding the binary {}", path.display()))?;
+        Ok(Self { program })
+    }
+
     /// Finds `$PLIMSOLL`, or the binary beside this executable, which cargo first brings up to date, or the installed one.
     ///
     /// # Errors

@@ -1,0 +1,86 @@
+//! Leaders of partitions, of groups and of the controller quorum.
+
+use kafka_protocol::error::ResponseError;
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::{
+    DescribeQuorumRequest, ElectLeadersRequest, FetchRequest, FindCoordinatorRequest,
+};
+
+use super::topics::{TIMEOUT_MS, name, text};
+use super::{Operator, OperatorError, accepted};
+
+const READ_COMMITTED: i8 = 1;
+
+/// The controller quorum as its leader describes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QuorumView {
+    /// The active controller.
+    pub leader: i32,
+    /// Its epoch.
+    pub epoch: i32,
+    /// The voters whose logs end below the high watermark.
+    pub lagging: Vec<i32>,
+}
+
+impl Operator {
+    /// Describes the controller quorum.
+    ///
+    /// # Errors
+    /// When no broker responds or no controller is active.
+    pub fn quorum(&self) -> Result<QuorumView, OperatorError> {
+        let topic = TopicData::default()
+            .with_topic_name(name("__cluster_metadata"))
+            .with_partitions(vec![PartitionData::default()]);
+        let response = self.ask_any(&DescribeQuorumRequest::default().with_topics(vec![topic]), 0)?;
+        let operation = || "describing the quorum".to_owned();
+        accepted(operation, response.error_code, None)?;
+        let log = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        let code = log.as_ref().map_or(ResponseError::UnknownTopicOrPartition.code(), |log| log.error_code);
+        accepted(operation, code, None)?;
+        let log = log.unwrap_or_default();
+        let lagging = log.current_voters.iter().filter(|voter| voter.log_end_offset < log.high_watermark);
+        let lagging = lagging.map(|voter| voter.replica_id.0).collect();
+        Ok(QuorumView { leader: log.leader_id.0, epoch: log.leader_epoch, lagging })
+    }
+
+    /// Elects the preferred replica of every partition where that replica is in sync.
+    ///
+    /// # Errors
+    /// When no broker responds or the whole request is refused.
+    pub fn elect_preferred_leaders(&self) -> Result<(), OperatorError> {
+        let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(TIMEOUT_MS);
+        accepted(|| "electing preferred leaders".into(), self.ask_any(&request, 2)?.error_code, None)
+    }
+
+    /// The broker that coordinates `group`.
+    pub(crate) fn group_coordinator(&self, group: &str) -> Result<i32, OperatorError> {
+        let response = self.ask_any(&FindCoordinatorRequest::default().with_key(text(group)), 3)?;
+        accepted(|| format!("finding the coordinator of {group}"), response.error_code, None)?;
+        Ok(response.node_id.0)
+    }
+
+    /// The error that `node` returns to a consumer at `offset`. Client libraries retry most of these without reporting them.
+    ///
+    /// # Errors
+    /// When that broker does not respond.
+    pub fn fetch_error(
+        &self,
+        node: i32,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+    ) -> Result<Option<ResponseError>, OperatorError> {
+        let partition = FetchPartition::default()
+            .with_partition(partition)
+            .with_fetch_offset(offset)
+            .with_partition_max_bytes(1 << 20);
+        let topic = FetchTopic::default().with_topic(name(topic)).with_partitions(vec![partition]);
+        let request = FetchRequest::default().with_isolation_level(READ_COMMITTED).with_topics(vec![topic]);
+        let response = self.ask(node, &request, 12)?;
+        let codes =
+            response.responses.iter().flat_map(|topic| &topic.partitions).map(|found| found.error_code);
+        Ok(codes.chain([response.error_code]).find_map(ResponseError::try_from_code))
+    }
+}
