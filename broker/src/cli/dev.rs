@@ -3,13 +3,16 @@
 use std::io::{Write as _, stdout};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use clap::Args;
+use metadata::quorum;
 use wire::ids::{BrokerId, DirectoryId, random_uuid, uuid_to_string};
 
+use super::format::{force, lost_metadata};
 use super::run_node;
 use crate::config::Properties;
-use crate::node::Node;
+use crate::controller::QUORUM_DIRECTORY;
+use crate::node::{Node, StartError};
 
 /// Runs one node that is broker and controller in one, with nothing to set up.
 #[derive(Debug, Args)]
@@ -20,9 +23,15 @@ pub(super) struct Dev {
     /// Keep the data here. Without it, everything is gone when the node stops.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Last resort when the metadata in --data-dir is lost or damaged: move it aside and start with empty metadata.
+    /// Afterwards `plimsoll rebuild-topics` registers the topics again.
+    #[arg(long, requires = "data_dir")]
+    force_new_quorum: bool,
 }
 
 const NODE: BrokerId = BrokerId(1);
+const RECOVERY_ADVICE: &str = "If the metadata cannot be put back, run `plimsoll dev` once with --force-new-quorum, and \
+    then `plimsoll rebuild-topics --broker HOST:PORT`. That keeps the records but not the topic configs";
 
 impl Dev {
     pub(super) async fn run(self) -> anyhow::Result<()> {
@@ -37,9 +46,31 @@ impl Dev {
             (None, Some(directory)) => directory.path(),
             (None, None) => Path::new("."),
         };
+        check_metadata(directory, self.force_new_quorum)?;
         format(directory)?;
         let kept = self.data_dir.as_deref();
-        run_node(properties(&self.listen, directory), |node| greet(node, kept)).await
+        let result = run_node(properties(&self.listen, directory), |node| greet(node, kept)).await;
+        // The general advice needs a server.properties, which this command does not have.
+        if let Some(StartError::Quorum(quorum::StartError::Lost(loss))) =
+            result.as_ref().err().and_then(|error| error.downcast_ref())
+        {
+            bail!("{loss}. {RECOVERY_ADVICE}");
+        }
+        result
+    }
+}
+
+/// Refuses a directory whose metadata is lost, unless a new quorum is forced. Intact metadata is never replaced, since the
+/// flag is easily repeated from the shell's history.
+fn check_metadata(directory: &Path, is_forced: bool) -> anyhow::Result<()> {
+    let (directories, metadata) = ([directory.to_owned()], directory.join(QUORUM_DIRECTORY));
+    match lost_metadata(&directories, &metadata)? {
+        Some(loss) if !is_forced => bail!("{loss}. {RECOVERY_ADVICE}"),
+        _ if !is_forced => Ok(()),
+        _ if quorum::is_intact(&metadata) => {
+            bail!("{} is intact: start without --force-new-quorum", metadata.display())
+        }
+        _ => force(&directories, &metadata),
     }
 }
 

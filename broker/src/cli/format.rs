@@ -1,17 +1,22 @@
 //! `plimsoll format`
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-use metadata::quorum::{Voter, has_begun, record_founders, recorded_founders};
+use metadata::quorum::{
+    RECOVERY_ADVICE, Voter, force_new_quorum, forced_quorum, has_begun, record_founders, recorded_founders,
+};
 use storage::MetaProperties;
 use uuid::Uuid;
 use wire::ids::{BrokerId, DirectoryId};
 
 use crate::config::{self, BrokerConfig, NodeConfig};
-use crate::node::{advertised_address, directories, metadata_dir, quorum_folder};
+use crate::controller::PriorState;
+use crate::node::{FoundersError, advertised_address, directories, metadata_dir, quorum_folder};
 
 /// Prepares a node's log directories for a cluster, with the flags of `kafka-storage format`.
 #[derive(Debug, Args)]
@@ -25,6 +30,10 @@ pub(super) struct Format {
     /// Leave directories alone that are formatted already.
     #[arg(short = 'g', long)]
     ignore_formatted: bool,
+    /// Last resort when no controller has the metadata any more: move the old quorum files aside and permit one new,
+    /// empty quorum beside the partition data. Afterwards `plimsoll rebuild-topics` registers the topics again.
+    #[arg(long, conflicts_with = "no_initial_controllers")]
+    force_new_quorum: bool,
     #[command(flatten)]
     quorum: Quorum,
 }
@@ -55,9 +64,27 @@ impl Format {
     pub(super) fn run(self) -> anyhow::Result<()> {
         let config = BrokerConfig::read(&config::load(&self.config, &[])?)?;
         let node_id = BrokerId(config.node_id);
-        let founders = self.quorum.founders(node_id, &NodeConfig::read(&config)?)?;
-        for directory in directories(&config) {
-            let found = self.identity(&directory, node_id)?;
+        let node = NodeConfig::read(&config)?;
+        let founders = self.quorum.founders(node_id, &node)?;
+        // Nothing is written until every directory has been checked.
+        let identities = directories(&config)
+            .into_iter()
+            .map(|directory| Ok((self.identity(&directory, node_id)?, directory)));
+        let identities = identities.collect::<anyhow::Result<Vec<_>>>()?;
+        let quorum = quorum_folder(&config);
+        let metadata = identities.iter().find(|(_, directory)| *directory == metadata_dir(&config));
+        if self.force_new_quorum {
+            if let (Some((Some(identity), _)), Some(founders)) = (metadata, &founders) {
+                check_directory_id(founders, identity)?;
+            }
+            check_stopped_controller(&node)?;
+            force(&directories(&config), &quorum)?;
+        } else if node.is_controller {
+            let is_alone =
+                founders.as_ref().map_or(node.voters.len() == 1, |founders| founders.keys().eq([&node_id]));
+            check_bootstrap(&directories(&config), &quorum, is_alone)?;
+        }
+        for (found, directory) in identities {
             let is_new = found.is_none();
             let mut identity = found.unwrap_or_else(|| MetaProperties {
                 cluster_id: self.cluster_id.clone(),
@@ -65,7 +92,7 @@ impl Format {
                 directory_id: Some(DirectoryId::random()),
             });
             if let Some(founders) = founders.clone().filter(|_| directory == metadata_dir(&config)) {
-                record(founders, &quorum_folder(&config), &mut identity, is_new)?;
+                record(founders, &quorum, &mut identity, is_new)?;
             }
             // It comes last: without it, the directory is formatted anew.
             if is_new {
@@ -136,6 +163,78 @@ impl Quorum {
     }
 }
 
+/// Describes the loss, if `quorum` has no files although the cluster is not new. Apache Kafka's metadata is an error.
+pub(super) fn lost_metadata(directories: &[PathBuf], quorum: &Path) -> Result<Option<String>, FoundersError> {
+    if has_begun(quorum) || forced_quorum(quorum).is_some() {
+        return Ok(None);
+    }
+    match PriorState::find(directories, quorum) {
+        Some(PriorState::KafkaMetadata(folder)) => Err(FoundersError::Kafkas { folder }),
+        found => {
+            Ok(found.map(|evidence| format!("{} holds no metadata although {evidence}", quorum.display())))
+        }
+    }
+}
+
+/// Refuses to prepare a sole voter whose cluster is not new. One of several voters fetches the metadata instead.
+fn check_bootstrap(directories: &[PathBuf], quorum: &Path, is_alone: bool) -> anyhow::Result<()> {
+    match lost_metadata(directories, quorum)? {
+        Some(loss) if is_alone => bail!(
+            "{loss}, so no new quorum is created (--no-initial-controllers rejoins an existing one). {RECOVERY_ADVICE}"
+        ),
+        Some(loss) => println!("{loss}: this controller will fetch the metadata from the others"),
+        None => {}
+    }
+    Ok(())
+}
+
+fn check_stopped_controller(node: &NodeConfig) -> anyhow::Result<()> {
+    if !node.is_controller {
+        bail!("--force-new-quorum is only allowed where process.roles has controller");
+    }
+    for address in node.controller_listeners.iter().map(|endpoint| endpoint.address()) {
+        if TcpListener::bind(&address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
+            bail!("{address} is in use: stop the controller before --force-new-quorum");
+        }
+    }
+    Ok(())
+}
+
+/// Carries out `--force-new-quorum`, unless the metadata is not lost but Apache Kafka's or in another directory.
+pub(super) fn force(directories: &[PathBuf], quorum: &Path) -> anyhow::Result<()> {
+    match PriorState::find(directories, quorum) {
+        Some(PriorState::KafkaMetadata(folder)) => return Err(FoundersError::Kafkas { folder }.into()),
+        Some(PriorState::MetadataElsewhere(other)) => {
+            bail!(
+                "{} holds metadata: set metadata.log.dir to its parent instead of forcing a new quorum",
+                other.display()
+            )
+        }
+        _ => {}
+    }
+    let backup = force_new_quorum(quorum).with_context(|| format!("cannot prepare {}", quorum.display()))?;
+    if let Some(backup) = backup {
+        println!("moved the old quorum files to {}", backup.display());
+    }
+    println!(
+        "the next start creates an empty quorum, and the brokers keep their logs as -stray directories; once all brokers \
+         run, `plimsoll rebuild-topics --broker HOST:PORT` registers the topics again"
+    );
+    Ok(())
+}
+
+fn check_directory_id(founders: &BTreeMap<BrokerId, Voter>, identity: &MetaProperties) -> anyhow::Result<()> {
+    let actual = identity.directory_id.unwrap_or_default();
+    match founders.get(&identity.node_id).map(|own| DirectoryId(own.directory)) {
+        Some(chosen) if ![DirectoryId::UNASSIGNED, actual].contains(&chosen) => {
+            bail!(
+                "--initial-controllers has directory {chosen} for this node, which is formatted as {actual}"
+            )
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Records who founds the quorum, unless that is known already.
 fn record(
     mut founders: BTreeMap<BrokerId, Voter>,
@@ -147,19 +246,23 @@ fn record(
     if !is_new && (has_begun(folder) || recorded_founders(folder).with_context(place)?.is_some()) {
         return Ok(());
     }
+    // Only meta.properties was lost: the quorum still knows this voter by its old directory id.
+    if has_begun(folder)
+        && let Ok(Some(recorded)) = recorded_founders(folder)
+        && let Some(own) = recorded.get(&identity.node_id).filter(|own| !own.directory.is_nil())
+    {
+        identity.directory_id = Some(DirectoryId(own.directory));
+        return Ok(());
+    }
     if let Some(own) = founders.get_mut(&identity.node_id) {
         let chosen = DirectoryId(own.directory);
         if chosen == DirectoryId::UNASSIGNED {
             own.directory = identity.directory_id.unwrap_or_default().0;
         } else if is_new {
             identity.directory_id = Some(chosen);
-        } else if identity.directory_id != Some(chosen) {
-            let actual = identity.directory_id.unwrap_or_default();
-            bail!(
-                "--initial-controllers has directory {chosen} for this node, which is formatted as {actual}"
-            );
         }
     }
+    check_directory_id(&founders, identity)?;
     record_founders(folder, &founders).with_context(place)
 }
 

@@ -2,15 +2,19 @@
 //! `metadata`.
 
 mod api_versions;
+mod bootstrap_servers;
 pub(crate) mod broker_heartbeat;
 mod broker_registration;
+mod checkpoint;
 mod decisions;
 mod describe_cluster;
 mod describe_quorum;
 mod envelope;
 mod fetch;
 mod fetch_snapshot;
+mod health;
 mod own_address;
+mod prior_state;
 mod quorum_call;
 mod rules;
 mod silence;
@@ -23,14 +27,17 @@ use std::time::Duration;
 
 use kafka_protocol::messages::*;
 use metadata::controller::{Controller, ControllerConfig};
-use metadata::quorum::{Folder, Member, QuorumConfig, StartError, Voter};
+use metadata::quorum::{Checkpoint, Folder, Member, QuorumConfig, StartError, StartOptions, Voter};
 use tokio_util::sync::CancellationToken;
 use wire::ids::BrokerId as NodeId;
 
 use crate::config::{BrokerConfig, Properties};
 use crate::server::{RequestContext, apis};
+pub(crate) use bootstrap_servers::other_controllers;
 use broker_heartbeat::BrokerHeartbeat;
 use describe_quorum::Observer;
+pub(crate) use health::ControllerCollector;
+pub(crate) use prior_state::{PriorState, QUORUM_DIRECTORY};
 use quorum_call::{Addressee, Network, QuorumCallRequest};
 use rules::ConfigRules;
 pub(crate) use voters::VOTER_CHANGE_MAX;
@@ -42,7 +49,7 @@ const HEARTBEATS: u32 = 10;
 
 apis! { ControllerNode, permits:
     ApiVersionsRequest 0..=4 => api_versions,
-    QuorumCallRequest 0..=0 => quorum_call,
+    QuorumCallRequest 0..=1 => quorum_call,
     FetchRequest 12..=18 => fetch,
     FetchSnapshotRequest 0..=1 => fetch_snapshot,
     EnvelopeRequest 0..=0 => envelope,
@@ -105,8 +112,20 @@ impl ControllerNode {
     /// # Errors
     /// When its log cannot be used.
     pub async fn start(config: &BrokerConfig, settings: ControllerSettings) -> Result<Arc<Self>, StartError> {
+        Self::start_with(config, settings, StartOptions::default()).await
+    }
+
+    pub(crate) async fn start_with(
+        config: &BrokerConfig,
+        settings: ControllerSettings,
+        mut options: StartOptions,
+    ) -> Result<Arc<Self>, StartError> {
+        let checkpoint = Checkpoint::beside(&settings.folder);
+        options.applied_index = checkpoint.read();
+        options.stall_timeout = Some(milliseconds(config.log_dir_stall_timeout_ms));
+        let is_forced = options.first_producer_id.is_some();
         let election = milliseconds(config.controller_quorum_election_timeout_ms.into());
-        let folder = Folder::new(settings.folder);
+        let folder = Folder::new(&settings.folder);
         let quorum = QuorumConfig {
             id: NodeId(config.node_id),
             disk: Arc::new(folder.clone()),
@@ -116,7 +135,7 @@ impl ControllerNode {
         };
         let addressee = Addressee::new(quorum.id, settings.own.clone().unwrap_or_default());
         let network = Network::new(config.node_id, &settings.cluster_id);
-        let member = Member::start(quorum, settings.voters, network).await?;
+        let member = Member::start_with(quorum, settings.voters, network, options).await?;
         let balance = milliseconds(config.leader_imbalance_check_interval_seconds.saturating_mul(1000));
         let controller = ControllerConfig {
             session_timeout: milliseconds(config.broker_session_timeout_ms.into()),
@@ -127,6 +146,13 @@ impl ControllerNode {
         let (cluster_id, observers) = (settings.cluster_id, Mutex::default());
         let stop = CancellationToken::new();
         tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder)));
+        tokio::spawn(
+            stop.clone().run_until_cancelled_owned(checkpoint::maintain(Arc::clone(&member), checkpoint)),
+        );
+        if is_forced {
+            let finish = checkpoint::finish_forced(Arc::clone(&member), settings.folder);
+            tokio::spawn(stop.clone().run_until_cancelled_owned(finish));
+        }
         let node =
             Arc::new(Self { cluster_id, addressee, member, controller, observers, stop: stop.clone() });
         if let Some(own) = settings.own {

@@ -1,13 +1,14 @@
-//! What controllers say to each other: openraft's calls, as an API of its own in Kafka's frames.
+//! What controllers say to each other: the quorum's RPCs, as an API of its own in Kafka's frames.
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Mutex, Once, PoisonError};
+use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use kafka_protocol::protocol::Request;
-use metadata::quorum::{CallError, Transport, Voter};
-use tokio::sync::Mutex;
+use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, VersionRange};
+use metadata::quorum::{CallError, FORMAT_VERSION, Transport, Voter, is_status_request};
 use uuid::Uuid;
 use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId};
@@ -15,15 +16,46 @@ use wire::ids::{BrokerId, DirectoryId};
 use super::ControllerNode;
 use crate::server::{Answer, RequestContext, opaque_message};
 
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Whom a call is for, and then the call, opaque to all but the quorum.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct QuorumCallRequest(Bytes);
 
-/// Its answer; empty where it was for someone else.
+/// Its answer; empty where it was for someone else, or the receiver is out of the quorum.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct QuorumCallResponse(Bytes);
 
-opaque_message!(QuorumCallRequest: 1, QuorumCallResponse: 0);
+opaque_message!(QuorumCallResponse: 0);
+
+impl Message for QuorumCallRequest {
+    /// API version `n` carries format version `n + 1`, so ApiVersions negotiates the format.
+    const VERSIONS: VersionRange = VersionRange { min: 0, max: FORMAT_VERSION as i16 - 1 };
+    const DEPRECATED_VERSIONS: Option<VersionRange> = None;
+}
+
+impl HeaderVersion for QuorumCallRequest {
+    fn header_version(_version: i16) -> i16 {
+        1
+    }
+}
+
+impl Encodable for QuorumCallRequest {
+    fn encode<B: ByteBufMut>(&self, buf: &mut B, _version: i16) -> anyhow::Result<()> {
+        buf.put_slice(&self.0);
+        Ok(())
+    }
+
+    fn compute_size(&self, _version: i16) -> anyhow::Result<usize> {
+        Ok(self.0.len())
+    }
+}
+
+impl Decodable for QuorumCallRequest {
+    fn decode<B: ByteBuf>(buf: &mut B, _version: i16) -> anyhow::Result<Self> {
+        Ok(Self(buf.get_bytes(buf.remaining())))
+    }
+}
 
 impl Request for QuorumCallRequest {
     /// Far from Kafka's own.
@@ -82,7 +114,8 @@ pub(super) async fn handle(
         return Answer::Disconnect("a call of the quorum does not say whom it is for".to_owned());
     };
     let me = &node.addressee;
-    if to.cluster_id != node.cluster_id || to.id != me.id || !me.own.is_in(to.directory) {
+    let is_for_me = to.id == me.id || (to.id == BrokerId::NONE && is_status_request(&call));
+    if to.cluster_id != node.cluster_id || !is_for_me || !me.own.is_in(to.directory) {
         me.complaint.call_once(|| {
             tracing::warn!(
                 peer = %context.peer,
@@ -94,18 +127,18 @@ pub(super) async fn handle(
         });
         return Answer::Now(QuorumCallResponse(Bytes::new()));
     }
-    match node.member.answer(&call).await {
-        Some(answer) => Answer::Now(QuorumCallResponse(answer)),
-        None => Answer::Disconnect("this controller takes no part in the quorum now".to_owned()),
-    }
+    Answer::Now(QuorumCallResponse(node.member.answer(&call).await.unwrap_or_default()))
 }
+
+/// Locked while it connects, so that only one attempt runs at a time.
+type Connection = Arc<tokio::sync::Mutex<Option<Arc<Client>>>>;
 
 /// One connection to each other controller.
 #[derive(Debug)]
 pub(super) struct Network {
     client_id: String,
     cluster_id: Bytes,
-    connections: Mutex<HashMap<String, Arc<Client>>>,
+    connections: Mutex<HashMap<String, Connection>>,
 }
 
 impl Network {
@@ -114,26 +147,43 @@ impl Network {
         Self { client_id: format!("controller-{node_id}"), cluster_id, connections: Mutex::default() }
     }
 
-    async fn connected(&self, address: String) -> Result<Arc<Client>, CallError> {
-        if let Some(client) = self.connections.lock().await.get(&address).filter(|client| !client.is_closed())
-        {
+    async fn connected(&self, voter: &Voter) -> Result<Arc<Client>, CallError> {
+        let address = wire::address::join(&voter.host, voter.port);
+        let connection = Arc::clone(
+            self.connections
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .entry(address.clone())
+                .or_default(),
+        );
+        let mut connection = connection.lock_owned().await;
+        if let Some(client) = connection.as_ref().filter(|client| !client.is_closed()) {
             return Ok(Arc::clone(client));
         }
-        let client = Client::connect(address.as_str(), &self.client_id).await;
-        let client = Arc::new(client.map_err(|error| CallError::Unreachable(io::Error::other(error)))?);
-        self.connections.lock().await.insert(address, Arc::clone(&client));
-        Ok(client)
+        let client_id = self.client_id.clone();
+        // Connecting takes two round trips. It outlives a call that times out, or a slow link would never get connected.
+        let connecting = tokio::spawn(async move {
+            let client = tokio::time::timeout(CONNECT_TIMEOUT, Client::connect(address, &client_id)).await?;
+            Ok(Arc::clone(connection.insert(Arc::new(client.map_err(io::Error::other)?))))
+        });
+        connecting.await.unwrap_or_else(|error| Err(error.into())).map_err(CallError::Unreachable)
     }
 }
 
 impl Transport for Network {
+    async fn version(&self, voter: &Voter) -> Result<u8, CallError> {
+        let version = self.connected(voter).await?.version::<QuorumCallRequest>();
+        let version = version.map_err(|error| CallError::Unreachable(io::Error::other(error)))?;
+        Ok(u8::try_from(version + 1).unwrap_or(FORMAT_VERSION))
+    }
+
     async fn call(&self, id: BrokerId, voter: &Voter, request: Bytes) -> Result<Bytes, CallError> {
-        let client = self.connected(wire::address::join(&voter.host, voter.port)).await?;
+        let client = self.connected(voter).await?;
         let to = Address { cluster_id: self.cluster_id.clone(), id, directory: voter.directory };
-        match client.call_at(QuorumCallRequest(to.before(&request)), 0).await {
-            Ok(QuorumCallResponse(answer)) if answer.is_empty() => {
-                Err(CallError::Unreachable(io::Error::other("another controller is at its address")))
-            }
+        match client.call(QuorumCallRequest(to.before(&request))).await {
+            Ok(QuorumCallResponse(answer)) if answer.is_empty() => Err(CallError::Unreachable(
+                io::Error::other("it is out of the quorum, or another controller is at its address"),
+            )),
             Ok(QuorumCallResponse(answer)) => Ok(answer),
             Err(error) => Err(CallError::Failed(io::Error::other(error))),
         }

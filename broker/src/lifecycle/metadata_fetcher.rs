@@ -1,5 +1,7 @@
 //! Follows `__cluster_metadata` by Kafka's Fetch and FetchSnapshot, from whichever controller leads.
 
+mod history;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +21,7 @@ use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::controllers::{ActiveController, ControllerError, connect};
 use super::replay::{Position, Replay, ReplayError};
+use history::Anchor;
 
 const TOPIC: &str = "__cluster_metadata";
 const TOPIC_ID: Uuid = Uuid::from_u128(1);
@@ -55,6 +58,18 @@ enum FetchError {
     Empty,
     #[error(transparent)]
     Replay(#[from] ReplayError),
+    /// The controller leads in a newer epoch than the request named: repeat the request.
+    #[error("the controller's epoch has changed")]
+    NewEpoch,
+    /// Brief during an election; lasting if the metadata was replaced.
+    #[error(
+        "the controller leads in an older epoch than this broker has seen; if the metadata was restored or replaced, restart this broker"
+    )]
+    OlderEpoch,
+    #[error(
+        "the controller's metadata log went back or was replaced; this broker keeps its last metadata until the original log returns or the broker is restarted"
+    )]
+    OtherHistory,
     /// Go on with the controller that leads, as far as it is known.
     #[error("this controller does not lead")]
     Moved(Option<Arc<str>>),
@@ -78,7 +93,7 @@ impl MetadataFetcher {
     /// Runs until dropped.
     pub(super) async fn run(mut self) {
         let mut others = BTreeSet::new();
-        let mut next = None;
+        let (mut next, mut anchor) = (None, None);
         // Each is said once, not at every one of many attempts.
         let mut said = BTreeSet::new();
         loop {
@@ -87,16 +102,20 @@ impl MetadataFetcher {
                 others.extend(self.bootstrap.iter().cloned().chain(self.replay.controllers()));
             }
             let Some(address) = next.take().or_else(|| others.pop_first()) else { return };
-            match self.follow(&address).await {
-                FetchError::Moved(to) => {
-                    said.clear();
-                    next = to.filter(|to| *to != address);
-                }
+            let before = self.replay.applied();
+            let error = self.follow(&address, &mut anchor).await;
+            // The next process at this address may have another history, and must not get this broker's requests.
+            self.active.send_if_modified(|active| active.take().is_some());
+            if self.replay.applied() != before {
+                said.clear();
+            }
+            match error {
+                FetchError::Moved(to) => next = to.filter(|to| *to != address),
+                error if !said.insert(error.to_string()) => {}
+                FetchError::OtherHistory => tracing::error!(controller = %address, "{error}"),
+                FetchError::OlderEpoch => tracing::warn!(controller = %address, "{error}"),
                 error => {
-                    let error = error.to_string();
-                    if said.insert(error.clone()) {
-                        tracing::info!(controller = %address, error, "no metadata log here; looking for its leader");
-                    }
+                    tracing::info!(controller = %address, %error, "no metadata log here; looking for its leader")
                 }
             }
             if next.is_none() {
@@ -106,20 +125,89 @@ impl MetadataFetcher {
     }
 
     /// Follows the log on one controller for as long as it leads.
-    async fn follow(&mut self, address: &Arc<str>) -> FetchError {
+    async fn follow(&mut self, address: &Arc<str>, anchor: &mut Option<Anchor>) -> FetchError {
         let client = match connect(address, &self.client_id).await {
             Ok(client) => client,
             Err(error) => return error.into(),
         };
+        let mut unverified = *anchor;
         loop {
-            if let Err(error) = self.fetch(&client, address).await {
-                return error;
+            let fetched = match unverified {
+                Some(known) => self.verify(&client, address, known).await,
+                None => self.fetch(&client, address, anchor).await,
+            };
+            match fetched {
+                Ok(()) => unverified = None,
+                Err(FetchError::NewEpoch) => {}
+                Err(error) => return error,
             }
         }
     }
 
-    async fn fetch(&mut self, client: &Client, address: &Arc<str>) -> Result<(), FetchError> {
-        let request = self.request(client.version::<FetchRequest>()?);
+    /// Checks that the controller has a batch that this broker has applied. If a snapshot has replaced that batch, the
+    /// snapshot replaces the whole image, so that two histories are never mixed.
+    async fn verify(
+        &mut self,
+        client: &Client,
+        address: &Arc<str>,
+        anchor: Anchor,
+    ) -> Result<(), FetchError> {
+        let partition = self.read(client, anchor.from).await?;
+        let is_same = match snapshot_position(&partition) {
+            Some(at) if at.offset >= self.replay.applied().offset => return self.install(client, at).await,
+            Some(at) => at.offset > anchor.from.offset && at.epoch >= anchor.from.epoch,
+            None => anchor.is_first_of(partition.records.as_deref().unwrap_or_default()),
+        };
+        is_same.then(|| self.announce(&partition, address)).ok_or(FetchError::OtherHistory)
+    }
+
+    async fn fetch(
+        &mut self,
+        client: &Client,
+        address: &Arc<str>,
+        anchor: &mut Option<Anchor>,
+    ) -> Result<(), FetchError> {
+        let from = self.replay.fetched();
+        let mut partition = self.read(client, from).await?;
+        if let Some(at) = snapshot_position(&partition) {
+            self.install(client, at).await?;
+            *anchor = None;
+        } else if partition.diverging_epoch.end_offset >= 0 {
+            let end = &partition.diverging_epoch;
+            let end = Position { offset: Offset(end.end_offset), epoch: LeaderEpoch(end.epoch) };
+            // Only uncommitted batches can diverge within one history.
+            if self.replay.truncate(end).is_err() || self.replay.fetched() == from {
+                return Err(FetchError::OtherHistory);
+            }
+        } else {
+            let (records, committed) =
+                (partition.records.take().unwrap_or_default(), Offset(partition.high_watermark));
+            self.take(records.clone(), committed)?;
+            *anchor = Anchor::last_in(records, from, committed).or(*anchor);
+        }
+        self.announce(&partition, address);
+        Ok(())
+    }
+
+    async fn install(&mut self, client: &Client, at: Position) -> Result<(), FetchError> {
+        let applied = self.replay.applied();
+        if at.offset < applied.offset || at.epoch < applied.epoch {
+            return Err(FetchError::OtherHistory);
+        }
+        let snapshot = self.fetch_snapshot(client, at).await?;
+        Ok(self.load(snapshot, at)?)
+    }
+
+    /// Directs the broker's other requests to this controller.
+    fn announce(&self, partition: &PartitionData, address: &Arc<str>) {
+        let id = BrokerId(partition.current_leader.leader_id.0);
+        let active = ActiveController { id, epoch: self.epoch, address: Arc::clone(address) };
+        self.active.send_if_modified(|known| known.replace(active) != *known);
+    }
+
+    /// One fetch from the leader.
+    async fn read(&mut self, client: &Client, from: Position) -> Result<PartitionData, FetchError> {
+        let request = self.request(client.version::<FetchRequest>()?, from);
         let response = tokio::time::timeout(ANSWER_MAX, client.call(request)).await;
         let mut response = response.map_err(|_| FetchError::Timeout)??;
         if let Some(error) = ResponseError::try_from_code(response.error_code) {
@@ -127,23 +215,8 @@ impl MetadataFetcher {
         }
         let partition = response.responses.pop().and_then(|mut topic| topic.partitions.pop());
         let partition = partition.ok_or(FetchError::Empty)?;
-        self.check_leader(&response, &partition, address)?;
-        if partition.snapshot_id.end_offset >= 0 {
-            let at = Position {
-                offset: Offset(partition.snapshot_id.end_offset),
-                epoch: LeaderEpoch(partition.snapshot_id.epoch),
-            };
-            let snapshot = self.fetch_snapshot(client, at).await?;
-            self.load(snapshot, at)?;
-        } else if partition.diverging_epoch.end_offset >= 0 {
-            self.replay.truncate(Position {
-                offset: Offset(partition.diverging_epoch.end_offset),
-                epoch: LeaderEpoch(partition.diverging_epoch.epoch),
-            })?;
-        } else {
-            self.take(partition.records.unwrap_or_default(), Offset(partition.high_watermark))?;
-        }
-        Ok(())
+        self.check_leader(&response, &partition)?;
+        Ok(partition)
     }
 
     /// Begins anew from a snapshot. It is shown with the next answer, which says what follows it: replicas of topics that
@@ -174,29 +247,14 @@ impl MetadataFetcher {
         &mut self,
         response: &FetchResponse,
         partition: &PartitionData,
-        address: &Arc<str>,
     ) -> Result<(), FetchError> {
         let leader = &partition.current_leader;
         self.epoch = self.epoch.max(LeaderEpoch(leader.leader_epoch));
         match ResponseError::try_from_code(partition.error_code) {
-            None => {
-                let active = ActiveController {
-                    id: BrokerId(leader.leader_id.0),
-                    epoch: self.epoch,
-                    address: Arc::clone(address),
-                };
-                self.active.send_if_modified(|known| {
-                    let new = known.as_ref() != Some(&active);
-                    if new {
-                        *known = Some(active);
-                    }
-                    new
-                });
-                Ok(())
-            }
-            // The same controller leads in a newer epoch: ask again with that.
-            Some(ResponseError::FencedLeaderEpoch) => Ok(()),
-            Some(ResponseError::NotLeaderOrFollower | ResponseError::UnknownLeaderEpoch) => {
+            None => Ok(()),
+            Some(ResponseError::FencedLeaderEpoch) => Err(FetchError::NewEpoch),
+            Some(ResponseError::UnknownLeaderEpoch) => Err(FetchError::OlderEpoch),
+            Some(ResponseError::NotLeaderOrFollower) => {
                 let endpoint = response.node_endpoints.iter().find(|node| node.node_id == leader.leader_id);
                 let address = |node: &NodeEndpoint| {
                     Some(wire::address::join(&node.host, u16::try_from(node.port).ok()?).into())
@@ -207,8 +265,7 @@ impl MetadataFetcher {
         }
     }
 
-    fn request(&self, version: i16) -> FetchRequest {
-        let fetched = self.replay.fetched();
+    fn request(&self, version: i16, fetched: Position) -> FetchRequest {
         let partition = FetchPartition::default()
             .with_current_leader_epoch(self.epoch.0)
             .with_fetch_offset(fetched.offset.0)
@@ -264,6 +321,12 @@ impl MetadataFetcher {
             }
         }
     }
+}
+
+/// The end of the snapshot that a response refers to, if it does.
+fn snapshot_position(partition: &PartitionData) -> Option<Position> {
+    let id = &partition.snapshot_id;
+    (id.end_offset >= 0).then_some(Position { offset: Offset(id.end_offset), epoch: LeaderEpoch(id.epoch) })
 }
 
 #[cfg(test)]

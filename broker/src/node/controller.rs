@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::quorum::{Folder, Voter, has_begun, has_kafkas_log, recorded_founders};
+use metadata::quorum::{self, Folder, StartOptions, Voter, forced_quorum, has_begun, recorded_founders};
 use prometheus_client::registry::Registry;
 use storage::MetaProperties;
 use tokio_util::sync::CancellationToken;
@@ -14,14 +14,13 @@ use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 use wire::ids::BrokerId;
 
-use super::{StartError, advertised, settings};
+use super::{StartError, advertised, directories, settings};
 use crate::config::{BrokerConfig, NodeConfig, Properties};
-use crate::controller::{ControllerNode, ControllerSettings};
+use crate::controller::{
+    ControllerCollector, ControllerNode, ControllerSettings, PriorState, QUORUM_DIRECTORY, other_controllers,
+};
 use crate::lifecycle::AdvertisedListener;
 use crate::server::{Admission, Listener, Server, ServerMetrics, Service as _};
-
-/// The folder of Kafka's metadata log: its brokers take no folder of that name for a replica.
-const FOLDER: &str = "__cluster_metadata-0";
 
 /// Why a controller does not know who founds its quorum.
 #[derive(Debug, thiserror::Error)]
@@ -38,13 +37,26 @@ pub enum FoundersError {
     },
     /// A controller of Apache Kafka was here. Its cluster would seem to be empty.
     #[error(
-        "{} has the metadata log of an Apache Kafka controller, which Plimsoll cannot go on with: give this node the role \
-         of a broker under Apache Kafka's controllers, or another metadata.log.dir",
+        "{} has the metadata log of an Apache Kafka controller, which Plimsoll cannot continue, and a new quorum \
+         would know none of its topics. Leave the directory as it is: run this node with Apache Kafka, or with \
+         process.roles=broker under Apache Kafka's controllers",
         folder.display()
     )]
     Kafkas {
         /// The folder of the log.
         folder: PathBuf,
+    },
+    /// The metadata directory has no `meta.properties`.
+    #[error(
+        "the metadata directory {} is not formatted. Check that its disk is mounted and that metadata.log.dir is right. If \
+         the disk was replaced, repeat this node's `plimsoll format` with `--ignore-formatted --cluster-id={cluster_id}`",
+        directory.display()
+    )]
+    Unformatted {
+        /// The directory.
+        directory: PathBuf,
+        /// The cluster of the node's other directories.
+        cluster_id: String,
     },
     /// What `format` recorded of the quorum cannot be read.
     #[error("cannot read who founds the quorum in {}: {source}", folder.display())]
@@ -58,7 +70,7 @@ pub enum FoundersError {
 
 /// Where a controller keeps the quorum's files.
 pub(crate) fn quorum_folder(config: &BrokerConfig) -> PathBuf {
-    settings::metadata_dir(config).join(FOLDER)
+    settings::metadata_dir(config).join(QUORUM_DIRECTORY)
 }
 
 /// A controller that is served on its listeners.
@@ -89,12 +101,29 @@ impl RunningController {
         let directory = settings::metadata_dir(config);
         let found = MetaProperties::read(&directory)?;
         let identity = found.as_ref().and_then(|found| found.directory_id).unwrap_or_default();
-        let voters = founders(config, node, &addresses, identity.0)?;
+        let folder = quorum_folder(config);
+        let mut options = start_options(config)?;
+        if found.is_none() && !has_begun(&folder) {
+            return Err(FoundersError::Unformatted { directory, cluster_id: cluster_id.to_owned() }.into());
+        }
+        let voters = founders(config, node, &addresses, identity.0, &mut options)?;
         let own = listeners.first().filter(|_| node.voters.is_empty()).map(|listener| {
             let AdvertisedListener { name: listener, host, port, .. } = advertised(node, listener);
             Voter { directory: identity.0, listener, host, port }
         });
-        let folder = quorum_folder(config);
+        if let Some(own) = &own {
+            options.bootstrap_servers =
+                other_controllers(&config.controller_quorum_bootstrap_servers, own, &addresses).await;
+        }
+        let is_alone = options.bootstrap_servers.is_empty() && voters.keys().all(|id| id.0 == config.node_id);
+        // An empty directory would be in the way of moving the real one back.
+        if let Some(evidence) = options.prior_state.as_ref().filter(|_| is_alone && !folder.exists()) {
+            return Err(quorum::StartError::Lost(format!(
+                "{} holds no metadata although {evidence}",
+                folder.display()
+            ))
+            .into());
+        }
         let made = Folder::create(folder.clone());
         made.map_err(|source| StartError::Folder { folder: folder.clone(), source })?;
         let settings = ControllerSettings {
@@ -104,7 +133,8 @@ impl RunningController {
             own,
             properties: properties.clone(),
         };
-        let controller = ControllerNode::start(config, settings).await?;
+        let controller = ControllerNode::start_with(config, settings, options).await?;
+        registry.register_collector(Box::new(ControllerCollector(Arc::clone(&controller))));
         let server = Arc::new(Server {
             metrics: ServerMetrics::new(registry, ControllerNode::APIS),
             admission: Arc::clone(admission),
@@ -126,6 +156,13 @@ impl RunningController {
     /// Each listener by name, with where it really listens.
     pub(super) fn addresses(&self) -> &[(String, SocketAddr)] {
         &self.addresses
+    }
+
+    /// The controller's part of `/health`.
+    #[expect(dead_code, reason = "/health does not include the controller yet")]
+    pub(super) fn health(&self) -> impl Fn() -> Result<(), String> + Send + Sync + use<> {
+        let controller = Arc::clone(&self.controller);
+        move || controller.health()
     }
 
     /// Answers what has begun, and leaves the quorum.
@@ -152,21 +189,42 @@ async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
     }
 }
 
+/// Collects the evidence against bootstrapping a quorum, and the operator's permission to do so nevertheless.
+fn start_options(config: &BrokerConfig) -> Result<StartOptions, FoundersError> {
+    let own = quorum_folder(config);
+    let mut options = StartOptions::default();
+    options.first_producer_id = forced_quorum(&own);
+    options.prior_state = match PriorState::find(&directories(config), &own) {
+        Some(PriorState::KafkaMetadata(folder)) if !has_begun(&own) => {
+            return Err(FoundersError::Kafkas { folder });
+        }
+        found => found.filter(|_| options.first_producer_id.is_none()).map(|evidence| evidence.to_string()),
+    };
+    Ok(options)
+}
+
 /// Who founds the quorum: those that the directory was formatted with, or those that are configured.
 fn founders(
     config: &BrokerConfig,
     node: &NodeConfig,
     addresses: &[(String, SocketAddr)],
     directory: Uuid,
+    options: &mut StartOptions,
 ) -> Result<BTreeMap<BrokerId, Voter>, FoundersError> {
     let folder = quorum_folder(config);
-    if has_kafkas_log(&folder) && !has_begun(&folder) {
-        return Err(FoundersError::Kafkas { folder });
-    }
-    let unreadable = |source| FoundersError::Unreadable { folder: folder.clone(), source };
-    let mut founders = match recorded_founders(&folder).map_err(unreadable)? {
+    let is_new = !has_begun(&folder) && options.prior_state.is_none();
+    let recorded = match recorded_founders(&folder) {
+        Ok(recorded) => recorded,
+        Err(source) if is_new => return Err(FoundersError::Unreadable { folder, source }),
+        Err(error) => {
+            tracing::warn!(%error, "cannot read the initial controllers; only the first start needs them");
+            options.prior_state.get_or_insert_with(|| format!("it was formatted ({error})"));
+            None
+        }
+    };
+    let mut founders = match recorded {
         Some(recorded) => recorded,
-        None if node.voters.is_empty() && !has_begun(&folder) => {
+        None if node.voters.is_empty() && is_new => {
             return Err(FoundersError::Unfounded { directory: settings::metadata_dir(config) });
         }
         None => {
@@ -185,7 +243,7 @@ fn founders(
     {
         own.port = address.port();
     }
-    if !founders.contains_key(&BrokerId(config.node_id)) && !has_begun(&folder) {
+    if !founders.contains_key(&BrokerId(config.node_id)) && is_new {
         tracing::info!("this controller founds no quorum: it waits until it is added to one");
     }
     Ok(founders)

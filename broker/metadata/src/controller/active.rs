@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use wire::batch::BatchBuilder;
-use wire::ids::{BrokerId, Offset};
-use wire::records::metadata::MetadataRecord;
+use wire::ids::{BrokerEpoch, BrokerId, Offset};
+use wire::records::metadata::{MetadataRecord, ProducerIdsRecord};
 
 use super::draft::{Draft, Rules};
 use super::features::bootstrap;
@@ -138,9 +138,17 @@ impl Active {
         let epoch = leadership.borrow().epoch;
         let lost = move |leadership: &Leadership| !leadership.active || leadership.epoch != epoch;
         self.restart_sessions();
-        self.commit(vec![Box::new(|draft| {
+        let next_producer_id = self.member.first_producer_id();
+        self.commit(vec![quietly(move |draft| {
             bootstrap(draft);
-            Box::new(|_| {})
+            // Partitions remember the producers of a lost quorum, and would drop a namesake's records as duplicates.
+            if draft.image().next_producer_id().0 < next_producer_id.0 {
+                draft.push(ProducerIdsRecord {
+                    broker_id: BrokerId::NONE,
+                    broker_epoch: BrokerEpoch(-1),
+                    next_producer_id,
+                });
+            }
         })])
         .await;
         tracing::info!(%epoch, "this controller is the active one");

@@ -5,6 +5,9 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, Weak};
+use std::time::SystemTime;
+
+use super::format::pair::Kind;
 
 /// Opens a member's files.
 pub trait Disk: Send + Sync + 'static {
@@ -17,6 +20,30 @@ pub trait Disk: Send + Sync + 'static {
     /// Whether a write can take so long that it needs a thread of its own.
     fn is_slow(&self) -> bool {
         true
+    }
+
+    /// The whole content of a file; empty if the file is missing.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        let file = self.open(name)?;
+        let mut bytes = vec![0; usize::try_from(file.length()?).map_err(io::Error::other)?];
+        file.read_at(&mut bytes, 0)?;
+        Ok(bytes)
+    }
+
+    /// The path of a file, for messages.
+    fn path(&self, name: &str) -> PathBuf {
+        name.into()
+    }
+
+    /// Copies the member's files before a repair overwrites them, and returns the copy's location, if it made one.
+    ///
+    /// # Errors
+    /// When the copy cannot be written.
+    fn back_up(&self) -> io::Result<Option<PathBuf>> {
+        Ok(None)
     }
 }
 
@@ -97,6 +124,48 @@ impl Disk for Folder {
         self.files.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&file));
         Ok(Box::new(file))
     }
+
+    fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        match std::fs::read(self.path(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            read => read,
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.path.join(name)
+    }
+
+    fn back_up(&self) -> io::Result<Option<PathBuf>> {
+        let names: Vec<String> = Kind::all_files().filter(|name| self.path(name).exists()).collect();
+        if names.is_empty() {
+            return Ok(None);
+        }
+        let backup = create_backup_directory(&self.path, "damaged")?;
+        let copied = names.iter().try_for_each(|name| write_sparse(&backup.join(name), &self.read(name)?));
+        // The originals still exist, and a partial copy would hold the last free space.
+        copied.inspect_err(|_| drop(std::fs::remove_dir_all(&backup)))?;
+        File::open(&backup)?.sync_all()?;
+        Ok(Some(backup))
+    }
+}
+
+/// Creates a new subdirectory, named after `label` and the time.
+pub(super) fn create_backup_directory(parent: &Path, label: &str) -> io::Result<PathBuf> {
+    let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string().replace([':', '-'], "");
+    let path = parent.join(format!("{label}-{time}"));
+    std::fs::create_dir(&path)?;
+    File::open(parent)?.sync_all()?;
+    Ok(path)
+}
+
+/// Leaves the preallocated zeros at the end as a hole.
+fn write_sparse(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    let file = File::create_new(path)?;
+    file.write_all_at(bytes.get(..used).unwrap_or(bytes), 0)?;
+    file.set_len(bytes.len() as u64)?;
+    file.sync_all()
 }
 
 /// An open file that keeps its name.

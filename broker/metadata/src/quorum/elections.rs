@@ -1,35 +1,89 @@
-//! When a member stands for election.
+//! The timers for heartbeats and elections, and the pre-vote.
 //!
-//! Raft has each candidate draw its timeout anew, so that two who have split the vote do not do it again (section 5.2). openraft
-//! draws once in a member's life: two with like timeouts can stand against each other for minutes. So it gets the shortest
-//! timeout here, and the rest is drawn for each candidacy, from a source that a simulation can seed.
+//! openraft's own timers do not fit. It uses the heartbeat interval as the append timeout, which fails on a slow link. It
+//! draws its election timeout only once, so a split vote can repeat for minutes. And it has no pre-vote (Ongaro's thesis,
+//! section 9.6; KIP-996), so a follower that was stalled or cut off deposes a healthy leader.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use openraft::{Raft, ServerState};
+use openraft::ServerState;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use tokio::time::sleep;
 
-use super::Types;
+use super::Transport;
+use super::format::records::Membership;
+use super::instance::Instance;
+use super::member::broker_id;
+use super::supervisor::Supervisor;
 
-/// The shortest time between two candidacies, in heartbeats. A silent leader is waited for twice as long.
-pub(super) const TIMEOUT_HEARTBEATS: u32 = 5;
+/// A follower becomes a candidate after so many heartbeats without a leader.
+const ELECTION_TIMEOUT_HEARTBEATS: u32 = 10;
+/// The timeout of a request. It is also the leader's lease, which must end before the first candidate asks for votes.
+pub(super) const RPC_TIMEOUT_HEARTBEATS: u32 = ELECTION_TIMEOUT_HEARTBEATS - 1;
+/// The longest random delay that keeps followers from becoming candidates at the same moment.
+const JITTER_HEARTBEATS: u32 = 3;
 
-/// Keeps a member from standing for one to two timeouts after each candidacy. Runs until openraft stops.
-pub(super) async fn stagger(raft: &Raft<Types>, heartbeat: Duration, random: &mut StdRng) {
-    let timeout = heartbeat * TIMEOUT_HEARTBEATS;
-    let mut metrics = raft.metrics();
-    loop {
-        let term = metrics.borrow().current_term;
-        if metrics
-            .wait_for(|seen| seen.current_term != term && seen.state == ServerState::Candidate)
-            .await
-            .is_err()
-        {
-            return;
+/// Sends heartbeats whenever the member leads. Runs until openraft stops.
+pub(super) async fn send_heartbeats(instance: &Instance, heartbeat: Duration) {
+    let mut metrics = instance.raft.server_metrics();
+    while metrics.wait_for(|seen| seen.state == ServerState::Leader).await.is_ok()
+        && instance.raft.trigger().heartbeat().await.is_ok()
+    {
+        sleep(heartbeat).await;
+    }
+}
+
+impl<T: Transport> Supervisor<T> {
+    /// Starts an election whenever there is no leader and this member could win. Runs until openraft stops.
+    pub(super) async fn campaign(&self, instance: &Instance, random: &mut StdRng) {
+        let heartbeat = self.member.config.heartbeat;
+        let timeout = heartbeat * ELECTION_TIMEOUT_HEARTBEATS;
+        loop {
+            if let Some(membership) = self.electorate(instance, timeout).await
+                && self.wins_pre_vote(instance, &membership).await
+                && self.electorate(instance, timeout).await.is_some()
+            {
+                // The pause starts once the vote is on disk, so that a slow disk does not use it up.
+                if instance.raft.trigger().elect().await.is_err()
+                    || instance.raft.with_raft_state(|_| ()).await.is_err()
+                {
+                    return;
+                }
+                sleep(random.random_range(timeout / 2..=timeout)).await;
+            } else {
+                sleep(random.random_range(heartbeat / 2..=heartbeat * JITTER_HEARTBEATS)).await;
+            }
         }
-        raft.runtime_config().elect(false);
-        tokio::time::sleep(random.random_range(timeout..=2 * timeout)).await;
-        raft.runtime_config().elect(true);
+    }
+
+    /// The membership, if this member is a voter and an election is due.
+    async fn electorate(&self, instance: &Instance, timeout: Duration) -> Option<Membership> {
+        if instance.had_contact_within(timeout) || instance.is_catching_up() {
+            return None;
+        }
+        let membership = instance.raft.with_raft_state(|state| {
+            let may_stand = matches!(state.server_state, ServerState::Follower | ServerState::Candidate);
+            may_stand.then(|| state.membership_state.effective().membership().into())
+        });
+        membership.await.ok()?
+    }
+
+    async fn wins_pre_vote(&self, instance: &Instance, membership: &Membership) -> bool {
+        let nodes = membership.nodes.iter().map(|(id, voter)| (broker_id(*id), voter));
+        let mut responses = self.request_status(nodes, self.rpc_timeout());
+        let mut granted = BTreeSet::from([self.id()]);
+        while !membership.voter_sets.iter().all(|set| 2 * set.intersection(&granted).count() > set.len()) {
+            let Some(response) = responses.join_next().await else { return false };
+            let status =
+                response.ok().flatten().filter(|status| status.last.is_some() || !status.is_repairing);
+            granted.extend(
+                status
+                    .filter(|status| !status.has_leader && status.last <= instance.last())
+                    .map(|status| status.id),
+            );
+        }
+        true
     }
 }

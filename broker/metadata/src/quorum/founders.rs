@@ -10,15 +10,14 @@ use wire::batch::Batches;
 use wire::ids::BrokerId;
 use wire::records::metadata::VotersRecord;
 
+use super::format::pair::Kind;
 use super::metadata_log::{Snapshot, SnapshotId};
 use super::voters::control_records;
 use super::{Folder, Voter};
 use crate::image::MetadataImage;
 
 /// The snapshot before the first record.
-const FILE: &str = "00000000000000000000-0000000000.checkpoint";
-/// The quorum's own log, which is there once a member has been started.
-const LOG: &str = "log.0";
+pub(super) const FILE: &str = "00000000000000000000-0000000000.checkpoint";
 
 /// Records who founds the quorum; nobody, where the controller is to wait until it is added to one.
 ///
@@ -72,14 +71,25 @@ fn voters_record(bytes: Vec<u8>) -> Option<VotersRecord> {
 /// Whether a member of a quorum has been started in this folder: then its own log says who the others are.
 #[must_use]
 pub fn has_begun(folder: &Path) -> bool {
-    folder.join(LOG).exists()
+    Kind::all_files().any(|name| folder.join(name).exists())
 }
 
 /// Whether a controller of Apache Kafka has kept its metadata log in this folder. It cannot be read here, and a quorum
 /// that is founded beside it would begin with an empty cluster.
 #[must_use]
 pub fn has_kafkas_log(folder: &Path) -> bool {
-    folder.join("00000000000000000000.log").exists()
+    // Segments, indexes and snapshots all start with an offset of 20 digits. Formatting alone writes only `FILE`.
+    let is_kafkas = |name: &str| {
+        let has_offset = name.bytes().take_while(u8::is_ascii_digit).count() == 20;
+        (has_offset && !name.starts_with(FILE))
+            || name.starts_with("quorum-state")
+            || name == "leader-epoch-checkpoint"
+    };
+    fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|entry| is_kafkas(&entry.file_name().to_string_lossy()))
 }
 
 #[cfg(test)]

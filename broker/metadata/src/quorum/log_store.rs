@@ -9,12 +9,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{
-    ErrorSubject, ErrorVerb, LogId, LogState, OptionalSend, RaftLogId, RaftLogReader, StorageError,
-    StorageIOError,
+    EntryPayload, ErrorSubject, ErrorVerb, LogId, LogState, OptionalSend, RaftLogId, RaftLogReader,
+    StorageError, StorageIOError,
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::disk::Disk;
+use super::inspect::Inspection;
 use super::journal::Journal;
 use super::slots::SlotError;
 use super::state_machine::Kept;
@@ -24,15 +25,17 @@ use super::{Entry, Types, Vote};
 const JOBS_MAX: usize = 1024;
 /// Purged entries that are kept for replications under way.
 const LATE_MAX: usize = 1024;
+/// An append request takes no further entry beyond this size, so that it crosses a slow link within its timeout.
+const REQUEST_BYTES: usize = 256 << 10;
 
 type Done = oneshot::Sender<io::Result<()>>;
 
 enum Job {
     Append(Vec<Entry>, LogFlushed<Types>),
-    Truncate(u64, Done),
     Rewrite(Option<LogId<u64>>, Vec<Entry>, Done),
     Vote(Vote, Done),
     Reserve(u64),
+    Probe,
 }
 
 #[derive(Debug, Default)]
@@ -80,11 +83,19 @@ impl LogStore {
     /// the last clone.
     ///
     /// # Errors
-    /// When the files cannot be read, or not be written to.
+    /// When the files are damaged, or cannot be read or written.
     pub fn open(disk: &dyn Disk, capacity_bytes: u64) -> Result<Self, SlotError> {
-        let (journal, found) = Journal::open(disk, capacity_bytes)?;
-        let entries = found.entries.into_iter().map(|entry| (entry.get_log_id().index, entry)).collect();
-        let log = Log { vote: found.vote, purged: found.purged, entries, late: BTreeMap::new() };
+        Self::load(disk, capacity_bytes, &Inspection::read(disk, None)?.intact()?)
+    }
+
+    pub(super) fn load(disk: &dyn Disk, capacity_bytes: u64, found: &Inspection) -> Result<Self, SlotError> {
+        let journal = Journal::open(disk, capacity_bytes, found)?;
+        let log = Log {
+            vote: found.vote.map(|stored| stored.vote.into()),
+            purged: found.purged.map(Into::into),
+            entries: found.entries.iter().map(|entry| (entry.id.index, entry.clone().into())).collect(),
+            late: BTreeMap::new(),
+        };
         let size = Arc::<Size>::default();
         size.measure(&journal);
         let mut worker = Worker { journal, flushed: Vec::new(), failure: None, size: Arc::clone(&size) };
@@ -138,6 +149,12 @@ impl LogStore {
     pub(super) async fn reserve(&self, capacity_bytes: u64) {
         // Fails only when the member has ended.
         let _ = self.write(Job::Reserve(capacity_bytes)).await;
+    }
+
+    /// Queues a write that changes nothing, so that an idle member notices a stalled disk.
+    pub(super) async fn probe(&self) {
+        // Fails only when the member has ended.
+        let _ = self.write(Job::Probe).await;
     }
 
     async fn write(&self, job: Job) -> Result<(), io::Error> {
@@ -200,10 +217,17 @@ impl Worker {
                     self.flushed.push(callback);
                     more()
                 }
-                Job::Truncate(index, done) => self.finish(done, |journal| journal.truncate(index)),
-                Job::Rewrite(purged, entries, done) => {
-                    self.finish(done, |journal| journal.rewrite(purged, &entries))
+                Job::Probe => {
+                    if self.failure.is_none()
+                        && let Err(error) = self.journal.probe()
+                    {
+                        tracing::debug!(%error, "the probe of the metadata disk failed");
+                    }
+                    more()
                 }
+                Job::Rewrite(purged, entries, done) => self.finish(done, |journal| {
+                    journal.rewrite(purged.map(Into::into), entries.iter().map(Into::into))
+                }),
                 Job::Vote(vote, done) => self.finish(done, |journal| journal.vote(&vote)),
                 Job::Reserve(capacity_bytes) => {
                     if let Err(error) = self.journal.reserve(capacity_bytes) {
@@ -265,7 +289,15 @@ impl RaftLogReader<Types> for LogStore {
     ) -> Result<Vec<Entry>, StorageError<u64>> {
         let log = self.log();
         let entries = log.late.range(start..end).chain(log.entries.range(start..end));
-        Ok(entries.map(|(_, entry)| entry.clone()).collect())
+        let mut bytes = 0;
+        let fitting = entries.map(|(_, entry)| entry).take_while(|entry| {
+            let has_room = bytes < REQUEST_BYTES;
+            if let EntryPayload::Normal(proposal) = &entry.payload {
+                bytes += proposal.batch.len();
+            }
+            has_room
+        });
+        Ok(fitting.cloned().collect())
     }
 }
 
@@ -303,8 +335,12 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate(&mut self, from: LogId<u64>) -> Result<(), StorageError<u64>> {
-        self.log().entries.split_off(&from.index);
-        self.done(ErrorVerb::Delete, |done| Job::Truncate(from.index, done)).await
+        let (purged, entries) = {
+            let mut log = self.log();
+            log.entries.split_off(&from.index);
+            (log.purged, log.entries.values().cloned().collect())
+        };
+        self.done(ErrorVerb::Delete, |done| Job::Rewrite(purged, entries, done)).await
     }
 
     async fn purge(&mut self, upto: LogId<u64>) -> Result<(), StorageError<u64>> {

@@ -1,37 +1,26 @@
 //! One controller's part in the quorum: it starts, leaves when its storage fails, and comes back.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use openraft::Raft;
 use openraft::error::{ClientWriteError, Fatal, RaftError};
-use openraft::{LogId, Raft, ServerState, SnapshotPolicy};
-use rand::SeedableRng as _;
-use rand::rngs::StdRng;
 use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use wire::ids::{BrokerId, LeaderEpoch, Offset};
+use wire::ids::{BrokerId, LeaderEpoch, Offset, ProducerId};
 
-use super::disk::{Disk, unblock};
-use super::log_store::LogStore;
+use super::disk::Disk;
+use super::instance::Instance;
 use super::metadata_log::MetadataLog;
-use super::network::{Network, Transport, answer};
+use super::network::Transport;
 use super::slots::SlotError;
-use super::state_machine::StateMachine;
-use super::{Proposal, Types, Verdict, Voter, elections};
-
-/// Between two attempts to come back, at first and at most. A member that fails again soon after it came back waits
-/// twice as long as before: each return can cost the others an election.
-const RETURN_MIN: Duration = Duration::from_millis(200);
-const RETURN_MAX: Duration = Duration::from_secs(30);
-/// A leader that hears from no majority for so many heartbeats stands down. The others have long elected another by then,
-/// if they can; brokers that only reach this one must look for it.
-const UNHEARD_HEARTBEATS_MAX: u32 = 20;
-/// A member that has run this long is well again.
-const WELL_AFTER: Duration = Duration::from_secs(60);
+use super::stall::MonitoredDisk;
+use super::supervisor::Supervisor;
+use super::{Proposal, Types, Verdict, Voter};
 
 /// How a member takes part.
 #[derive(Clone)]
@@ -48,6 +37,45 @@ pub struct QuorumConfig {
     pub seed: u64,
 }
 
+/// Optional settings, and facts about a member from outside its own files.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct StartOptions {
+    /// A disk operation that takes this long makes the member leave the quorum until it completes.
+    pub stall_timeout: Option<Duration>,
+    /// Addresses of other controllers whose ids are unknown.
+    pub bootstrap_servers: Vec<Voter>,
+    /// Evidence that the cluster is not new. With it, blank files are lost state, and no quorum is bootstrapped.
+    pub prior_state: Option<String>,
+    /// The index of an entry that the member has applied before.
+    pub applied_index: Option<u64>,
+    /// Set if the operator has forced a new quorum: the lowest producer id that it may issue.
+    pub first_producer_id: Option<ProducerId>,
+}
+
+/// The state of a member's storage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StorageState {
+    /// It is in use.
+    Online,
+    /// It is blank, and the member waits for a majority of the initial voters.
+    Bootstrapping,
+    /// State was lost, and the member has not caught up with the other voters yet.
+    Repairing,
+    /// A disk operation has exceeded the stall timeout.
+    Stalled,
+    /// A disk operation has failed; the member retries.
+    Failed,
+}
+
+/// The safe remedies for lost metadata, in the order in which to try them.
+pub const RECOVERY_ADVICE: &str = "Check that the metadata disk is mounted and that metadata.log.dir is right. If \
+    the quorum has other controllers, list them in controller.quorum.bootstrap.servers and start them: this one then \
+    repairs itself. Only if no controller has the metadata any more: stop all nodes, repeat `plimsoll format` with the \
+    same cluster id and `--ignore-formatted --force-new-quorum` on every controller, start the nodes, and run `plimsoll \
+    rebuild-topics --broker HOST:PORT`. That keeps the records but not the topic configs; see \
+    docs/operating/metadata-recovery.md";
+
 /// Why a member cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -55,10 +83,11 @@ pub enum StartError {
     #[error(transparent)]
     Storage(#[from] SlotError),
     /// Metadata is missing between its snapshot and its log.
-    #[error(
-        "the quorum's log begins after its snapshot ends: remove this controller from the quorum, format it anew, and add it again"
-    )]
+    #[error("the quorum's log begins after its snapshot ends. {RECOVERY_ADVICE}")]
     Gap,
+    /// Its state is damaged or missing, and no other controller is known.
+    #[error("{0}, and no other controller is known to repair the metadata from. {RECOVERY_ADVICE}")]
+    Lost(String),
     /// Its settings make no sense together.
     #[error("the quorum's timeouts do not fit: {0}")]
     Config(#[from] openraft::ConfigError),
@@ -91,16 +120,21 @@ pub struct Leadership {
 
 /// One member of the quorum.
 pub struct Member {
-    config: QuorumConfig,
+    pub(super) config: QuorumConfig,
+    pub(super) disk: MonitoredDisk,
     log: MetadataLog,
-    leadership: watch::Sender<Leadership>,
-    /// None while the member's storage fails.
-    raft: Mutex<Option<Raft<Types>>>,
+    pub(super) leadership: watch::Sender<Leadership>,
+    pub(super) storage: watch::Sender<StorageState>,
+    pub(super) applied_index: watch::Sender<Option<u64>>,
+    /// See [`StartOptions::first_producer_id`]. It spreads with status responses, since any initial voter may lead.
+    pub(super) first_producer_id: AtomicI64,
+    /// None while the member is out of the quorum.
+    instance: Mutex<Option<Arc<Instance>>>,
     /// Held while the voters are changed, which takes several entries of the log.
     pub(super) changing: tokio::sync::Mutex<()>,
-    /// Has it stay away until another controller leads.
+    /// Makes it give up leadership, and leave the next election to the others.
     pub(super) resign: Notify,
-    stop: CancellationToken,
+    pub(super) stop: CancellationToken,
     task: TaskTracker,
 }
 
@@ -115,27 +149,63 @@ impl Member {
         voters: BTreeMap<BrokerId, Voter>,
         transport: impl Transport,
     ) -> Result<Arc<Self>, StartError> {
-        let transport = Arc::new(transport);
-        let log = MetadataLog::default();
-        let parts = open(&config, &log, &transport).await?;
-        let voters: BTreeMap<u64, Voter> =
-            voters.into_iter().map(|(id, voter)| (raft_id(id), voter)).collect();
-        if parts.found.is_none() && voters.contains_key(&raft_id(config.id)) {
-            // Refused where it has voted already: then the leader's log says who the voters are.
-            let _ = parts.raft.initialize(voters).await;
-        }
+        Self::start_with(config, voters, transport, StartOptions::default()).await
+    }
+
+    /// Like [`Self::start`], with options.
+    ///
+    /// # Errors
+    /// When its storage cannot be used, or is damaged and there is no other controller to repair it from.
+    pub async fn start_with(
+        config: QuorumConfig,
+        voters: BTreeMap<BrokerId, Voter>,
+        transport: impl Transport,
+        options: StartOptions,
+    ) -> Result<Arc<Self>, StartError> {
         let member = Arc::new(Self {
+            disk: MonitoredDisk::new(Arc::clone(&config.disk)),
             config,
-            log,
+            log: MetadataLog::default(),
             leadership: watch::Sender::default(),
-            raft: Mutex::new(Some(parts.raft.clone())),
+            storage: watch::Sender::new(StorageState::Bootstrapping),
+            applied_index: watch::Sender::new(options.applied_index),
+            first_producer_id: AtomicI64::new(options.first_producer_id.map_or(0, |id| id.0)),
+            instance: Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             resign: Notify::new(),
             stop: CancellationToken::new(),
             task: TaskTracker::new(),
         });
-        member.task.spawn(Arc::clone(&member).run(parts, transport));
+        let initial_voters = voters.into_iter().map(|(id, voter)| (raft_id(id), voter)).collect();
+        let supervisor = Supervisor {
+            member: Arc::clone(&member),
+            transport: Arc::new(transport),
+            initial_voters,
+            options,
+        };
+        let opened = tokio::select! {
+            biased;
+            opened = supervisor.open(false) => opened?,
+            never = member.disk.monitor(supervisor.options.stall_timeout) => match never {},
+        };
+        member.task.spawn(supervisor.run(opened));
         Ok(member)
+    }
+
+    /// The state of its storage.
+    #[must_use]
+    pub fn storage_state(&self) -> StorageState {
+        if self.disk.is_stalled() { StorageState::Stalled } else { *self.storage.borrow() }
+    }
+
+    /// The highest index that it has applied, for [`StartOptions::applied_index`] at the next start.
+    #[must_use]
+    pub fn applied_index(&self) -> watch::Receiver<Option<u64>> {
+        self.applied_index.subscribe()
+    }
+
+    pub(crate) fn first_producer_id(&self) -> ProducerId {
+        ProducerId(self.first_producer_id.load(Ordering::Relaxed))
     }
 
     /// The committed log.
@@ -182,8 +252,7 @@ impl Member {
 
     /// Answers another member's call; `None` while this one cannot.
     pub async fn answer(&self, request: &[u8]) -> Option<Bytes> {
-        let raft = self.raft()?;
-        answer(&raft, request).await
+        super::handler::handle(self, request).await
     }
 
     /// Leaves the quorum's work until the next start.
@@ -198,162 +267,16 @@ impl Member {
     }
 
     pub(super) fn raft(&self) -> Option<Raft<Types>> {
-        self.raft.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.instance().map(|instance| instance.raft.clone())
     }
 
-    fn set_raft(&self, raft: Option<Raft<Types>>) {
-        *self.raft.lock().unwrap_or_else(PoisonError::into_inner) = raft;
+    pub(super) fn instance(&self) -> Option<Arc<Instance>> {
+        self.instance.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    async fn run<T: Transport>(self: Arc<Self>, mut parts: Parts, transport: Arc<T>) {
-        let (mut pause, mut random) = (RETURN_MIN, StdRng::seed_from_u64(self.config.seed));
-        loop {
-            let (since, mut has_resigned) = (Instant::now(), false);
-            tokio::select! {
-                // It says why openraft has stopped.
-                biased;
-                () = self.follow(&parts) => {}
-                () = elections::stagger(&parts.raft, self.config.heartbeat, &mut random) => {}
-                () = self.finish_changes(&parts.raft) => {}
-                () = self.resign.notified() => has_resigned = true,
-                () = self.stop.cancelled() => {}
-            }
-            self.set_raft(None);
-            self.leadership.send_replace(Leadership::default());
-            // It ends in an error only if openraft panicked; there is nothing left to stop then.
-            let _ = parts.raft.shutdown().await;
-            drop(parts);
-            if self.stop.is_cancelled() {
-                return;
-            }
-            pause = if has_resigned {
-                self.config.heartbeat * UNHEARD_HEARTBEATS_MAX
-            } else if since.elapsed() > WELL_AFTER {
-                RETURN_MIN
-            } else {
-                (pause * 2).min(RETURN_MAX)
-            };
-            parts = tokio::select! {
-                opened = self.reopen(&mut pause, &transport) => opened,
-                () = self.stop.cancelled() => return,
-            };
-            self.set_raft(Some(parts.raft.clone()));
-        }
+    pub(super) fn set_instance(&self, instance: Option<Arc<Instance>>) {
+        *self.instance.lock().unwrap_or_else(PoisonError::into_inner) = instance;
     }
-
-    /// Publishes who leads, and keeps the log short, until openraft stops.
-    async fn follow(&self, parts: &Parts) {
-        let mut metrics = parts.raft.metrics();
-        let unheard_max = self.config.heartbeat * UNHEARD_HEARTBEATS_MAX;
-        let unheard_max_ms = u64::try_from(unheard_max.as_millis()).unwrap_or(u64::MAX);
-        let mut asked = None;
-        loop {
-            let seen = metrics.borrow_and_update().clone();
-            if let Err(error) = &seen.running_state {
-                tracing::error!(%error, "this controller leaves the quorum until its storage is well");
-                return;
-            }
-            let leader = seen.current_leader.and_then(|leader| {
-                let voter = seen.membership_config.membership().get_node(&leader)?;
-                Some((broker_id(leader), voter.clone()))
-            });
-            // openraft lets a leader that starts again go on in its term, from a snapshot that is of that term too.
-            let has_all =
-                seen.last_applied.is_some_and(|applied| applied.leader_id.term == seen.current_term)
-                    && seen.last_applied >= parts.found;
-            let is_heard = seen.millis_since_quorum_ack.is_none_or(|ms| ms <= unheard_max_ms);
-            let leadership = Leadership {
-                leader,
-                epoch: LeaderEpoch(i32::try_from(seen.current_term).unwrap_or(i32::MAX)),
-                active: seen.state == ServerState::Leader && has_all && is_heard,
-            };
-            self.leadership.send_if_modified(|last| {
-                let changed = *last != leadership;
-                *last = leadership;
-                changed
-            });
-            // Asking changes the metrics: once for each state of the log is enough.
-            let is_due = seen.last_applied != seen.snapshot && seen.last_applied != asked;
-            if is_due && parts.store.is_long() {
-                asked = seen.last_applied;
-                self.shorten(parts).await;
-            }
-            if metrics.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    /// Has a snapshot take the log's place, as long as there is room for one.
-    async fn shorten(&self, parts: &Parts) {
-        let (machine, logged_bytes) = (parts.machine.clone(), parts.store.used_bytes());
-        let reserved = unblock(self.config.disk.is_slow(), move || machine.reserve(logged_bytes)).await;
-        match reserved {
-            Ok(Ok(snapshot_bytes)) => {
-                // When a broker falls silent, every partition on it changes at once.
-                parts.store.reserve(2 * snapshot_bytes).await;
-                // Fails only when openraft has stopped, which the next turn sees.
-                drop(parts.raft.trigger().snapshot().await);
-            }
-            Ok(Err(error)) => tracing::debug!(%error, "no room for a longer snapshot: the log goes on"),
-            Err(error) => tracing::error!(%error, "cannot make room for a snapshot"),
-        }
-    }
-
-    /// Tries until the storage can be read and written again. Opening it writes all of it anew, and syncs it.
-    async fn reopen<T: Transport>(&self, pause: &mut Duration, transport: &Arc<T>) -> Parts {
-        loop {
-            tokio::time::sleep(*pause).await;
-            match open(&self.config, &self.log, transport).await {
-                Ok(opened) => {
-                    tracing::info!("this controller is back in the quorum");
-                    return opened;
-                }
-                Err(error) => tracing::warn!(%error, "this controller stays out of the quorum"),
-            }
-            *pause = (*pause * 2).min(RETURN_MAX);
-        }
-    }
-}
-
-/// One life of the member in openraft.
-struct Parts {
-    raft: Raft<Types>,
-    store: LogStore,
-    machine: StateMachine,
-    /// Where the log ended when this life began.
-    found: Option<LogId<u64>>,
-}
-
-async fn open<T: Transport>(
-    config: &QuorumConfig,
-    log: &MetadataLog,
-    transport: &Arc<T>,
-) -> Result<Parts, StartError> {
-    let (files, log) = (config.clone(), log.clone());
-    let opened = unblock(config.disk.is_slow(), move || {
-        let store = LogStore::open(&*files.disk, files.file_bytes)?;
-        Ok::<_, SlotError>((store, StateMachine::open(&*files.disk, files.file_bytes, log)?))
-    });
-    let (store, machine) = opened.await.map_err(|_| Box::new(Fatal::Panicked))??;
-    let store = store.behind(machine.kept()).ok_or(StartError::Gap)?;
-    let found = store.last();
-    let heartbeat_ms = u64::try_from(config.heartbeat.as_millis()).unwrap_or(u64::MAX);
-    let election_ms = heartbeat_ms.saturating_mul(elections::TIMEOUT_HEARTBEATS.into());
-    let settings = openraft::Config {
-        cluster_name: "controllers".to_owned(),
-        heartbeat_interval: heartbeat_ms,
-        election_timeout_min: election_ms,
-        election_timeout_max: election_ms.saturating_add(1),
-        install_snapshot_timeout: 10_000,
-        snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: 0,
-        ..Default::default()
-    };
-    let settings = Arc::new(settings.validate()?);
-    let network = Network(Arc::clone(transport));
-    let raft = Raft::new(raft_id(config.id), settings, network, store.clone(), machine.clone()).await;
-    Ok(Parts { raft: raft.map_err(Box::new)?, store, machine, found })
 }
 
 pub(super) fn raft_id(id: BrokerId) -> u64 {

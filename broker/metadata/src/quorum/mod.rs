@@ -3,16 +3,26 @@
 //! The leader proposes batches of records; a batch that a majority has on disk is committed, and becomes the next
 //! part of `__cluster_metadata` on every controller.
 
+mod checkpoint;
 mod disk;
 mod elections;
+mod forced;
+mod format;
 mod founders;
+mod handler;
+mod inspect;
+mod instance;
+mod join;
+mod join_plan;
 mod journal;
 mod log_store;
 mod member;
 mod metadata_log;
 mod network;
 mod slots;
+mod stall;
 mod state_machine;
+mod supervisor;
 mod voters;
 
 use bytes::Bytes;
@@ -20,10 +30,17 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use wire::ids::Offset;
 
+pub use checkpoint::Checkpoint;
 pub use disk::{Disk, DiskFile, Folder};
+pub use forced::{finish_forced_quorum, force_new_quorum, forced_quorum};
+pub use format::FORMAT_VERSION;
+pub use format::rpc::is_status_request;
 pub use founders::{has_begun, has_kafkas_log, record_founders, recorded_founders};
+pub use inspect::{Problem, is_intact, verify};
 pub use log_store::LogStore;
-pub use member::{Leadership, Member, ProposeError, QuorumConfig, StartError};
+pub use member::{
+    Leadership, Member, ProposeError, QuorumConfig, RECOVERY_ADVICE, StartError, StartOptions, StorageState,
+};
 pub use metadata_log::{Committed, MetadataLog, Read, Snapshot, SnapshotId};
 pub use network::{CallError, Transport};
 pub use slots::SlotError;

@@ -1,21 +1,24 @@
 //! What controllers say to each other, over whatever carries bytes between them.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use openraft::Raft;
 use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
     VoteRequest, VoteResponse,
 };
+use openraft::{LogId, RaftMetrics};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use tokio::sync::{Notify, watch};
 use wire::ids::BrokerId;
 
-use super::{Types, Voter};
+use super::format::records::Vote;
+use super::format::rpc::{self, AppendResult, Request, Response, Status, VoteResult};
+use super::member::{broker_id, raft_id};
+use super::{FORMAT_VERSION, Types, Voter};
 
 /// Before an unreachable controller is tried again.
 const BACKOFF: std::time::Duration = std::time::Duration::from_millis(50);
@@ -40,65 +43,106 @@ pub trait Transport: Send + Sync + 'static {
         voter: &Voter,
         request: Bytes,
     ) -> impl Future<Output = Result<Bytes, CallError>> + Send;
+
+    /// The newest format version that both this controller and `voter` support.
+    fn version(&self, _voter: &Voter) -> impl Future<Output = Result<u8, CallError>> + Send {
+        async { Ok(FORMAT_VERSION) }
+    }
 }
 
-#[derive(Serialize, Deserialize)]
-#[serde(bound = "")]
-enum Call {
-    Append(AppendEntriesRequest<Types>),
-    Vote(VoteRequest<u64>),
-    Snapshot(InstallSnapshotRequest<Types>),
+async fn exchange<R: DeserializeOwned>(
+    transport: &impl Transport,
+    to: BrokerId,
+    voter: &Voter,
+    request: &Request,
+) -> Result<Response<R>, CallError> {
+    let request = rpc::encode(transport.version(voter).await?, request);
+    let response = transport.call(to, voter, request).await?;
+    rpc::decode(&response).map(|(_, response)| response).ok_or_else(malformed)
 }
 
-/// Carries out another controller's call. `None` if the bytes are none.
-pub(super) async fn answer(raft: &Raft<Types>, request: &[u8]) -> Option<Bytes> {
-    let answer = match postcard::from_bytes::<Call>(request).ok()? {
-        Call::Append(request) => postcard::to_allocvec(&raft.append_entries(request).await),
-        Call::Vote(request) => postcard::to_allocvec(&raft.vote(request).await),
-        Call::Snapshot(request) => postcard::to_allocvec(&raft.install_snapshot(request).await),
-    };
-    answer.ok().map(Bytes::from)
+async fn call<R: DeserializeOwned>(
+    transport: &impl Transport,
+    to: BrokerId,
+    voter: &Voter,
+    request: &Request,
+) -> Result<R, CallError> {
+    match exchange(transport, to, voter, request).await? {
+        Response::Ok(response) => Ok(response),
+        Response::UnexpectedChunk(_) => Err(malformed()),
+    }
+}
+
+fn malformed() -> CallError {
+    CallError::Failed(io::Error::new(io::ErrorKind::InvalidData, "malformed response"))
+}
+
+/// Requests a controller's status. `to` is [`BrokerId::NONE`] if only its address is known.
+pub(super) async fn status(transport: &impl Transport, to: BrokerId, voter: &Voter) -> Option<Status> {
+    if transport.version(voter).await.ok()? > 1 {
+        return call(transport, to, voter, &Request::Status).await.ok();
+    }
+    if to == BrokerId::NONE {
+        return None;
+    }
+    // Version 1 has no status request. A vote request for term 0 changes nothing, and returns the vote and the log end.
+    let probe = Request::Vote { vote: Vote::default(), last: None };
+    let VoteResult { vote, last, .. } = call(transport, to, voter, &probe).await.ok()?;
+    Some(Status { id: raft_id(to), version: 1, vote, last, ..Status::default() })
+}
+
+/// Detects a follower that has lost entries which it acknowledged. openraft's leader cannot lower a follower's progress,
+/// so it must not see the conflict, and is restarted instead.
+#[derive(Default)]
+pub(super) struct Reversions {
+    pub(super) metrics: OnceLock<watch::Receiver<RaftMetrics<u64, Voter>>>,
+    pub(super) detected: Notify,
+}
+
+impl Reversions {
+    fn matched(&self, follower: u64, term: u64) -> Option<LogId<u64>> {
+        let metrics = self.metrics.get()?.borrow();
+        *metrics.replication.as_ref().filter(|_| metrics.current_term == term)?.get(&follower)?
+    }
 }
 
 /// Makes connections for openraft.
-pub(super) struct Network<T>(pub(super) Arc<T>);
+pub(super) struct Network<T> {
+    pub(super) transport: Arc<T>,
+    pub(super) reversions: Arc<Reversions>,
+}
 
 impl<T: Transport> RaftNetworkFactory<Types> for Network<T> {
     type Network = Peer<T>;
 
     async fn new_client(&mut self, target: u64, node: &Voter) -> Peer<T> {
-        Peer { transport: Arc::clone(&self.0), target, voter: node.clone() }
+        let (transport, reversions) = (Arc::clone(&self.transport), Arc::clone(&self.reversions));
+        Peer { transport, reversions, target, voter: node.clone(), matched: None }
     }
 }
 
-/// One other controller.
+/// One other controller. openraft applies the timeouts.
 pub(super) struct Peer<T> {
     transport: Arc<T>,
+    reversions: Arc<Reversions>,
     target: u64,
     voter: Voter,
+    /// The last entry acknowledged on this stream, which openraft's metrics may not show yet.
+    matched: Option<LogId<u64>>,
 }
 
-type Answer<R, E = openraft::error::Infallible> = Result<R, RPCError<u64, Voter, RaftError<u64, E>>>;
+type RpcError<E = openraft::error::Infallible> = RPCError<u64, Voter, RaftError<u64, E>>;
+
+fn rpc_error<E: std::error::Error>(error: CallError) -> RpcError<E> {
+    match error {
+        CallError::Unreachable(_) => Unreachable::new(&error).into(),
+        CallError::Failed(_) => NetworkError::new(&error).into(),
+    }
+}
 
 impl<T: Transport> Peer<T> {
-    async fn call<R, E>(&self, call: &Call, option: &RPCOption) -> Answer<R, E>
-    where
-        R: DeserializeOwned,
-        E: DeserializeOwned + std::error::Error + 'static,
-    {
-        let request = postcard::to_allocvec(call).map_err(|error| NetworkError::new(&error))?;
-        let to = BrokerId(i32::try_from(self.target).unwrap_or(-1));
-        let answer =
-            tokio::time::timeout(option.hard_ttl(), self.transport.call(to, &self.voter, request.into()));
-        let answer = match answer.await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(error @ CallError::Unreachable(_))) => return Err(Unreachable::new(&error).into()),
-            Ok(Err(error @ CallError::Failed(_))) => return Err(NetworkError::new(&error).into()),
-            Err(elapsed) => return Err(NetworkError::new(&elapsed).into()),
-        };
-        let answer: Result<R, RaftError<u64, E>> =
-            postcard::from_bytes(&answer).map_err(|error| NetworkError::new(&error))?;
-        answer.map_err(|error| RemoteError::new(self.target, error).into())
+    async fn call<R: DeserializeOwned>(&self, request: Request) -> Result<R, CallError> {
+        call(&*self.transport, broker_id(self.target), &self.voter, &request).await
     }
 }
 
@@ -106,21 +150,47 @@ impl<T: Transport> RaftNetwork<Types> for Peer<T> {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> Answer<AppendEntriesResponse<u64>> {
-        self.call(&Call::Append(request), &option).await
+        _: RPCOption,
+    ) -> Result<AppendEntriesResponse<u64>, RpcError> {
+        let matched = self.matched.max(self.reversions.matched(self.target, request.vote.leader_id.term));
+        let previous = request.prev_log_id;
+        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+        let result = self.call(Request::Append(request.into())).await.map_err(rpc_error)?;
+        match result {
+            AppendResult::Success => self.matched = last,
+            AppendResult::Conflict if previous <= matched => {
+                tracing::warn!(
+                    follower = self.target,
+                    "a controller has lost acknowledged entries; replicating them again"
+                );
+                self.reversions.detected.notify_one();
+                return Err(rpc_error(CallError::Unreachable(io::Error::other("its log went back"))));
+            }
+            _ => {}
+        }
+        Ok(result.into())
     }
 
     async fn install_snapshot(
         &mut self,
         request: InstallSnapshotRequest<Types>,
-        option: RPCOption,
-    ) -> Answer<InstallSnapshotResponse<u64>, InstallSnapshotError> {
-        self.call(&Call::Snapshot(request), &option).await
+        _: RPCOption,
+    ) -> Result<InstallSnapshotResponse<u64>, RpcError<InstallSnapshotError>> {
+        let request = Request::Snapshot(request.into());
+        let response =
+            exchange::<Vote>(&*self.transport, broker_id(self.target), &self.voter, &request).await;
+        match response.map_err(rpc_error)? {
+            Response::Ok(vote) => Ok(InstallSnapshotResponse { vote: vote.into() }),
+            Response::UnexpectedChunk(error) => {
+                Err(RemoteError::new(self.target, RaftError::APIError(error.into())).into())
+            }
+        }
     }
 
-    async fn vote(&mut self, request: VoteRequest<u64>, option: RPCOption) -> Answer<VoteResponse<u64>> {
-        self.call(&Call::Vote(request), &option).await
+    async fn vote(&mut self, request: VoteRequest<u64>, _: RPCOption) -> Result<VoteResponse<u64>, RpcError> {
+        let request = Request::Vote { vote: request.vote.into(), last: request.last_log_id.map(Into::into) };
+        let VoteResult { vote, granted, last } = self.call(request).await.map_err(rpc_error)?;
+        Ok(VoteResponse { vote: vote.into(), vote_granted: granted, last_log_id: last.map(Into::into) })
     }
 
     fn backoff(&self) -> Backoff {

@@ -5,23 +5,37 @@
 //! later writes go over blocks that the filesystem has already given, so that a full disk cannot refuse them.
 
 use std::io;
-
-use crc_fast::CrcAlgorithm::Crc32Iscsi;
+use std::path::PathBuf;
 
 use super::disk::{Disk, DiskFile};
+use super::format::pair::{HEADER_BYTES, MARK_AT, Mark, Pair, WITNESS_AT, header};
+use super::inspect::Problem;
 
-/// A header fills a page, so that it is never written together with the value's bytes.
-const HEADER_BYTES: u64 = 4096;
-const MAGIC: &[u8; 8] = b"plimsol1";
 static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 
 /// An operation on one of the files that failed.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {operation} the quorum's file {name}: {source}")]
+#[error("cannot {operation} the quorum's file {}: {source}", path.display())]
 pub struct SlotError {
     operation: &'static str,
-    name: String,
+    path: PathBuf,
     source: io::Error,
+}
+
+impl SlotError {
+    pub(super) const fn new(operation: &'static str, path: PathBuf, source: io::Error) -> Self {
+        Self { operation, path, source }
+    }
+
+    pub(super) fn into_problem(self) -> Problem {
+        Problem { file: self.path, description: format!("cannot be read: {}", self.source) }
+    }
+}
+
+impl From<Problem> for SlotError {
+    fn from(Problem { file, description }: Problem) -> Self {
+        Self::new("use", file, io::Error::new(io::ErrorKind::InvalidData, format!("it {description}")))
+    }
 }
 
 impl From<SlotError> for io::Error {
@@ -31,7 +45,7 @@ impl From<SlotError> for io::Error {
 }
 
 struct Slot {
-    name: String,
+    path: PathBuf,
     file: Box<dyn DiskFile>,
     capacity_bytes: u64,
 }
@@ -40,41 +54,44 @@ struct Slot {
 pub(super) struct Slots {
     current: Slot,
     other: Slot,
-    /// Counts the values; the higher one is current.
-    generation: u64,
+    mark: Mark,
     /// The current value's length, without what was added to it.
     value_bytes: u64,
 }
 
 impl Slots {
-    /// Opens or makes the files `name.0` and `name.1`, with room for `capacity_bytes` each, and reads the value. A
-    /// value that was found is written anew: after a failed sync, what a file reads as may not be on the disk.
-    pub(super) fn open(
-        disk: &dyn Disk,
-        name: &str,
-        capacity_bytes: u64,
-    ) -> Result<(Self, Option<Vec<u8>>), SlotError> {
-        let current = Slot::open(disk, format!("{name}.0"), capacity_bytes)?;
-        let other = Slot::open(disk, format!("{name}.1"), capacity_bytes)?;
-        let (first, second) = (current.read_value()?, other.read_value()?);
-        let mut slots = Self { current, other, generation: 0, value_bytes: 0 };
-        let generation =
-            |found: &Option<(u64, Vec<u8>)>| found.as_ref().map_or(0, |(generation, _)| *generation);
-        if generation(&second) > generation(&first) {
-            std::mem::swap(&mut slots.current, &mut slots.other);
+    /// Opens or creates an undamaged pair, with room for `capacity_bytes` in each file. The value is written again:
+    /// after a failed sync, what a file reads as may not be on the disk.
+    pub(super) fn open(disk: &dyn Disk, found: &Pair, capacity_bytes: u64) -> Result<Self, SlotError> {
+        let mut slots = Self::allocate(disk, found, capacity_bytes)?;
+        if let Some(value) = &found.value {
+            slots.value_bytes = value.bytes.len() as u64;
+            slots.current.write(HEADER_BYTES, &value.bytes)?;
+            slots.current.write(0, &header(slots.generation(), &value.bytes))?;
+            slots.current.sync()?;
         }
-        let newest = if generation(&second) > generation(&first) { second } else { first };
-        let Some((generation, value)) = newest else { return Ok((slots, None)) };
-        (slots.generation, slots.value_bytes) = (generation, value.len() as u64);
-        slots.current.write(HEADER_BYTES, &value)?;
-        slots.current.write(0, &header(generation, &value))?;
-        slots.sync()?;
-        Ok((slots, Some(value)))
+        slots.write_mark()?;
+        slots.current.write(MARK_AT, &slots.mark.encode())?;
+        slots.current.sync()?;
+        Ok(slots)
     }
 
-    /// How many bytes fit, value and additions together.
-    pub(super) fn capacity_bytes(&self) -> u64 {
-        self.current.capacity_bytes
+    /// Overwrites both files of a possibly damaged pair with `value`.
+    pub(super) fn reset(
+        disk: &dyn Disk,
+        found: &Pair,
+        capacity_bytes: u64,
+        value: &[u8],
+    ) -> Result<(), SlotError> {
+        let mut slots = Self::allocate(disk, found, capacity_bytes)?;
+        // The zeros hide old additions, whose generation may be used again if its header was lost.
+        (0..2).try_for_each(|_| slots.replace_with_additions(value, &[0; 64], 0))
+    }
+
+    fn allocate(disk: &dyn Disk, found: &Pair, capacity_bytes: u64) -> Result<Self, SlotError> {
+        let mark = found.durable();
+        let open = |generation| Slot::open(disk, &found.kind.file(generation), capacity_bytes);
+        Ok(Self { current: open(mark.generation)?, other: open(mark.generation + 1)?, mark, value_bytes: 0 })
     }
 
     /// How long a value can be that takes the place of any other without more space.
@@ -90,29 +107,46 @@ impl Slots {
 
     /// Names the current value: another one, even of the same bytes, has another.
     pub(super) fn generation(&self) -> u64 {
-        self.generation
-    }
-
-    /// Everything behind the value: what was added, and whatever the file held before.
-    pub(super) fn read_additions(&self) -> Result<Vec<u8>, SlotError> {
-        let length = self.current.capacity_bytes.saturating_sub(self.value_bytes);
-        self.current.read(HEADER_BYTES + self.value_bytes, length)
+        self.mark.generation
     }
 
     /// Writes behind the value, `at` bytes after its end. It is on disk after [`sync`](Self::sync).
     pub(super) fn add(&mut self, at: u64, bytes: &[u8]) -> Result<(), SlotError> {
-        self.current.ensure(self.value_bytes + at + bytes.len() as u64)?;
+        // Both files grow, because the next start copies everything into the other one, perhaps on a full disk.
+        self.reserve(self.value_bytes + at + bytes.len() as u64)?;
         self.current.write(HEADER_BYTES + self.value_bytes + at, bytes)
     }
 
-    /// Waits until all that was added is on disk.
-    pub(super) fn sync(&self) -> Result<(), SlotError> {
-        self.current.sync()
+    /// Makes the first `appended_bytes` of the additions durable, and records that in the other file.
+    pub(super) fn sync(&mut self, appended_bytes: u64) -> Result<(), SlotError> {
+        self.current.sync()?;
+        self.mark.appended_bytes = appended_bytes;
+        self.write_mark()
     }
 
-    /// Puts another value in the place of the current one and of all that was added to it. `additions` are the first
-    /// bytes added to the new one; they are on disk with it.
-    pub(super) fn replace(&mut self, value: &[u8], additions: &[u8]) -> Result<(), SlotError> {
+    pub(super) fn write_mark(&self) -> Result<(), SlotError> {
+        self.other.write(MARK_AT, &self.mark.encode())?;
+        self.other.sync()
+    }
+
+    /// Stores a copy of another pair's mark. It is a second line of defence, and not worth a sync.
+    pub(super) fn witness(&self, pair: &Self) -> Result<(), SlotError> {
+        self.other.write(WITNESS_AT, &pair.mark.encode())
+    }
+
+    /// Durably replaces the value and all that was added to it.
+    pub(super) fn replace(&mut self, value: &[u8]) -> Result<(), SlotError> {
+        self.replace_with_additions(value, &[], 0)
+    }
+
+    /// Like [`Self::replace`], atomically with `additions`, of which the mark covers `appended_bytes`.
+    pub(super) fn replace_with_additions(
+        &mut self,
+        value: &[u8],
+        additions: &[u8],
+        appended_bytes: u64,
+    ) -> Result<(), SlotError> {
+        let generation = self.generation() + 1;
         let length = value.len() as u64;
         self.other.ensure(length + additions.len() as u64)?;
         self.other.write(HEADER_BYTES, value)?;
@@ -121,41 +155,31 @@ impl Slots {
             self.other.write(HEADER_BYTES + length, additions)?;
             self.other.sync()?;
         }
-        self.other.write(0, &header(self.generation + 1, value))?;
+        self.other.write(0, &header(generation, value))?;
         self.other.sync()?;
         std::mem::swap(&mut self.current, &mut self.other);
-        self.generation += 1;
+        self.mark = Mark { generation, appended_bytes };
         self.value_bytes = length;
-        Ok(())
+        self.write_mark()
     }
 }
 
-fn header(generation: u64, value: &[u8]) -> Vec<u8> {
-    let mut header = MAGIC.to_vec();
-    header.extend(generation.to_le_bytes());
-    header.extend((value.len() as u64).to_le_bytes());
-    let mut digest = crc_fast::Digest::new(Crc32Iscsi);
-    digest.update(&header);
-    digest.update(value);
-    header.extend(digest.finalize().to_le_bytes());
-    header
-}
-
 impl Slot {
-    fn open(disk: &dyn Disk, name: String, capacity_bytes: u64) -> Result<Self, SlotError> {
-        let opened = disk.open(&name).and_then(|file| Ok((file.length()?, file)));
+    fn open(disk: &dyn Disk, name: &str, capacity_bytes: u64) -> Result<Self, SlotError> {
+        let path = disk.path(name);
+        let opened = disk.open(name).and_then(|file| Ok((file.length()?, file)));
         match opened {
             Ok((length, file)) => {
-                let mut slot = Self { name, file, capacity_bytes: length.saturating_sub(HEADER_BYTES) };
+                let mut slot = Self { path, file, capacity_bytes: length.saturating_sub(HEADER_BYTES) };
                 slot.ensure(capacity_bytes)?;
                 Ok(slot)
             }
-            Err(source) => Err(SlotError { operation: "open", name, source }),
+            Err(source) => Err(SlotError { operation: "open", path, source }),
         }
     }
 
     fn on<T>(&self, operation: &'static str, result: io::Result<T>) -> Result<T, SlotError> {
-        result.map_err(|source| SlotError { operation, name: self.name.clone(), source })
+        result.map_err(|source| SlotError { operation, path: self.path.clone(), source })
     }
 
     /// Makes room for a longer value: only this asks the filesystem for space. Zeros are written, as blocks that were
@@ -176,12 +200,6 @@ impl Slot {
         Ok(())
     }
 
-    fn read(&self, at: u64, length: u64) -> Result<Vec<u8>, SlotError> {
-        let mut bytes = vec![0; usize::try_from(length).unwrap_or_default()];
-        self.on("read", self.file.read_at(&mut bytes, at))?;
-        Ok(bytes)
-    }
-
     fn write(&self, at: u64, bytes: &[u8]) -> Result<(), SlotError> {
         self.on("write", self.file.write_at(bytes, at))
     }
@@ -189,51 +207,42 @@ impl Slot {
     fn sync(&self) -> Result<(), SlotError> {
         self.on("sync", self.file.sync())
     }
-
-    /// The value with its generation, if the file holds a whole one.
-    fn read_value(&self) -> Result<Option<(u64, Vec<u8>)>, SlotError> {
-        let found = self.read(0, HEADER_BYTES)?;
-        let field = |at: usize| Some(u64::from_le_bytes(found.get(at..at + 8)?.try_into().ok()?));
-        let (Some(generation), Some(length)) = (field(8), field(16)) else { return Ok(None) };
-        if !found.starts_with(MAGIC) || length > self.capacity_bytes {
-            return Ok(None);
-        }
-        let value = self.read(HEADER_BYTES, length)?;
-        Ok(found.starts_with(&header(generation, &value)).then_some((generation, value)))
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::quorum::disk::Folder;
+    use crate::quorum::inspect::Inspection;
 
     #[test]
     fn the_newest_whole_value_is_read() {
-        let folder = tempfile::tempdir().unwrap();
-        let open = || Slots::open(&Folder::new(folder.path()), "vote", 100).unwrap();
-        let (mut slots, none) = open();
-        assert_eq!(none, None);
+        let directory = tempfile::tempdir().unwrap();
+        let disk = Folder::new(directory.path());
+        let read = || Inspection::read(&disk, None).unwrap().vote_files;
+        let mut slots = Slots::open(&disk, &read(), 100).unwrap();
+        assert!(read().value.is_none());
         for value in [b"one".as_slice(), b"two", b"three"] {
-            slots.replace(value, b"").unwrap();
-            assert_eq!(open().1.as_deref(), Some(value));
+            slots.replace(value).unwrap();
+            assert_eq!(read().value.unwrap().bytes, value);
         }
-        // A write that was cut off leaves the value before it.
-        slots.other.write(0, &header(slots.generation + 1, b"four")).unwrap();
-        assert_eq!(open().1.as_deref(), Some(b"three".as_slice()));
+        // A torn write leaves the value before it, and is no damage.
+        slots.other.write(0, &header(slots.generation() + 1, b"four")).unwrap();
+        assert_eq!((read().value.unwrap().bytes, read().damage()), ("three".into(), None));
     }
 
     #[test]
     fn additions_go_with_their_value() {
-        let folder = tempfile::tempdir().unwrap();
-        let (mut slots, _) = Slots::open(&Folder::new(folder.path()), "log", 100).unwrap();
-        slots.replace(b"base", b"").unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let disk = Folder::new(directory.path());
+        let read = || Inspection::read(&disk, None).unwrap().log_files;
+        let mut slots = Slots::open(&disk, &read(), 100).unwrap();
+        slots.replace(b"base").unwrap();
         slots.add(0, b"abc").unwrap();
         slots.add(3, b"def").unwrap();
-        slots.sync().unwrap();
-        let (mut slots, _) = Slots::open(&Folder::new(folder.path()), "log", 100).unwrap();
-        assert!(slots.read_additions().unwrap().starts_with(b"abcdef\0"));
-        slots.replace(b"base", b"x").unwrap();
-        assert!(slots.read_additions().unwrap().starts_with(b"x\0"));
+        slots.sync(6).unwrap();
+        assert!(read().value.unwrap().rest.starts_with(b"abcdef\0"));
+        slots.replace_with_additions(b"base", b"x", 1).unwrap();
+        assert!(read().value.unwrap().rest.starts_with(b"x\0"));
     }
 }

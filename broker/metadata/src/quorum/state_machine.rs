@@ -10,13 +10,15 @@ use openraft::{
     EntryPayload, LogId, OptionalSend, RaftSnapshotBuilder, SnapshotMeta, StorageError, StorageIOError,
     StoredMembership,
 };
-use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use wire::batch::{Batch, BatchBuilder, Batches};
 use wire::ids::{LeaderEpoch, Offset};
 use wire::records::metadata::MetadataRecord;
 
 use super::disk::{Disk, unblock};
+use super::format::encode;
+use super::format::records::StoredSnapshot;
+use super::inspect::Inspection;
 use super::metadata_log::{MetadataLog, Snapshot, SnapshotId};
 use super::slots::{SlotError, Slots};
 use super::voters::voters_records;
@@ -25,15 +27,6 @@ use crate::image::MetadataImage;
 
 /// No batch of metadata inflates to more: ours are not compressed.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
-
-/// A snapshot as it is kept and sent: what openraft and what the metadata log need to know of it, and its batches.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Stored {
-    meta: SnapshotMeta<u64, Voter>,
-    end: i64,
-    epoch: i32,
-    bytes: Bytes,
-}
 
 /// How much of the log the snapshot on disk stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,8 +44,10 @@ pub struct StateMachine {
     image: Arc<MetadataImage>,
     end: SnapshotId,
     log: MetadataLog,
+    /// Locked during I/O, so never by an async task.
+    slots: Arc<Mutex<Slots>>,
     /// The newest snapshot on disk.
-    disk: Arc<Mutex<(Slots, Option<Stored>)>>,
+    newest: Arc<Mutex<Option<StoredSnapshot>>>,
     is_disk_slow: bool,
     kept: watch::Sender<Kept>,
 }
@@ -61,19 +56,30 @@ impl StateMachine {
     /// Opens or makes the snapshots in `folder`, with room for `capacity_bytes`, and begins with the newest.
     ///
     /// # Errors
-    /// When the files cannot be read, or not be written to.
+    /// When the files are damaged, or cannot be read or written.
     pub fn open(disk: &dyn Disk, capacity_bytes: u64, log: MetadataLog) -> Result<Self, SlotError> {
-        let (slots, found) = Slots::open(disk, "snapshot", capacity_bytes)?;
-        let stored: Option<Stored> = found.and_then(|found| postcard::from_bytes(&found).ok());
+        Self::restore(disk, capacity_bytes, log, &Inspection::read(disk, None)?.intact()?)
+    }
+
+    pub(super) fn restore(
+        disk: &dyn Disk,
+        capacity_bytes: u64,
+        log: MetadataLog,
+        found: &Inspection,
+    ) -> Result<Self, SlotError> {
+        let slots = Slots::open(disk, &found.snapshot_files, capacity_bytes)?;
+        let stored = found.snapshot.clone();
+        let last = stored.as_ref().and_then(|stored| stored.meta.last).map(Into::into);
         let mut machine = Self {
             applied: None,
             membership: StoredMembership::default(),
             image: Arc::default(),
             end: SnapshotId::default(),
             log,
-            disk: Arc::new(Mutex::new((slots, stored.clone()))),
+            slots: Arc::new(Mutex::new(slots)),
+            newest: Arc::new(Mutex::new(stored.clone())),
             is_disk_slow: disk.is_slow(),
-            kept: watch::Sender::new(Kept::UpTo(stored.as_ref().and_then(|stored| stored.meta.last_log_id))),
+            kept: watch::Sender::new(Kept::UpTo(last)),
         };
         match stored {
             Some(stored) => machine.load(&stored),
@@ -86,9 +92,14 @@ impl StateMachine {
         self.kept.subscribe()
     }
 
-    fn load(&mut self, stored: &Stored) {
-        self.applied = stored.meta.last_log_id;
-        self.membership = stored.meta.last_membership.clone();
+    fn newest(&self) -> Option<StoredSnapshot> {
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn load(&mut self, stored: &StoredSnapshot) {
+        let meta = SnapshotMeta::from(stored.meta.clone());
+        self.applied = meta.last_log_id;
+        self.membership = meta.last_membership;
         self.end = SnapshotId { end: Offset(stored.end), epoch: LeaderEpoch(stored.epoch) };
         let mut image = MetadataImage::default();
         let batches = Batches::new(stored.bytes.clone()).map_while(Result::ok);
@@ -129,11 +140,11 @@ impl StateMachine {
     /// is kept ready as long as there is space. On a full disk what there is must do, and mostly does: much of what is
     /// logged takes the place of something that the last snapshot says. Says how long the next one may get.
     pub(super) fn reserve(&self, logged_bytes: u64) -> Result<u64, SlotError> {
-        let mut disk = self.disk.lock().unwrap_or_else(PoisonError::into_inner);
-        let needed = disk.1.as_ref().map_or(0, |stored| stored.bytes.len() as u64) + logged_bytes;
-        let reserved = disk.0.reserve(2 * needed).or_else(|_| disk.0.reserve(needed));
-        let room_bytes = disk.0.room_bytes();
-        drop(disk);
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let needed = self.newest().map_or(0, |stored| stored.bytes.len() as u64) + logged_bytes;
+        let reserved = slots.reserve(2 * needed).or_else(|_| slots.reserve(needed));
+        let room_bytes = slots.room_bytes();
+        drop(slots);
         reserved.map(|()| needed).or_else(|error| {
             let snapshot_bytes = self.snapshot_bytes();
             // A little more may be logged until the snapshot is taken.
@@ -148,18 +159,18 @@ impl StateMachine {
     }
 
     /// Keeps a snapshot, unless a newer one came from the leader while this one was built.
-    fn store(&self, stored: Stored) -> Result<(), SlotError> {
-        let bytes = postcard::to_allocvec(&stored).unwrap_or_default();
-        let mut disk = self.disk.lock().unwrap_or_else(PoisonError::into_inner);
-        if disk.1.as_ref().is_none_or(|newest| newest.meta.last_log_id <= stored.meta.last_log_id) {
-            let written = disk.0.replace(&bytes, b"");
+    fn store(&self, stored: StoredSnapshot) -> Result<(), SlotError> {
+        let bytes = encode(&stored);
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.newest().is_none_or(|newest| newest.meta.last <= stored.meta.last) {
+            let written = slots.replace(&bytes);
             self.kept.send_replace(if written.is_ok() {
-                Kept::UpTo(stored.meta.last_log_id)
+                Kept::UpTo(stored.meta.last.map(Into::into))
             } else {
                 Kept::Failed
             });
             written?;
-            disk.1 = Some(stored);
+            *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(stored);
         }
         Ok(())
     }
@@ -215,10 +226,10 @@ impl RaftStateMachine<Types> for StateMachine {
         meta: &SnapshotMeta<u64, Voter>,
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError<u64>> {
-        let stored: Stored = postcard::from_bytes(snapshot.get_ref())
+        let stored: StoredSnapshot = postcard::from_bytes(snapshot.get_ref())
             .inspect_err(|_| self.kept.send_modify(|kept| *kept = Kept::Failed))
             .map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), &error))?;
-        let stored = Stored { meta: meta.clone(), ..stored };
+        let stored = StoredSnapshot { meta: meta.into(), ..stored };
         self.load(&stored);
         let machine = self.clone();
         let kept = unblock(self.is_disk_slow, move || machine.store(stored)).await;
@@ -227,8 +238,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<openraft::Snapshot<Types>>, StorageError<u64>> {
-        let stored = self.disk.lock().unwrap_or_else(PoisonError::into_inner).1.clone();
-        Ok(stored.map(sendable))
+        Ok(self.newest().map(sendable))
     }
 }
 
@@ -256,14 +266,14 @@ impl StateMachine {
             snapshot_id: self.applied.map_or_else(String::new, |applied| applied.to_string()),
         };
         let (end, epoch) = (self.end.end.0, self.end.epoch.0);
-        let stored = Stored { meta, end, epoch, bytes: snapshot.bytes.clone() };
+        let stored = StoredSnapshot { meta: (&meta).into(), end, epoch, bytes: snapshot.bytes.clone() };
         self.store(stored.clone())?;
         self.log.set_snapshot(snapshot);
         Ok(sendable(stored))
     }
 }
 
-fn sendable(stored: Stored) -> openraft::Snapshot<Types> {
-    let bytes = postcard::to_allocvec(&stored).unwrap_or_default();
-    openraft::Snapshot { meta: stored.meta, snapshot: Box::new(Cursor::new(bytes)) }
+fn sendable(stored: StoredSnapshot) -> openraft::Snapshot<Types> {
+    let bytes = encode(&stored);
+    openraft::Snapshot { meta: stored.meta.into(), snapshot: Box::new(Cursor::new(bytes)) }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use metadata::MetadataImage;
 use metadata::controller::{Controller, ControllerConfig, Rules};
 use metadata::image::ConfigResource;
-use metadata::quorum::{Member, QuorumConfig, Voter};
+use metadata::quorum::{Member, QuorumConfig, StartError, StartOptions, StorageState, Voter};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep, timeout};
@@ -69,6 +69,8 @@ pub(crate) struct Cluster {
     random: StdRng,
     founders: i32,
     nodes: BTreeMap<i32, Node>,
+    /// Controllers whose files were damaged at some time.
+    damaged: BTreeSet<i32>,
     /// Keys that were acknowledged.
     written: Vec<String>,
     /// Who led in each epoch, and how far its log went when last looked at.
@@ -86,6 +88,7 @@ impl Cluster {
             random: StdRng::seed_from_u64(seed),
             founders,
             nodes: BTreeMap::new(),
+            damaged: BTreeSet::new(),
             written: Vec::new(),
             reigns: BTreeMap::new(),
             images: BTreeMap::new(),
@@ -96,10 +99,14 @@ impl Cluster {
 
     /// Mends a controller's disk, and starts it unless it runs.
     pub(crate) async fn revive(&mut self, id: i32) {
+        self.try_revive(id).await.unwrap();
+    }
+
+    pub(crate) async fn try_revive(&mut self, id: i32) -> Result<(), StartError> {
         self.disks[&id].set_broken(false);
         self.disks[&id].set_tears(None);
         if self.nodes.contains_key(&id) {
-            return;
+            return Ok(());
         }
         let config = QuorumConfig {
             id: BrokerId(id),
@@ -109,11 +116,43 @@ impl Cluster {
             seed: self.random.random(),
         };
         let voters = (1..=self.founders).map(|id| (BrokerId(id), Voter::default())).collect();
-        let member = Member::start(config, voters, Port(id, self.network.clone())).await.unwrap();
+        let mut options = StartOptions::default();
+        if self.damaged.contains(&id) {
+            options.prior_state = Some("it has partition data".to_owned());
+            options.bootstrap_servers = IDS.map(|id| Voter { port: id as u16, ..Voter::default() }).collect();
+        }
+        let member = Member::start_with(config, voters, Port(id, self.network.clone()), options).await?;
         self.network.join(id, &member);
         let config = ControllerConfig { session_timeout: Duration::from_secs(9), balance_interval: None };
         let controller = Controller::start(Arc::clone(&member), Arc::new(NoRules), config);
         self.nodes.insert(id, Node { member, controller });
+        Ok(())
+    }
+
+    pub(crate) fn storage_state(&self, id: i32) -> Option<StorageState> {
+        self.nodes.get(&id).map(|node| node.member.storage_state())
+    }
+
+    pub(crate) fn has_loaded_snapshot(&self, id: i32) -> bool {
+        self.nodes[&id].member.log().start() > Offset(0)
+    }
+
+    /// Crashes a voter and damages its disk, unless that could destroy the last copy of an entry.
+    pub(crate) async fn damage(&mut self, id: i32, damage: impl FnOnce(&SimDisk)) {
+        let Some((_, leader)) = self.leader() else { return };
+        let voters: Vec<i32> = leader.voters().iter().map(|voter| voter.id.0).collect();
+        let is_intact = |id: &i32| self.storage_state(*id) == Some(StorageState::Online);
+        if voters.len() >= 3 && voters.contains(&id) && voters.iter().all(is_intact) {
+            self.crash(id).await;
+            damage(&self.disks[&id]);
+            self.damaged.insert(id);
+        }
+    }
+
+    pub(crate) async fn stop(&mut self) {
+        for id in IDS {
+            self.crash(id).await;
+        }
     }
 
     pub(crate) async fn crash(&mut self, id: i32) {

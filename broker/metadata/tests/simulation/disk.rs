@@ -8,6 +8,11 @@ use metadata::quorum::{Disk, DiskFile};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use crate::damage::Damage;
+
+/// The content of files by name.
+pub(crate) type Files = BTreeMap<String, Vec<u8>>;
+
 const SECTOR_BYTES: usize = 512;
 
 #[derive(Default)]
@@ -25,6 +30,9 @@ struct State {
     files: BTreeMap<String, SimFile>,
     /// Counts crashes: files opened before the last one are of a dead process.
     life: u64,
+    older: Files,
+    /// Lost files have given their space back, so the disk is not full again.
+    has_lost_files: bool,
     full: bool,
     broken: bool,
     /// The seed of a power failure that comes in place of the next sync.
@@ -55,6 +63,39 @@ impl SimDisk {
             }
             file.written.clone_from(&file.synced);
         }
+    }
+
+    /// All writes reach the disk, as they do when only the process is killed.
+    pub(crate) fn write_back(&self) {
+        self.restore(self.files());
+    }
+
+    pub(crate) fn files(&self) -> Files {
+        let state = self.state();
+        let files = state.files.iter().filter(|(_, file)| !file.written.is_empty());
+        files.map(|(name, file)| (name.clone(), file.written.clone())).collect()
+    }
+
+    /// Replaces everything on the disk.
+    pub(crate) fn restore(&self, files: Files) {
+        let size = |files: &Files| files.values().map(Vec::len).sum::<usize>();
+        let shrinks = size(&files) < size(&self.files());
+        let file = |bytes: Vec<u8>| SimFile { synced: bytes.clone(), written: bytes, unsynced: Vec::new() };
+        let mut state = self.state();
+        state.has_lost_files |= shrinks;
+        state.files = files.into_iter().map(|(name, bytes)| (name, file(bytes))).collect();
+    }
+
+    /// Takes the copy that [`Damage::OlderCopy`] puts back.
+    pub(crate) fn keep_older_copy(&self) {
+        self.state().older = self.files();
+    }
+
+    pub(crate) fn damage(&self, name: &str, damage: Damage) {
+        let mut files = self.files();
+        let damaged = damage.apply(files.remove(name).unwrap_or_default(), self.state().older.get(name));
+        files.extend(damaged.map(|bytes| (name.to_owned(), bytes)));
+        self.restore(files);
     }
 
     /// The power fails when the next sync is asked for, or not.
@@ -102,7 +143,7 @@ impl Handle {
         if state.life != self.life || (writes && state.broken) {
             return Err(io::Error::other("input/output error"));
         }
-        let full = state.full;
+        let full = state.full && !state.has_lost_files;
         action(state.files.get_mut(&self.name).unwrap(), full)
     }
 }

@@ -1,19 +1,23 @@
 //! One, three or five controllers on simulated disks and a simulated network, through crashes that lose unsynced writes, full
-//! and failing disks, lost messages and partitions, while voters come and go. What was acknowledged stays, and all come to the
+//! and failing disks, damaged files, lost messages and partitions, while voters come and go. What was acknowledged stays, and all come to the
 //! same log.
 //!
 //! A failing seed is run alone by `SEED=n cargo nextest run -p metadata controllers_agree`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test may panic")]
 
 mod cluster;
+mod damage;
 mod disk;
 mod network;
+mod scenarios;
 mod seeds;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::{Cluster, IDS};
+use damage::{Damage, FILES};
+use disk::{Files, SimDisk};
 use metadata::quorum::Voter;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -38,13 +42,16 @@ enum Step {
     FillDisks,
     /// Added if it does not vote, else removed; the next steps do not wait for that.
     ChangeVoter(i32),
+    KeepOlderCopies,
+    DamageFile(i32, &'static str, Damage),
+    WipeDisk(i32),
     Write,
 }
 
 impl Step {
     fn draw(random: &mut StdRng, leader: Option<i32>) -> Self {
         let id = leader.filter(|_| random.random_bool(0.3)).unwrap_or_else(|| random.random_range(IDS));
-        match random.random_range(0..26) {
+        match random.random_range(0..32) {
             0..2 => Self::Crash(id),
             2..5 => Self::Revive(id),
             5..8 => Self::Heal,
@@ -54,6 +61,12 @@ impl Step {
             11..13 => Self::TearNextSync(id, random.random()),
             13 => Self::FillDisks,
             14..17 => Self::ChangeVoter(id),
+            17 => Self::KeepOlderCopies,
+            18..21 => {
+                let damage = Damage::all_at(random.random_range(0..1 << 16))[random.random_range(0..6)];
+                Self::DamageFile(id, FILES[random.random_range(0..FILES.len())], damage)
+            }
+            21 => Self::WipeDisk(id),
             _ => Self::Write,
         }
     }
@@ -69,6 +82,9 @@ impl Step {
             Self::TearNextSync(id, seed) => cluster.disks[&id].set_tears(Some(seed.into())),
             Self::FillDisks => cluster.disks.values().for_each(|disk| disk.set_full(true)),
             Self::ChangeVoter(id) => change_voter(cluster, BrokerId(id)),
+            Self::KeepOlderCopies => cluster.disks.values().for_each(SimDisk::keep_older_copy),
+            Self::DamageFile(id, name, damage) => cluster.damage(id, |disk| disk.damage(name, damage)).await,
+            Self::WipeDisk(id) => cluster.damage(id, |disk| disk.restore(Files::new())).await,
             Self::Write => drop(cluster.write(number.to_string()).await),
         }
     }

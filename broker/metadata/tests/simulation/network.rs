@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use metadata::quorum::{CallError, Member, Transport, Voter};
+use metadata::quorum::{CallError, FORMAT_VERSION, Member, Transport, Voter, is_status_request};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use wire::ids::BrokerId;
@@ -18,6 +18,9 @@ struct State {
     apart: BTreeSet<i32>,
     loss: f64,
     messages: u64,
+    round_trip: Duration,
+    version: u8,
+    status_only: bool,
 }
 
 /// What all controllers share.
@@ -28,7 +31,16 @@ impl SimNetwork {
     pub(crate) fn new(seed: u64) -> Self {
         let random = StdRng::seed_from_u64(seed);
         let (members, apart) = (BTreeMap::new(), BTreeSet::new());
-        Self(Arc::new(Mutex::new(State { random, members, apart, loss: 0.0, messages: 0 })))
+        Self(Arc::new(Mutex::new(State {
+            random,
+            members,
+            apart,
+            loss: 0.0,
+            messages: 0,
+            round_trip: Duration::ZERO,
+            version: FORMAT_VERSION,
+            status_only: false,
+        })))
     }
 
     pub(crate) fn join(&self, id: i32, member: &Arc<Member>) {
@@ -52,14 +64,28 @@ impl SimNetwork {
         self.0.lock().unwrap().loss = loss;
     }
 
+    pub(crate) fn set_round_trip(&self, round_trip: Duration) {
+        self.0.lock().unwrap().round_trip = round_trip;
+    }
+
+    pub(crate) fn set_version(&self, version: u8) {
+        self.0.lock().unwrap().version = version;
+    }
+
+    /// Refuses all but status requests, or lets all pass again.
+    pub(crate) fn set_status_only(&self, status_only: bool) {
+        self.0.lock().unwrap().status_only = status_only;
+    }
+
     /// One way from `from` to `to`; of a message that is lost nobody hears again.
     async fn pass(&self, from: i32, to: i32) {
         let (delay, lost) = {
             let mut state = self.0.lock().unwrap();
             state.messages += 1;
-            // Some take longer than their sender waits.
-            let most_us = if state.random.random_bool(0.02) { 100_000 } else { 5_000 };
-            let delay = Duration::from_micros(state.random.random_range(100..most_us));
+            // Some are overtaken. On a lossy network, they take longer than their sender waits.
+            let slow_us = if state.loss > 0.0 { 1_500_000 } else { 100_000 };
+            let most_us = if state.random.random_bool(0.02) { slow_us } else { 5_000 };
+            let delay = state.round_trip / 2 + Duration::from_micros(state.random.random_range(100..most_us));
             let loss = state.loss;
             let parted = state.apart.contains(&from) != state.apart.contains(&to);
             (delay, parted || state.random.random_bool(loss))
@@ -75,9 +101,16 @@ impl SimNetwork {
 pub(crate) struct Port(pub(crate) i32, pub(crate) SimNetwork);
 
 impl Transport for Port {
-    async fn call(&self, to: BrokerId, _: &Voter, request: Bytes) -> Result<Bytes, CallError> {
+    async fn version(&self, _: &Voter) -> Result<u8, CallError> {
+        Ok(self.1.0.lock().unwrap().version)
+    }
+
+    async fn call(&self, to: BrokerId, voter: &Voter, request: Bytes) -> Result<Bytes, CallError> {
+        // A bootstrap server's port is its id.
+        let to = if to == BrokerId::NONE { BrokerId(voter.port.into()) } else { to };
         self.1.pass(self.0, to.0).await;
         let member = self.1.0.lock().unwrap().members.get(&to.0).and_then(Weak::upgrade);
+        let member = member.filter(|_| !self.1.0.lock().unwrap().status_only || is_status_request(&request));
         let down = || CallError::Unreachable(io::ErrorKind::ConnectionRefused.into());
         let answer = member.ok_or_else(down)?.answer(&request).await.ok_or_else(down)?;
         self.1.pass(to.0, self.0).await;

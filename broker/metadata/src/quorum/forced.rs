@@ -1,0 +1,59 @@
+//! The operator's permission to bootstrap one new quorum beside existing partition data.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use wire::ids::ProducerId;
+
+use super::disk::create_backup_directory;
+use super::format::pair::Kind;
+use super::{Checkpoint, Folder, founders};
+
+/// An empty file, which exists until the new quorum has committed its first records.
+const FILE: &str = "force-new-quorum";
+
+/// Permits one bootstrap in `directory`. Old files are moved into a subdirectory, whose path is returned.
+///
+/// # Errors
+/// When the directory cannot be written.
+pub fn force_new_quorum(directory: &Path) -> io::Result<Option<PathBuf>> {
+    let directory = &std::path::absolute(directory)?;
+    Folder::create(directory.to_owned())?;
+    let names = Kind::all_files().chain([founders::FILE.to_owned()]);
+    let paths =
+        names.map(|name| directory.join(name)).chain([Checkpoint::beside(directory).path().to_owned()]);
+    let old: Vec<PathBuf> = paths.filter(|path| path.exists()).collect();
+    let backup = (!old.is_empty()).then(|| create_backup_directory(directory, "replaced")).transpose()?;
+    if let Some(backup) = &backup {
+        for path in old {
+            fs::rename(&path, backup.join(path.file_name().unwrap_or_default()))?;
+        }
+        backup.ancestors().take(3).try_for_each(|changed| File::open(changed)?.sync_all())?;
+    }
+    File::create(directory.join(FILE))?.sync_all()?;
+    File::open(directory)?.sync_all()?;
+    Ok(backup)
+}
+
+/// The first producer id of the new quorum, if one is permitted in `directory`.
+///
+/// It is the time in microseconds. The lost quorum started at 0 or at an earlier time, and would have had to issue a
+/// million ids per second ever since to reach it.
+#[must_use]
+pub fn forced_quorum(directory: &Path) -> Option<ProducerId> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    directory.join(FILE).exists().then(|| ProducerId(i64::try_from(now.as_micros()).unwrap_or(i64::MAX / 2)))
+}
+
+/// Withdraws the permission, so that a later loss of the metadata is an error again.
+///
+/// # Errors
+/// When the directory cannot be written.
+pub fn finish_forced_quorum(directory: &Path) -> io::Result<()> {
+    match fs::remove_file(directory.join(FILE)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => File::open(directory)?.sync_all(),
+    }
+}

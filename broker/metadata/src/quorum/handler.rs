@@ -1,0 +1,90 @@
+//! Handles the requests of other controllers.
+
+use bytes::Bytes;
+use openraft::raft::VoteRequest;
+
+use super::elections::RPC_TIMEOUT_HEARTBEATS;
+use super::format::records::{LogId, Vote};
+use super::format::rpc::{self, Append, AppendResult, Request, Response, SnapshotChunk, Status, VoteResult};
+use super::instance::{Instance, leads_majority};
+use super::member::raft_id;
+use super::{FORMAT_VERSION, Member, StorageState};
+
+/// The response in the request's version; `None` if the request is malformed or the member is out of the quorum.
+pub(super) async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
+    let (version, request) = rpc::decode(request)?;
+    let Some(instance) = member.instance() else {
+        let state = member.storage_state();
+        let is_joining = matches!(state, StorageState::Bootstrapping | StorageState::Repairing);
+        let status = Status { is_repairing: state == StorageState::Repairing, ..blank_status(member) };
+        return (is_joining && matches!(request, Request::Status))
+            .then(|| rpc::encode(version, &Response::Ok(status)));
+    };
+    let response = async {
+        Some(match request {
+            Request::Append(request) => rpc::encode(version, &append(&instance, request).await?),
+            Request::Vote { vote, last } => rpc::encode(version, &cast_vote(&instance, vote, last).await?),
+            Request::Snapshot(chunk) => rpc::encode(version, &install(&instance, chunk).await?),
+            Request::Status => rpc::encode(version, &status(member, &instance).await?),
+        })
+    };
+    instance.closed.run_until_cancelled(response).await?
+}
+
+async fn append(instance: &Instance, request: Append) -> Option<Response<AppendResult>> {
+    let result = instance.raft.append_entries(request.into()).await.ok()?.into();
+    if !matches!(result, AppendResult::HigherVote(_)) {
+        instance.record_contact();
+    }
+    Some(Response::Ok(result))
+}
+
+async fn cast_vote(instance: &Instance, vote: Vote, last: Option<LogId>) -> Option<Response<VoteResult>> {
+    if last < instance.floor {
+        let vote = instance.raft.metrics().borrow().vote.into();
+        return Some(Response::Ok(VoteResult { vote, granted: false, last: instance.floor }));
+    }
+    let response = instance.raft.vote(VoteRequest::new(vote.into(), last.map(Into::into))).await.ok()?;
+    if response.vote_granted {
+        instance.record_contact();
+    }
+    let last = response.last_log_id.map(Into::into);
+    Some(Response::Ok(VoteResult { vote: response.vote.into(), granted: response.vote_granted, last }))
+}
+
+async fn install(instance: &Instance, chunk: SnapshotChunk) -> Option<Response<Vote>> {
+    let term = chunk.vote.term;
+    let vote: Vote = match instance.raft.install_snapshot(chunk.into()).await {
+        Ok(response) => response.vote.into(),
+        Err(error) => return Some(Response::UnexpectedChunk(error.into_api_error()?.into())),
+    };
+    if vote.term <= term {
+        instance.record_contact();
+    }
+    Some(Response::Ok(vote))
+}
+
+async fn status(member: &Member, instance: &Instance) -> Option<Response<Status>> {
+    let store = instance.store.clone();
+    // openraft runs this between two writes, so the log end is durable.
+    let state = instance.raft.with_raft_state(move |state| {
+        let membership = state.membership_state.effective().membership().into();
+        (Vote::from(*state.vote_ref()), store.last().map(LogId::from), membership)
+    });
+    let (vote, last, membership) = state.await.ok()?;
+    let lease = member.config.heartbeat * RPC_TIMEOUT_HEARTBEATS;
+    Some(Response::Ok(Status {
+        vote,
+        last: last.max(instance.floor),
+        membership,
+        has_leader: instance.had_contact_within(lease)
+            || leads_majority(&instance.raft.metrics().borrow(), lease),
+        is_repairing: last < instance.floor,
+        ..blank_status(member)
+    }))
+}
+
+fn blank_status(member: &Member) -> Status {
+    let first_producer_id = member.first_producer_id().0;
+    Status { id: raft_id(member.id()), version: FORMAT_VERSION, first_producer_id, ..Status::default() }
+}

@@ -1,0 +1,205 @@
+//! One run of openraft on a member's files, and the tasks that accompany it.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use openraft::{LogId, Raft, RaftMetrics, ServerState, SnapshotPolicy};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use wire::ids::LeaderEpoch;
+
+use super::disk::unblock;
+use super::elections::RPC_TIMEOUT_HEARTBEATS;
+use super::format::records::{self, StoredVote};
+use super::member::{broker_id, raft_id};
+use super::network::{Network, Reversions};
+use super::{
+    Leadership, LogStore, Member, QuorumConfig, StartError, StateMachine, StorageState, Transport, Types,
+    Voter,
+};
+
+/// A leader that hears from no majority for so many heartbeats stands down. The others have elected another by then, if
+/// they can; brokers that only reach this one must look for it.
+const UNHEARD_HEARTBEATS_MAX: u32 = 20;
+const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
+const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 10_000;
+const PROBES_PER_STALL_TIMEOUT: u32 = 4;
+
+pub(super) struct Instance {
+    pub(super) raft: Raft<Types>,
+    pub(super) store: LogStore,
+    machine: StateMachine,
+    /// The end of the log when the instance started.
+    initial_last: Option<LogId<u64>>,
+    /// See [`StoredVote::floor`].
+    pub(super) floor: Option<records::LogId>,
+    /// The last time that a leader's request was accepted, or a vote granted.
+    contact: Mutex<Option<Instant>>,
+    pub(super) reversions: Arc<Reversions>,
+    /// Ends the requests that wait for this instance, whose disk may never respond.
+    pub(super) closed: CancellationToken,
+}
+
+impl Instance {
+    pub(super) async fn start(
+        config: &QuorumConfig,
+        (store, machine): (LogStore, StateMachine),
+        vote: Option<StoredVote>,
+        transport: Arc<impl Transport>,
+    ) -> Result<Self, StartError> {
+        let store = store.behind(machine.kept()).ok_or(StartError::Gap)?;
+        let initial_last = store.last();
+        let reversions = Arc::<Reversions>::default();
+        let network = Network { transport, reversions: Arc::clone(&reversions) };
+        let settings = Arc::new(settings(config.heartbeat).validate()?);
+        let raft = Raft::new(raft_id(config.id), settings, network, store.clone(), machine.clone()).await;
+        let raft = raft.map_err(Box::new)?;
+        reversions.metrics.get_or_init(|| raft.metrics());
+        // openraft grants the last known leader a lease from the start.
+        let contact = Mutex::new(vote.is_some_and(|stored| stored.vote.elected).then(Instant::now));
+        let floor = vote.and_then(|stored| stored.floor);
+        Ok(Self {
+            raft,
+            store,
+            machine,
+            initial_last,
+            floor,
+            contact,
+            reversions,
+            closed: CancellationToken::new(),
+        })
+    }
+
+    pub(super) fn last(&self) -> Option<records::LogId> {
+        self.store.last().map(Into::into)
+    }
+
+    pub(super) fn is_catching_up(&self) -> bool {
+        self.last() < self.floor
+    }
+
+    pub(super) fn storage_state(&self) -> StorageState {
+        if self.is_catching_up() { StorageState::Repairing } else { StorageState::Online }
+    }
+
+    pub(super) fn record_contact(&self) {
+        *self.contact.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    pub(super) fn had_contact_within(&self, period: Duration) -> bool {
+        self.contact.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|at| at.elapsed() <= period)
+    }
+
+    /// Publishes the leadership and the progress until openraft stops.
+    pub(super) async fn publish(&self, member: &Member) {
+        let mut metrics = self.raft.metrics();
+        let unheard_max = member.config.heartbeat * UNHEARD_HEARTBEATS_MAX;
+        loop {
+            let seen = metrics.borrow_and_update().clone();
+            if let Err(error) = &seen.running_state {
+                tracing::error!(%error, "this controller leaves the quorum until its storage is well");
+                return;
+            }
+            let leadership = self.leadership(&seen, unheard_max);
+            let can_be_replaced = leadership.active && seen.membership_config.voter_ids().count() > 1;
+            member.leadership.send_if_modified(|last| std::mem::replace(last, leadership) != *last);
+            self.publish_progress(member, seen.last_applied.map(|applied| applied.index));
+            // While openraft waits for the disk, it neither sends heartbeats nor learns of its successor.
+            if can_be_replaced && timeout(unheard_max, metrics.clone().changed()).await.is_err() {
+                tracing::warn!(waited = ?unheard_max, "giving up leadership of the quorum: a metadata write has not completed");
+                member.leadership.send_modify(|last| (last.leader, last.active) = (None, false));
+            }
+            if metrics.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn publish_progress(&self, member: &Member, applied: Option<u64>) {
+        if applied > *member.applied_index.borrow() {
+            member.applied_index.send_replace(applied);
+        }
+        let state = self.storage_state();
+        if member.storage.send_replace(state) == StorageState::Repairing && state == StorageState::Online {
+            tracing::info!("this controller has caught up with the quorum");
+        }
+    }
+
+    fn leadership(&self, seen: &RaftMetrics<u64, Voter>, unheard_max: Duration) -> Leadership {
+        let leader = seen.current_leader.and_then(|leader| {
+            let voter = seen.membership_config.membership().get_node(&leader)?;
+            Some((broker_id(leader), voter.clone()))
+        });
+        // openraft lets a leader that starts again go on in its term, from a snapshot that is of that term too.
+        let has_all = seen.last_applied.is_some_and(|applied| applied.leader_id.term == seen.current_term)
+            && seen.last_applied >= self.initial_last;
+        Leadership {
+            leader,
+            epoch: LeaderEpoch(i32::try_from(seen.current_term).unwrap_or(i32::MAX)),
+            active: has_all && leads_majority(seen, unheard_max),
+        }
+    }
+
+    /// Keeps the log short until openraft stops.
+    pub(super) async fn take_snapshots(&self, is_disk_slow: bool) {
+        let (mut metrics, mut requested) = (self.raft.metrics(), None);
+        loop {
+            // A request changes the metrics: one for each state of the log is enough.
+            let due = metrics.wait_for(|seen| {
+                ![seen.snapshot, requested].contains(&seen.last_applied) && self.store.is_long()
+            });
+            let Ok(applied) = due.await.map(|seen| seen.last_applied) else { return };
+            requested = applied;
+            self.take_snapshot(is_disk_slow).await;
+        }
+    }
+
+    /// Has a snapshot take the log's place, as long as there is room for one.
+    async fn take_snapshot(&self, is_disk_slow: bool) {
+        let (machine, logged_bytes) = (self.machine.clone(), self.store.used_bytes());
+        match unblock(is_disk_slow, move || machine.reserve(logged_bytes)).await {
+            Ok(Ok(snapshot_bytes)) => {
+                // When a broker is fenced, every partition on it changes at once.
+                self.store.reserve(2 * snapshot_bytes).await;
+                // Fails only when openraft has stopped, which the next turn sees.
+                drop(self.raft.trigger().snapshot().await);
+            }
+            Ok(Err(error)) => tracing::debug!(%error, "no room for a longer snapshot: the log goes on"),
+            Err(error) => tracing::error!(%error, "cannot make room for a snapshot"),
+        }
+    }
+
+    /// Uses the disk regularly, so that a stall shows on an idle cluster. Never returns.
+    pub(super) async fn probe_disk(&self, stall_timeout: Option<Duration>) {
+        let Some(stall_timeout) = stall_timeout else { return std::future::pending().await };
+        loop {
+            sleep(stall_timeout / PROBES_PER_STALL_TIMEOUT).await;
+            self.store.probe().await;
+        }
+    }
+}
+
+/// Whether the member leads, and a majority has confirmed that within `period`.
+pub(super) fn leads_majority(seen: &RaftMetrics<u64, Voter>, period: Duration) -> bool {
+    seen.state == ServerState::Leader
+        && seen.millis_since_quorum_ack.is_some_and(|ms| Duration::from_millis(ms) <= period)
+}
+
+/// openraft's timers are off (see `elections`). Its intervals remain as the RPC timeouts and the leader's lease, and it
+/// requires them to be ascending.
+fn settings(heartbeat: Duration) -> openraft::Config {
+    let timeout_ms = u64::try_from((heartbeat * RPC_TIMEOUT_HEARTBEATS).as_millis()).unwrap_or(u64::MAX);
+    openraft::Config {
+        cluster_name: "controllers".to_owned(),
+        enable_heartbeat: false,
+        enable_elect: false,
+        heartbeat_interval: timeout_ms.saturating_sub(2),
+        election_timeout_min: timeout_ms.saturating_sub(1),
+        election_timeout_max: timeout_ms,
+        install_snapshot_timeout: SNAPSHOT_CHUNK_TIMEOUT_MS.max(timeout_ms),
+        snapshot_max_chunk_size: SNAPSHOT_CHUNK_BYTES,
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: 0,
+        ..Default::default()
+    }
+}

@@ -1,0 +1,201 @@
+//! Opens a member's files and, if they are blank or damaged, bootstraps a quorum or rejoins the existing one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::error::Fatal;
+use tokio::time::{Instant, sleep};
+use wire::ids::BrokerId;
+
+use super::disk::unblock;
+use super::format::encode;
+use super::format::records::{LogId, StoredVote};
+use super::inspect::Inspection;
+use super::instance::Instance;
+use super::join_plan::Poll;
+use super::journal::VOTE_BYTES;
+use super::member::broker_id;
+use super::slots::Slots;
+use super::supervisor::Supervisor;
+use super::{
+    Disk, LogStore, RECOVERY_ADVICE, SlotError, StartError, StateMachine, StorageState, Transport, Voter,
+};
+
+/// The interval of log messages while the member waits for other voters.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) enum Opened {
+    Running(Arc<Instance>),
+    /// The member has no usable state, and must poll the others first.
+    Stateless {
+        /// The evidence that it had state; `None` if it may be new.
+        loss: Option<String>,
+        /// The last known members.
+        members: BTreeMap<u64, Voter>,
+    },
+}
+
+impl<T: Transport> Supervisor<T> {
+    /// Opens the files. Unless `keeps_leadership`, a former leader must win a new election. That is essential when the
+    /// process starts: if its files are an older copy, it would write different entries under ids that it has used before.
+    pub(super) async fn open(&self, keeps_leadership: bool) -> Result<Opened, StartError> {
+        let mut found = self.inspect().await?;
+        if let Some(stored) = found.vote.as_mut().filter(|stored| stored.vote.voted_for == Some(self.id())) {
+            stored.vote.elected &= keeps_leadership;
+        }
+        let members = Some(found.members()).filter(|members| !members.is_empty());
+        let members = members.unwrap_or_else(|| self.initial_voters.clone());
+        let is_alone = members.keys().all(|id| *id == self.id()) && self.options.bootstrap_servers.is_empty();
+        if let Some(loss) = self.loss(&found) {
+            if is_alone {
+                return Err(StartError::Lost(loss));
+            }
+            tracing::error!("{loss}; repairing the metadata from the other controllers");
+            self.member.storage.send_replace(StorageState::Repairing);
+            return Ok(Opened::Stateless { loss: Some(loss), members });
+        }
+        found.harmless.iter().for_each(|problem| tracing::warn!("{problem}"));
+        if !found.is_blank() || !self.initial_voters.contains_key(&self.id()) {
+            return self.start_instance(found).await.map(Opened::Running);
+        }
+        if is_alone {
+            return self.bootstrap(found).await.map(Opened::Running);
+        }
+        // Allocates the files now: the disk may be full by the time that the others respond.
+        self.load(found).await?;
+        self.member.storage.send_replace(StorageState::Bootstrapping);
+        Ok(Opened::Stateless { loss: None, members })
+    }
+
+    fn loss(&self, found: &Inspection) -> Option<String> {
+        if !found.damage.is_empty() {
+            return Some(found.damage.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "));
+        }
+        let evidence = self.options.prior_state.as_ref().filter(|_| found.is_blank())?;
+        Some(format!("{} holds no metadata although {evidence}", self.member.disk.path("").display()))
+    }
+
+    /// Polls the other controllers until a stateless member can safely take part.
+    pub(super) async fn join(&self, opened: Opened) -> Result<Arc<Instance>, StartError> {
+        let (loss, mut members) = match opened {
+            Opened::Running(instance) => return Ok(instance),
+            Opened::Stateless { loss, members } => (loss, members),
+        };
+        let presumed_voters = members.keys().copied().collect();
+        let (since, mut reported) = (Instant::now(), Instant::now());
+        let mut may_be_new = loss.is_none();
+        loop {
+            let old_requests_expired = since.elapsed() > self.rpc_timeout();
+            let poll = self.poll(&mut members).await;
+            may_be_new &= !poll.shows_history();
+            if may_be_new
+                && poll.permits_bootstrap(&presumed_voters, self.options.first_producer_id.is_some())
+            {
+                return self.bootstrap(self.inspect().await?).await;
+            }
+            if let Some(vote) = poll.rejoin_vote(&presumed_voters, old_requests_expired) {
+                return self.rejoin(vote).await;
+            }
+            if !may_be_new {
+                self.member.storage.send_replace(StorageState::Repairing);
+            }
+            if reported.elapsed() > REPORT_INTERVAL {
+                reported = Instant::now();
+                report_wait(&poll, loss.as_deref(), may_be_new);
+            }
+            sleep(self.member.config.heartbeat).await;
+        }
+    }
+
+    /// Requests every known controller's status, and adds the members that the responses name.
+    async fn poll(&self, members: &mut BTreeMap<u64, Voter>) -> Poll {
+        let known = members.iter().map(|(id, voter)| (broker_id(*id), voter));
+        let servers = self.options.bootstrap_servers.iter().map(|server| (BrokerId::NONE, server));
+        // The first request also has to connect.
+        let responses = self.request_status(known.chain(servers), 2 * self.rpc_timeout()).join_all().await;
+        let poll = Poll { own_id: self.id(), responses: responses.into_iter().flatten().collect() };
+        members.extend(poll.membership().map(|membership| membership.nodes.clone()).unwrap_or_default());
+        poll
+    }
+
+    async fn bootstrap(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
+        let instance = self.start_instance(found).await?;
+        // Refused if it has voted meanwhile: then the leader's log says who the voters are.
+        let _ = instance.raft.initialize(self.initial_voters.clone()).await;
+        Ok(instance)
+    }
+
+    async fn rejoin(&self, vote: StoredVote) -> Result<Arc<Instance>, StartError> {
+        let found = self.inspect().await?;
+        self.on_disk(move |disk, file_bytes| reset(disk, file_bytes, &found, vote)).await?;
+        self.member.applied_index.send_replace(None);
+        tracing::info!(
+            term = vote.vote.term,
+            up_to = vote.floor.map(|floor| floor.index),
+            "fetching the metadata log from the quorum"
+        );
+        self.start_instance(self.inspect().await?).await
+    }
+
+    async fn start_instance(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
+        let vote = found.vote;
+        let storage = self.load(found).await?;
+        let instance = Instance::start(&self.member.config, storage, vote, Arc::clone(&self.transport));
+        let instance = Arc::new(instance.await?);
+        self.member.storage.send_replace(instance.storage_state());
+        self.member.set_instance(Some(Arc::clone(&instance)));
+        Ok(instance)
+    }
+
+    async fn inspect(&self) -> Result<Inspection, StartError> {
+        let applied = *self.member.applied_index.borrow();
+        self.on_disk(move |disk, _| Inspection::read(disk, applied)).await
+    }
+
+    async fn load(&self, found: Inspection) -> Result<(LogStore, StateMachine), StartError> {
+        let (found, log) = (found.intact()?, self.member.log().clone());
+        self.on_disk(move |disk, file_bytes| {
+            Ok((
+                LogStore::load(disk, file_bytes, &found)?,
+                StateMachine::restore(disk, file_bytes, log, &found)?,
+            ))
+        })
+        .await
+    }
+
+    async fn on_disk<R: Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn Disk, u64) -> Result<R, SlotError> + Send + 'static,
+    ) -> Result<R, StartError> {
+        let (disk, file_bytes) = (self.member.disk.clone(), self.member.config.file_bytes);
+        let done = unblock(disk.is_slow(), move || work(&disk, file_bytes)).await;
+        Ok(done.map_err(|_| Box::new(Fatal::Panicked))??)
+    }
+}
+
+/// Empties the files in place. The other voters have confirmed that they hold everything that was committed.
+fn reset(disk: &dyn Disk, file_bytes: u64, found: &Inspection, vote: StoredVote) -> Result<(), SlotError> {
+    if !found.damage.is_empty() {
+        match disk.back_up() {
+            Ok(Some(copy)) => {
+                tracing::warn!(copy = %copy.display(), "kept a copy of the damaged metadata files")
+            }
+            Ok(None) => {}
+            Err(error) => tracing::warn!(%error, "cannot keep a copy of the damaged metadata files"),
+        }
+    }
+    // The vote comes first: after a crash, the files are either still damaged or protected by its floor.
+    Slots::reset(disk, &found.vote_files, VOTE_BYTES, &encode(&vote))?;
+    Slots::reset(disk, &found.log_files, file_bytes, &encode(&None::<LogId>))?;
+    Slots::reset(disk, &found.snapshot_files, file_bytes, &[])
+}
+
+fn report_wait(poll: &Poll, loss: Option<&str>, may_be_new: bool) {
+    if may_be_new && !poll.responses.iter().any(|status| status.is_repairing) {
+        tracing::warn!("waiting for a majority of the initial controllers");
+        return;
+    }
+    let loss = loss.unwrap_or("this controller has no metadata although the cluster is not new");
+    tracing::error!(intact = ?poll.intact_ids(), "{loss}, and too few intact controllers respond to repair it. {RECOVERY_ADVICE}");
+}

@@ -1,0 +1,130 @@
+//! Decides, without I/O, whether a member that has no state may bootstrap a quorum or rejoin one.
+//!
+//! A voter that lost its files has forgotten two promises: not to vote twice in a term, and not to elect a leader that
+//! lacks an entry which it acknowledged. As in the recovery protocol of Viewstamped Replication, it learns an upper bound
+//! of both from the other voters before it takes part again.
+
+use std::collections::BTreeSet;
+
+use super::format::records::{Membership, StoredVote, Vote};
+use super::format::rpc::Status;
+
+/// The responses to one round of status requests.
+pub(super) struct Poll {
+    pub(super) own_id: u64,
+    pub(super) responses: Vec<Status>,
+}
+
+impl Poll {
+    /// Whether the quorum has ever had a leader. The initial membership is the only entry of term 0.
+    pub(super) fn shows_history(&self) -> bool {
+        self.responses
+            .iter()
+            .any(|status| status.vote.elected || status.last.is_some_and(|last| last.term > 0))
+    }
+
+    /// Whether a majority of `voters` is new. A controller that has lost state vetoes, unless the operator overrules it.
+    pub(super) fn permits_bootstrap(&self, voters: &BTreeSet<u64>, is_forced: bool) -> bool {
+        let new = self.responses.iter().filter(|status| !status.is_repairing).map(|status| status.id);
+        let new = new.chain([self.own_id]).collect();
+        let is_vetoed = !is_forced && self.responses.iter().any(|status| status.is_repairing);
+        !self.shows_history() && !is_vetoed && 2 * voters.intersection(&new).count() > voters.len()
+    }
+
+    fn intact(&self) -> impl Iterator<Item = &Status> {
+        self.responses
+            .iter()
+            .filter(|status| !status.is_repairing && (status.last.is_some() || status.vote.term > 0))
+    }
+
+    pub(super) fn intact_ids(&self) -> BTreeSet<u64> {
+        self.intact().map(|status| status.id).collect()
+    }
+
+    /// The membership in the most up-to-date log. Controllers of version 1 report none.
+    pub(super) fn membership(&self) -> Option<&Membership> {
+        let reporting = self.intact().filter(|status| !status.membership.voter_sets.is_empty());
+        reporting.max_by_key(|status| status.last).map(|status| &status.membership)
+    }
+
+    /// The vote to rejoin with, if enough voters have responded. `old_requests_expired` says that no election in which
+    /// this member voted before its loss could still be open when the poll began.
+    pub(super) fn rejoin_vote(
+        &self,
+        presumed_voters: &BTreeSet<u64>,
+        old_requests_expired: bool,
+    ) -> Option<StoredVote> {
+        let sets = self.membership().map_or(std::slice::from_ref(presumed_voters), |known| &known.voter_sets);
+        let intact = self.intact_ids();
+        let term = self.intact().map(|status| status.vote.term).max()?;
+        let leader = self
+            .intact()
+            .find(|status| status.vote == Vote { term, voted_for: Some(status.id), elected: true });
+        // Every past majority must include a voter that responded.
+        let covers_past = sets.iter().all(|set| 2 * set.difference(&intact).count() <= set.len());
+        // A majority that is still forming is known only to its leader or candidate.
+        let all_responded = sets.iter().flatten().all(|id| *id == self.own_id || intact.contains(id));
+        let covers_present = all_responded || (leader.is_some() && old_requests_expired);
+        // A leader of version 1 cannot handle a follower whose log went back. A higher term forces an election.
+        let term = term + u64::from(leader.is_some_and(|leader| leader.version == 1));
+        // A vote for itself excludes every other candidate of that term, but not its leader.
+        let vote = Vote { term, voted_for: Some(self.own_id), elected: false };
+        let floor = self.intact().filter_map(|status| status.last).max();
+        (self.shows_history() && covers_past && covers_present).then_some(StoredVote { vote, floor })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::quorum::format::records::LogId;
+
+    /// Member 1 polls voters that follow voter 2 in term 7. Lower ids have longer logs.
+    fn poll(ids: &[u64]) -> Poll {
+        let vote = Vote { term: 7, voted_for: Some(2), elected: true };
+        let status = |&id| Status {
+            id,
+            version: 2,
+            vote,
+            last: Some(LogId { term: 7, index: 100 - id }),
+            ..Status::default()
+        };
+        Poll { own_id: 1, responses: ids.iter().map(status).collect() }
+    }
+
+    #[test]
+    fn rejoining_needs_a_voter_of_every_majority() {
+        for (voters, responding, expired, may_rejoin) in [
+            (1, &[2][..], true, false),
+            (2, &[2], false, true),
+            (3, &[2], true, false),
+            (3, &[2, 2], true, false),
+            (3, &[2, 3], false, true),
+            (5, &[2, 3], true, false),
+            (5, &[3, 4, 5], true, false),
+            (5, &[2, 3, 4], false, false),
+            (5, &[2, 3, 4], true, true),
+        ] {
+            let vote = poll(responding).rejoin_vote(&(1..=voters).collect(), expired);
+            let expected = may_rejoin.then_some((7, Some(LogId { term: 7, index: 98 })));
+            assert_eq!(
+                vote.map(|stored| (stored.vote.term, stored.floor)),
+                expected,
+                "{responding:?} of {voters}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_new_majority_bootstraps() {
+        let voters = (1..=3).collect();
+        let mut new = poll(&[]);
+        assert!(!new.permits_bootstrap(&voters, true));
+        new.responses.push(Status { id: 3, ..Status::default() });
+        assert!(new.permits_bootstrap(&voters, false));
+        new.responses.push(Status { id: 2, is_repairing: true, ..Status::default() });
+        assert!(!new.permits_bootstrap(&voters, false) && new.permits_bootstrap(&voters, true));
+        new.responses.extend(poll(&[2]).responses);
+        assert!(!new.permits_bootstrap(&voters, true));
+    }
+}

@@ -1,0 +1,41 @@
+//! Records the quorum's progress outside its own files.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use metadata::quorum::{Checkpoint, Member, finish_forced_quorum};
+use tokio::task::spawn_blocking;
+
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// Keeps the checkpoint at the last applied entry. Runs until dropped.
+pub(super) async fn maintain(member: Arc<Member>, checkpoint: Checkpoint) {
+    let mut applied = member.applied_index();
+    loop {
+        let (index, checkpoint) = (*applied.borrow_and_update(), checkpoint.clone());
+        if let Some(index) = index
+            && let Ok(Err(error)) = spawn_blocking(move || checkpoint.write(index)).await
+        {
+            tracing::debug!(%error, "cannot write the quorum's checkpoint");
+        }
+        if applied.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Withdraws the permission of `--force-new-quorum` once the quorum has committed its first records.
+pub(super) async fn finish_forced(member: Arc<Member>, directory: PathBuf) {
+    let mut committed = member.log().committed();
+    // The first producer id is in the same batch as the features.
+    if committed.wait_for(|log| log.image.feature(metadata::METADATA_VERSION) > 0).await.is_err() {
+        return;
+    }
+    loop {
+        let directory = directory.clone();
+        let Ok(Err(error)) = spawn_blocking(move || finish_forced_quorum(&directory)).await else { return };
+        tracing::warn!(%error, "cannot remove the file force-new-quorum; retrying");
+        tokio::time::sleep(RETRY_BACKOFF).await;
+    }
+}

@@ -1,0 +1,79 @@
+//! One of three controllers loses its metadata or its disk stalls, and the cluster goes on.
+
+use std::fs;
+
+use quotafs::fault::{Effect, Rule};
+
+use crate::cluster::until;
+use crate::server::{Server, servers};
+
+async fn three() -> [Server; 3] {
+    let mut servers = servers(3);
+    for server in &mut servers {
+        server.format(&[]).unwrap();
+        server.start();
+    }
+    for (index, server) in servers.iter().enumerate() {
+        server.create(&format!("on-{index}")).await;
+        server.until_state("online").await;
+    }
+    servers
+}
+
+async fn put_leader_first(servers: &mut [Server]) {
+    until("a controller is active", async || {
+        servers.rotate_left(1);
+        servers[0].reports("active").await
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn every_voter_in_turn_loses_its_metadata_and_nothing_is_lost() {
+    let losses: [fn(&Server); 3] = [
+        |server| {
+            ["log.0", "log.1"]
+                .iter()
+                .for_each(|name| fs::write(server.quorum().join(name), "damaged").unwrap())
+        },
+        |server| fs::remove_dir_all(server.quorum()).unwrap(),
+        |server| {
+            [server.metadata(), server.data()].iter().for_each(|path| fs::remove_dir_all(path).unwrap());
+            server.format(&[]).unwrap();
+        },
+    ];
+    let mut servers = three().await;
+    for (index, (server, lose)) in servers.iter_mut().zip(losses).enumerate() {
+        server.kill();
+        lose(server);
+        server.start().until_state("online").await;
+        server.create(&format!("after-{index}")).await;
+        assert!(server.knows("on-0").await && server.knows("on-2").await);
+    }
+    let kept = fs::read_dir(servers[0].quorum())
+        .unwrap()
+        .filter_map(|entry| fs::read(entry.unwrap().path().join("log.0")).ok());
+    assert_eq!(kept.collect::<Vec<_>>(), [b"damaged"]);
+}
+
+#[tokio::test]
+async fn a_stalled_leader_or_follower_is_replaced_and_returns() {
+    let mut servers = three().await;
+    // The leader under load, a follower, and the leader of an idle cluster.
+    for (round, (role, is_idle)) in [(0, false), (1, false), (0, true)].into_iter().enumerate() {
+        put_leader_first(&mut servers).await;
+        let stalled = &servers[role];
+        stalled.metadata_disk.faults().add(Rule::new("hang", Effect::Hang)).unwrap();
+        if is_idle {
+            stalled.until_state("stalled").await;
+        }
+        for (index, server) in servers.iter().enumerate() {
+            server.create(&format!("during-{round}-{index}")).await;
+        }
+        stalled.until_state("stalled").await;
+        assert!(!stalled.reports("active").await);
+        until("the stall is logged", async || stalled.log().contains("the metadata disk is stalled")).await;
+        stalled.metadata_disk.faults().clear();
+        stalled.until_state("online").await;
+    }
+}
