@@ -7,7 +7,7 @@ use wire::messages::{
 };
 use wire::share::{ShareAcknowledgeRequest, ShareFetchRequest};
 
-use self::log_dirs::{LogDirsReportRequest, RestoreLogDirsRequest};
+use self::log_dirs::{DropDamagedRequest, LogDirsReportRequest, RestoreLogDirsRequest};
 use self::strays::StraysRequest;
 use crate::broker::Broker;
 use crate::server::{RequestContext, apis};
@@ -107,6 +107,7 @@ apis! { Broker, permits, share::left:
     UpdateFeaturesRequest 0..=2 => forward,
     UnregisterBrokerRequest 0..=0 => forward,
 
+    DropDamagedRequest 0..=0 => log_dirs::damage,
     LogDirsReportRequest 0..=0 => log_dirs::report,
     RestoreLogDirsRequest 0..=0 => log_dirs::restore,
     StraysRequest 0..=0 => strays,

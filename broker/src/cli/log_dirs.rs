@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use clap::Args;
 use wire::client::Client;
 
-use super::{advice, strays};
+use super::{advice, damage, strays};
 use crate::api::log_dirs::{
     Directory, LogDirsReportRequest, Report, Restoration, RestoreLogDirsRequest, RestoredLog,
 };
@@ -20,6 +20,12 @@ pub(super) struct LogDirs {
     /// Put files back that were deleted or replaced while the broker had them open.
     #[arg(long)]
     restore: bool,
+    /// Give up the damaged records of a partition that no replica can supply. This cannot be undone.
+    #[arg(long, value_name = "TOPIC-PARTITION", conflicts_with_all = ["restore", "advise", "adopt_stray", "delete_stray"])]
+    drop_damaged: Option<String>,
+    /// Drop them even though a replica that may have them does not respond.
+    #[arg(long, requires = "drop_damaged")]
+    force: bool,
     /// Say what would free space in the directories that are full or nearly so, and how to do it.
     #[arg(long, conflicts_with = "restore")]
     advise: bool,
@@ -56,6 +62,9 @@ impl LogDirs {
             anyhow::ensure!(is_whole(&restoration), "not everything could be restored");
             return Ok(());
         }
+        if let Some(partition) = &self.drop_damaged {
+            return damage::drop_damaged(&client, partition, self.force, self.json).await;
+        }
         if self.advise {
             print!("{}", advice::advise(&client, &self.broker).await.with_context(place)?);
             return Ok(());
@@ -67,6 +76,7 @@ impl LogDirs {
             println!("{}", serde_json::to_string_pretty(&JsonReport { report, strays })?);
         } else {
             print!("{}{}", described(&report), strays::describe(&strays, &self.broker));
+            print!("{}", damage::describe(&report.damaged, &self.broker));
         }
         Ok(())
     }

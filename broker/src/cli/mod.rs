@@ -1,7 +1,10 @@
 //! The command line. Every command's `--help` is made from these comments.
 
 mod advice;
+mod check;
+mod damage;
 mod dev;
+mod dump_log;
 mod format;
 mod hold;
 mod log_dirs;
@@ -49,6 +52,10 @@ enum Command {
     Hold(hold::Hold),
     /// Register topics again from the stray logs on all brokers, after the cluster metadata was lost.
     RebuildTopics(rebuild::RebuildTopics),
+    /// Verify the files of a stopped node without changing them. Exits with 1 if any is damaged.
+    Check(check::Check),
+    /// Print the content of segments, indexes and producer snapshots. Exits with 1 if any is damaged.
+    DumpLog(dump_log::DumpLog),
     /// Print an id for a new cluster.
     RandomUuid,
 }
@@ -72,6 +79,8 @@ pub fn run() -> ExitCode {
         Command::Dev(dev) => block_on(dev.run()),
         Command::Server(server) => block_on(server.run()),
         Command::Format(format) => format.run(),
+        Command::Check(check) => check.run(),
+        Command::DumpLog(dump_log) => dump_log.run(),
         Command::Hold(hold) => block_on(hold.run()),
         Command::LogDirs(log_dirs) => block_on(log_dirs.run()),
         Command::RebuildTopics(rebuild) => block_on(rebuild.run()),

@@ -89,6 +89,10 @@ keys! {
     log_dir_stall_timeout_ms: i64 = "log.dir.stall.timeout.ms", Long(1), Some("20000"), ReadOnly;
     /// In a saturated directory, delete old segments before a new one is made.
     log_roll_delete_first: bool = "log.roll.delete.first", Boolean, Some("true"), ReadOnly;
+    /// Bytes per second that the scrubber reads in each log directory to find damage. 0 turns it off.
+    log_scrub_bytes_per_second: i64 = "log.scrub.bytes.per.second", Long(0), Some("8388608"), ClusterWide;
+    /// Milliseconds between the end of one scrubber pass over a log directory and the start of the next.
+    log_scrub_interval_ms: i64 = "log.scrub.interval.ms", Long(0), Some("86400000"), ClusterWide;
     /// Threads that open and recover the logs of one directory at start-up.
     num_recovery_threads_per_data_dir: i32 = "num.recovery.threads.per.data.dir", Int(1), Some("2"), ReadOnly;
 

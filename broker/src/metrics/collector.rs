@@ -80,6 +80,7 @@ impl Collector for BrokerCollector {
         gauge("stray_logs", "Logs kept on disk that the metadata does not account for", count(strays.len()))?;
         let stray_bytes: u64 = strays.iter().map(|stray| stray.size_bytes).sum();
         gauge("stray_log_bytes", "Size of the stray logs", stray_bytes.try_into().unwrap_or(i64::MAX))?;
+        super::damage::encode(&mut encoder, &self.broker.logs)?;
         encode_holds(&mut encoder, &Holds::of(&self.broker.image()))?;
         encode_directories(&mut encoder, &self.broker.logs.directories())
     }

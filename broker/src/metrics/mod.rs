@@ -1,6 +1,7 @@
 //! What operators watch, by HTTP: `/metrics` for Prometheus and `/health` for probes.
 
 mod collector;
+mod damage;
 mod http;
 
 pub use collector::BrokerCollector;

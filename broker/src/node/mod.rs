@@ -32,7 +32,7 @@ pub use controller::FoundersError;
 use controller::RunningController;
 pub(crate) use controller::quorum_folder;
 use metrics::ServedMetrics;
-pub(crate) use settings::metadata_dir;
+pub(crate) use settings::{log_dirs, metadata_dir};
 pub(crate) use settings_watch::not_a_directory;
 
 /// How long a controlled shutdown waits for the controller to move the leaders.

@@ -11,7 +11,7 @@ use crate::replica::{FetcherConfig, ReplicaConfig};
 use crate::server::{Limits, SocketOptions};
 
 /// The directories of the logs, each once.
-pub(super) fn log_dirs(config: &BrokerConfig) -> Vec<PathBuf> {
+pub(crate) fn log_dirs(config: &BrokerConfig) -> Vec<PathBuf> {
     let mut directories: Vec<PathBuf> = Vec::new();
     for directory in config.log_dirs.as_ref().unwrap_or(&config.log_dir) {
         let directory = PathBuf::from(directory);

@@ -26,7 +26,11 @@ pub(super) async fn follow(broker: Arc<Broker>) {
         let image = broker.image();
         broker.logs.hold_return(Holds::of(&image).has(Movement::Return, SystemTime::now()));
         match broker.levels(&image).effective() {
-            Ok(config) => broker.logs.cordon(|path| is_cordoned(&config, path)),
+            Ok(config) => {
+                broker.logs.cordon(|path| is_cordoned(&config, path));
+                let rate = u64::try_from(config.log_scrub_bytes_per_second).unwrap_or_default();
+                broker.logs.configure_scrubber(rate, super::settings::duration(config.log_scrub_interval_ms));
+            }
             Err(error) => tracing::warn!(%error, "a setting is not understood"),
         }
         tokio::select! {

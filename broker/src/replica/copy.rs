@@ -116,6 +116,11 @@ impl Copy {
                 }
                 None => return false,
             },
+            Some(ResponseError::CorruptMessage) if self.failures.is_power_of_two() => {
+                let (leader, offset) = (following.leader, partition.log().end_offset());
+                tracing::warn!(partition = %partition.name(), %leader, %offset, "replication is blocked by damaged records on the leader");
+                return false;
+            }
             Some(error) => {
                 tracing::debug!(partition = %partition.name(), %error, "the leader does not serve a partition yet");
                 return false;

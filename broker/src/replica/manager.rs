@@ -1,5 +1,6 @@
 //! Makes the replicas on this broker what the newest metadata says, as far as their directories let it.
 
+mod damage;
 mod disposition;
 mod local_log;
 pub(super) mod log_report;
@@ -62,6 +63,8 @@ pub struct ReplicaManager {
     fetchers: Fetchers,
     throttles: Arc<Throttles>,
     ready: watch::Sender<bool>,
+    /// Limits the logs that are repaired at the same time.
+    repairs: tokio::sync::Semaphore,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -101,6 +104,7 @@ impl ReplicaManager {
             proposals,
             placed,
             ready,
+            repairs: tokio::sync::Semaphore::new(damage::REPAIRS_MAX),
             tasks,
             stop: CancellationToken::new(),
         });

@@ -13,6 +13,8 @@ mod manager;
 mod news;
 mod partition;
 mod progress;
+mod repair;
+mod repair_source;
 mod role;
 #[cfg(test)]
 mod simulation;
@@ -24,5 +26,7 @@ pub use fetcher::FetcherConfig;
 pub use manager::{ReplicaConfig, ReplicaManager};
 pub(crate) use news::{News, Subscription};
 pub use partition::{Acks, Appending, Partition};
+pub(crate) use repair::{RepairError, Unavailable};
+pub(crate) use repair_source::DEBUGGING_REPLICA;
 pub(crate) use throttle::Throttle;
 pub(crate) use waiting_room::{Awaited, Seat, WaitingRoom};

@@ -42,6 +42,8 @@ pub struct Partition {
     /// The followers that fetch from here.
     subscribers: Subscribers,
     throttled: Throttled,
+    /// Locked by the task that repairs the log.
+    pub(super) repairing: Arc<tokio::sync::Mutex<()>>,
     /// Held for reading while a leader's append is on its way: another role begins only when all have arrived, so
     /// that nothing of an old epoch lands behind the records of a new one.
     appends: Arc<RwLock<()>>,
@@ -65,6 +67,7 @@ impl Partition {
             room: Arc::default(),
             subscribers: Subscribers::default(),
             throttled: Throttled::default(),
+            repairing: Arc::default(),
             appends: Arc::default(),
             proposals,
         })
@@ -360,9 +363,6 @@ impl Partition {
         if leader_start > self.log.start_offset() {
             self.log.set_start_offset(leader_start.min(end)).await?;
         }
-        if end >= committed {
-            self.log.caught_up().await?;
-        }
         self.room.reached(self.reached());
         Ok(())
     }
@@ -386,6 +386,13 @@ impl Partition {
         let own_end = self.log.end_offset_for_epoch(epoch).map_or(end, |(_, own_end)| own_end);
         let cut = end.min(own_end);
         tracing::info!(partition = %self.name(), %epoch, %cut, "cutting the log back to what its leader has");
+        let high_watermark = self.log.high_watermark();
+        if cut < high_watermark {
+            tracing::error!(
+                partition = %self.name(), leader = %from.leader, %cut, %high_watermark,
+                "truncating committed records that the elected leader lacks, as after an unclean election"
+            );
+        }
         self.log.truncate_to(cut).await?;
         Ok(())
     }

@@ -176,9 +176,10 @@ impl SharePartition {
         committed_only: bool,
     ) -> Result<Found, ReplicaError> {
         let log = self.replica.log();
-        let records = log.read(from, bytes_max, upto, true).await?;
-        let aborted = if committed_only { log.aborted_transactions(from, upto).await? } else { Vec::new() };
-        Found::new(records.into_bytes(), &aborted).map_err(|error| {
+        let records = log.read(from, bytes_max, upto, true).await?.into_bytes();
+        let stored = storage::StoredRecords::Read(vec![records.clone()]);
+        let aborted = if committed_only { log.aborted_among(&stored, from, upto).await? } else { Vec::new() };
+        Found::new(records, &aborted).map_err(|error| {
             tracing::error!(partition = %self.replica.name(), %error, "records cannot be read");
             ReplicaError::NotLeader
         })

@@ -16,11 +16,11 @@ pub use directory::{
 };
 pub use file::FileError;
 pub use log::{
-    AbortedTransaction, AppendError, Appended, Incoming, LogConfig, Origin, Producer, Restored, SendError,
-    Slice, TimedOffset,
+    AbortedTransaction, AppendError, Appended, Damage, Incoming, LogConfig, Origin, Producer, Restored,
+    SendError, Slice, TimedOffset,
 };
 pub use manager::{
     CreateError, LogIdentity, LogManager, Placement, RelocateError, RestoredDirectory, StartError, Stray,
-    StrayError,
+    StrayError, check,
 };
-pub use partition::{PartitionError, PartitionLog, Piece, Queued, Records, StoredRecords, Transfer};
+pub use partition::{PartitionError, PartitionLog, Piece, Queued, Records, Repair, StoredRecords, Transfer};

@@ -331,7 +331,7 @@ impl Member {
     }
 }
 
-async fn fetch(client: &Client, topic: &str, from: i64) -> PartitionData {
+pub async fn fetch(client: &Client, topic: &str, from: i64) -> PartitionData {
     let wanted = FetchPartition::default()
         .with_fetch_offset(from)
         .with_partition_max_bytes(16 << 20)

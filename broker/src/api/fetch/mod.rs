@@ -17,6 +17,7 @@ use wire::ids::{BrokerEpoch, BrokerId};
 use self::follower::Follower;
 use self::read::{Answers, Fetch, Reader};
 use crate::broker::Broker;
+use crate::replica::DEBUGGING_REPLICA;
 use crate::server::{Answer, Frame, Reply, RequestContext};
 
 pub use follower::FollowerSessions;
@@ -81,6 +82,7 @@ fn reader(request: &FetchRequest) -> Reader {
         replica if replica >= 0 => {
             Reader::Follower(Follower { id: BrokerId(replica), epoch: BrokerEpoch(state.replica_epoch) })
         }
+        _ if [request.replica_id.0, state.replica_id.0].contains(&DEBUGGING_REPLICA) => Reader::Debugging,
         _ if request.isolation_level == 1 => Reader::Committed,
         _ => Reader::Uncommitted,
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, PartitionData};
+use storage::log::ReadError;
 use storage::{PartitionError, StoredRecords};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -22,6 +23,8 @@ use crate::replica::{Awaited, Partition, ReplicaError, Seat};
 pub(super) enum Reader {
     /// Another broker: to the end of the log.
     Follower(Follower),
+    /// A repair or a tool that compares replicas: to the end of the log, whatever the replica's role.
+    Debugging,
     /// A consumer, to the high watermark.
     Uncommitted,
     /// A consumer that wants no open or aborted transactions (`read_committed`), to the last stable offset.
@@ -88,7 +91,7 @@ impl Fetch {
 
     fn awaited(&self, from: Offset) -> Awaited {
         match self.reader {
-            Reader::Follower(..) => Awaited::End(from),
+            Reader::Follower(..) | Reader::Debugging => Awaited::End(from),
             Reader::Uncommitted => Awaited::HighWatermark(from),
             Reader::Committed => Awaited::LastStable(from),
         }
@@ -132,9 +135,11 @@ impl Fetch {
         total: usize,
     ) -> Result<(PartitionData, StoredRecords), ResponseError> {
         let from_follower = matches!(self.reader, Reader::Follower(..));
-        partition
-            .check_epoch(LeaderEpoch(asked.current_leader_epoch), from_follower)
-            .map_err(|error| error.response_error())?;
+        if self.reader != Reader::Debugging {
+            partition
+                .check_epoch(LeaderEpoch(asked.current_leader_epoch), from_follower)
+                .map_err(|error| error.response_error())?;
+        }
         let reached = partition.reached();
         let log = partition.log();
         let answer = PartitionData::default()
@@ -150,7 +155,7 @@ impl Fetch {
         }
         let from = Offset(asked.fetch_offset);
         let upto = match self.reader {
-            Reader::Follower(..) => reached.end,
+            Reader::Follower(..) | Reader::Debugging => reached.end,
             Reader::Uncommitted => reached.high_watermark,
             Reader::Committed => reached.last_stable,
         };
@@ -166,16 +171,25 @@ impl Fetch {
         let read = async {
             let records = log.find(from, bytes_max, upto, total == 0).await?;
             let aborted = match self.reader {
-                Reader::Committed => Some(log.aborted_transactions(from, upto).await?),
+                Reader::Committed => Some(log.aborted_among(&records, from, upto).await?),
                 _ => None,
             };
             Ok::<_, PartitionError>((records, aborted))
         };
         // The next fetch tries this partition again. The others in this one must not wait for its disk.
         let Some(read) = log.unless_reads_blocked(read).await else {
+            if self.reader == Reader::Debugging {
+                return Err(ResponseError::KafkaStorageError);
+            }
             return Ok((answer, StoredRecords::default()));
         };
-        let (records, aborted) = read.map_err(|error| error.response_error())?;
+        let (records, aborted) = read.map_err(|error| match error {
+            // A repair must be able to tell a replica that lacks the records from one that is unavailable.
+            PartitionError::Read(ReadError::Damaged(_)) if self.reader == Reader::Debugging => {
+                ResponseError::CorruptMessage
+            }
+            error => error.response_error(),
+        })?;
         let aborted = aborted.map(|aborted| {
             let transaction = |aborted: storage::AbortedTransaction| {
                 AbortedTransaction::default()
@@ -215,6 +229,10 @@ pub(super) fn diverging(
         }
         None => return Err(ResponseError::OffsetOutOfRange),
     };
+    // The reader's epoch may have been lost here with the damaged records. It must keep its copy of them.
+    if epoch < last && log.damage().iter().any(|damage| damage.offsets.end == end) {
+        return Err(ResponseError::KafkaStorageError);
+    }
     let parts = epoch < last || end < Offset(asked.fetch_offset);
     Ok(parts.then(|| EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end.0)))
 }

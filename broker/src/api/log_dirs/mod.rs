@@ -1,6 +1,7 @@
 //! What `plimsoll log-dirs` asks a running broker, in two APIs of our own: Kafka's DescribeLogDirs has no place for deleted
 //! files, and Kafka has nothing that restores them. The listener works whatever was deleted on disk.
 
+pub(super) mod damage;
 pub(super) mod report;
 pub(super) mod restore;
 
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use serde::{Deserialize, Serialize};
 
+pub use self::damage::{Damaged, DropDamagedRequest, DropDamagedResponse, Dropped};
 use crate::server::opaque_message;
 
 /// Asks how the broker's log directories are.
@@ -75,6 +77,9 @@ pub struct Report {
     pub broker: i32,
     /// Its log directories.
     pub directories: Vec<Directory>,
+    /// Its damaged replicas.
+    #[serde(default)]
+    pub damaged: Vec<Damaged>,
     /// Files that the process was started from and that were deleted since.
     pub missing_files: Vec<PathBuf>,
 }

@@ -18,6 +18,7 @@ pub(in crate::api) async fn handle(
     LogDirsReportResponse(to_json(&Report {
         broker: broker.node_id.0,
         directories: directories.collect(),
+        damaged: super::damage::list(broker),
         missing_files: program_files::missing(),
     }))
 }

@@ -10,6 +10,7 @@ use metadata::{MetadataImage, PartitionImage, TopicImage};
 use storage::{CreateError, LogConfig, Placement, State};
 use wire::ids::{DirectoryId, TopicIdPartition, TopicPartition};
 
+use super::damage::Fitness;
 use super::{ReplicaManager, assignment};
 use crate::config::inherited;
 use crate::replica::directories::Placed;
@@ -71,7 +72,7 @@ impl ReplicaManager {
 
     /// Has a partition made what the metadata says, in a task of its own, so that one in a directory that hangs
     /// holds up no other.
-    fn settle(self: &Arc<Self>, partition: TopicPartition) {
+    pub(super) fn settle(self: &Arc<Self>, partition: TopicPartition) {
         match self.settling().entry(partition.clone()) {
             Entry::Occupied(mut again) => {
                 again.insert(true);
@@ -130,6 +131,7 @@ impl ReplicaManager {
             None => {
                 let log = match self.logs.create(&id, self.placement(assigned), config).await {
                     Ok(log) => log,
+                    Err(CreateError::Unopenable(_)) => return self.report_offline(&id, assigned),
                     Err(error) => {
                         tracing::warn!(partition = %name, %error, "no log for the replica; trying again when a directory is back");
                         // No directory comes back where none is away: the process has too many files open.
@@ -140,6 +142,7 @@ impl ReplicaManager {
                         return;
                     }
                 };
+                self.note_lost_directory(&log, wanted).await;
                 let partition = Partition::new(id.clone(), self.config.node_id, log, self.proposals.clone());
                 let mut partitions = self.partitions.write().unwrap_or_else(PoisonError::into_inner);
                 partitions
@@ -149,14 +152,10 @@ impl ReplicaManager {
                 partition
             }
         };
-        if partition.log().has_holes() {
-            self.fill_holes(&partition, wanted).await;
-            if partition.log().has_holes() {
-                return;
-            }
-        }
+        let fitness = self.handle_damage(&partition, wanted, image).await;
         partition.throttled().configure(image, partition.name(), self.config.node_id);
-        let directory = partition.log().dependable_directory();
+        let directory =
+            if fitness == Fitness::Any { partition.log().dependable_directory() } else { DirectoryId::LOST };
         if assigned != Some(directory) {
             let placed = Placed { topic_id: id.topic_id, partition: name.partition, directory };
             // Nobody listens any more only when the broker stops.
@@ -166,28 +165,14 @@ impl ReplicaManager {
             partition.step(Event::Impaired(why));
             return;
         }
-        if directory == DirectoryId::LOST && wanted.leader == Some(self.config.node_id) {
+        if fitness == Fitness::None
+            || directory == DirectoryId::LOST && wanted.leader == Some(self.config.node_id)
+        {
             // It lacks records that others have: the controller elects one of them as soon as it is told.
             return;
         }
         if partition.assign(assignment(wanted, min_isr)).await {
             self.fetchers.follow(&partition, |fetcher| self.spawn(fetcher));
-        }
-    }
-
-    /// A log has lost records for good. Whoever else may have them is asked; otherwise what is left has to do.
-    async fn fill_holes(&self, partition: &Partition, wanted: &PartitionImage) {
-        let mut whole = wanted.isr.iter().chain(&wanted.eligible).chain(&wanted.leader);
-        let (name, log) = (partition.name(), partition.log());
-        let done = if whole.any(|broker| *broker != self.config.node_id) {
-            tracing::info!(partition = %name, "lost records are copied from another replica");
-            log.drop_from_hole().await
-        } else {
-            tracing::error!(partition = %name, "records are lost that no other replica has: the rest is served");
-            log.accept_holes().await
-        };
-        if let Err(error) = done {
-            tracing::warn!(partition = %name, %error, "the log stays out of use");
         }
     }
 

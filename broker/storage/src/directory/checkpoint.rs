@@ -14,6 +14,17 @@ pub(crate) type Checkpointed = BTreeMap<TopicPartition, Offsets>;
 
 /// Reads all checkpoints of a directory. A damaged one is as good as none: recovery then checks more, and loses nothing.
 pub(crate) fn read(directory: &Path) -> Result<Checkpointed, FileError> {
+    read_with(
+        directory,
+        |path, reason| tracing::warn!(path = %path.display(), reason, "the checkpoint is not used"),
+    )
+}
+
+/// As [`read`], and passes each damaged file with the reason to `damaged`.
+pub(crate) fn read_with(
+    directory: &Path,
+    mut damaged: impl FnMut(PathBuf, String),
+) -> Result<Checkpointed, FileError> {
     let mut all = Checkpointed::new();
     for checkpoint in Checkpoint::ALL {
         match checkpoint.read(directory) {
@@ -21,7 +32,9 @@ pub(crate) fn read(directory: &Path) -> Result<Checkpointed, FileError> {
                 *checkpoint.offset(all.entry(partition).or_default()) = offset;
             }),
             Err(CheckpointError::Io(error)) => return Err(error),
-            Err(error) => tracing::warn!(%error, "the checkpoint is not used"),
+            Err(CheckpointError::Damaged { path, line, reason }) => {
+                damaged(path, format!("damaged in line {line}: {reason}"))
+            }
         }
     }
     Ok(all)

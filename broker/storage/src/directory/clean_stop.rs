@@ -18,6 +18,11 @@ pub(crate) fn mark(directory: &Path, epoch: Option<BrokerEpoch>) -> Result<(), F
     io::replace(&path(directory), format!(r#"{{"version":0,"brokerEpoch":{epoch}}}"#).as_bytes())
 }
 
+/// Whether the marker is there.
+pub(crate) fn is_marked(directory: &Path) -> bool {
+    path(directory).exists()
+}
+
 /// What a marker says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CleanStop {

@@ -1,6 +1,7 @@
 //! Appending: what is checked before, how it is written, and how it is undone.
 
 use std::io::IoSlice;
+use std::time::Instant;
 
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
@@ -233,7 +234,11 @@ impl Log {
             self.append(together, 0, Origin::Replication, now_ms)?;
             rest = later;
         }
-        self.shared.write().start_at(start_offset);
+        if is_empty {
+            let mut view = self.shared.write();
+            view.start_at(start_offset);
+            self.epochs_changed |= view.epochs.advance_start(start_offset);
+        }
         Ok(Appended {
             first_offset,
             last_offset: next_offset.plus(-1),
@@ -254,6 +259,7 @@ impl Log {
         let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
         let active_offset = self.shared.read().active.base_offset;
         if !is_countable(active_offset, last.header.last_offset()) {
+            self.allow_gaps_until(first.header.base_offset)?;
             self.roll_at(first.header.base_offset, now_ms)?;
         } else if self.must_roll(size_bytes as u64, &last.header, now_ms)? {
             self.roll(now_ms)?;
@@ -273,6 +279,7 @@ impl Log {
         for batch in batches {
             self.epochs_changed |= view.epochs.begin(batch.header.leader_epoch, batch.header.base_offset);
         }
+        view.fresh.appended(first.header.base_offset, Instant::now());
         view.end_offset = last.header.next_offset();
         recent.into_iter().for_each(|append| view.recent.push(append));
         Ok(())
@@ -287,6 +294,8 @@ impl Log {
         let (changes, ended) = staged.finish();
         let mut transactions = self.shared.read().transactions.clone();
         changes.open_transactions().for_each(|first_offset| transactions.begin(first_offset));
+        // One that begins and ends within these batches holds back the stable offset of those that end before it.
+        ended.iter().for_each(|ended| transactions.begin(ended.first_offset));
         let aborted = ended.iter().filter_map(|ended: &Ended| transactions.end(ended)).collect();
         Ok(Staged { changes, transactions, aborted })
     }

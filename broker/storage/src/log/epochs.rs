@@ -4,7 +4,6 @@ use std::path::Path;
 
 use wire::ids::{LeaderEpoch, Offset};
 
-use super::OpenError;
 use super::io;
 use super::names;
 use crate::FileError;
@@ -52,6 +51,11 @@ impl Epochs {
         within.filter(|offset| self.epoch_at(*offset) != other.epoch_at(*offset)).min().unwrap_or(end_offset)
     }
 
+    /// The first offset of each epoch.
+    pub(super) fn starts(&self) -> impl Iterator<Item = Offset> {
+        self.0.iter().map(|entry| entry.start_offset)
+    }
+
     pub(super) fn latest(&self) -> Option<LeaderEpoch> {
         self.0.last().map(|entry| entry.epoch)
     }
@@ -91,12 +95,10 @@ impl Epochs {
         }
     }
 
-    /// Reads the checkpoint; a log without one has no epochs yet.
-    pub(super) fn load(folder: &Path) -> Result<Self, OpenError> {
-        let path = folder.join(names::EPOCHS);
-        let Some(content) = io::read(&path)? else { return Ok(Self::default()) };
-        let parsed = std::str::from_utf8(&content).ok().and_then(Self::parse);
-        parsed.ok_or_else(|| OpenError::damaged(&path, 0, "this is no list of epochs and their offsets"))
+    /// Reads the checkpoint; `None` if it is damaged. A log without one has no epochs yet.
+    pub(super) fn load(folder: &Path) -> Result<Option<Self>, FileError> {
+        let Some(content) = io::read(&folder.join(names::EPOCHS))? else { return Ok(Some(Self::default())) };
+        Ok(std::str::from_utf8(&content).ok().and_then(Self::parse))
     }
 
     fn parse(content: &str) -> Option<Self> {
@@ -191,17 +193,16 @@ mod tests {
     }
 
     #[test]
-    fn the_checkpoint_comes_back_and_a_damaged_one_is_named() {
+    fn the_checkpoint_comes_back_and_a_damaged_one_is_recognized() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(Epochs::load(folder.path()).unwrap(), Epochs::default());
+        assert_eq!(Epochs::load(folder.path()).unwrap().unwrap(), Epochs::default());
         let saved = epochs(&[(2, 10), (5, 20)]);
         saved.save(folder.path()).unwrap();
         assert_eq!(std::fs::read_to_string(folder.path().join(names::EPOCHS)).unwrap(), "0\n2\n2 10\n5 20\n");
-        assert_eq!(Epochs::load(folder.path()).unwrap(), saved);
+        assert_eq!(Epochs::load(folder.path()).unwrap().unwrap(), saved);
         for damaged in ["", "0\n2\n2 10\n", "0\n1\nx 3\n", "1\n0\n", "0\n2\n5 1\n2 9\n", "\0\0\0"] {
             std::fs::write(folder.path().join(names::EPOCHS), damaged).unwrap();
-            let error = Epochs::load(folder.path()).unwrap_err();
-            assert!(error.to_string().contains(names::EPOCHS), "{error}");
+            assert_eq!(Epochs::load(folder.path()).unwrap(), None);
         }
     }
 }

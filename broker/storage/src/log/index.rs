@@ -234,6 +234,12 @@ impl<E: Entry> Index<E> {
         after.checked_sub(1).map_or(Ok(None), |last| self.get(last))
     }
 
+    /// All entries, those in memory included.
+    pub(super) fn all(&self) -> Result<Vec<E>, FileError> {
+        let (written, pending) = self.pending().map(|(written, pending)| (written, pending.clone()))?;
+        Ok([self.read(0, written)?, pending].concat())
+    }
+
     fn get(&self, number: u32) -> Result<Option<E>, FileError> {
         let (written, pending) = self.pending()?;
         if let Some(waiting) = number.checked_sub(written) {

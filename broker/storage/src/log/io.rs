@@ -42,6 +42,11 @@ pub(crate) fn is_full(error: &FileError) -> bool {
     matches!(error.source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
+/// Tolerates a lack of space, for a file that the log can do without for now.
+pub(super) fn unless_full(result: Result<(), FileError>) -> Result<(), FileError> {
+    result.or_else(|error| if is_full(&error) && error.operation != SYNC { Ok(()) } else { Err(error) })
+}
+
 /// The operation after whose failure nobody knows what is on disk.
 pub(crate) const SYNC: &str = "sync";
 /// What a new file or a directory entry takes, about.
@@ -60,6 +65,11 @@ impl DiskFile {
     /// Opens a file that is there.
     pub(crate) fn open(path: PathBuf) -> Result<Self, FileError> {
         Self::open_with("open", path, OFlags::RDWR, 0)
+    }
+
+    /// Opens a file for reading only.
+    pub(crate) fn open_read_only(path: PathBuf) -> Result<Self, FileError> {
+        Self::open_with("open", path, OFlags::RDONLY, 0)
     }
 
     /// Makes an empty file, also in place of one that is there.
@@ -232,7 +242,7 @@ pub(crate) fn sync_folder(path: &Path) -> Result<(), FileError> {
 
 /// A small file's content; `None` when there is no such file.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
-    let file = match DiskFile::open_with("open", path.to_owned(), OFlags::RDONLY, 0) {
+    let file = match DiskFile::open_read_only(path.to_owned()) {
         Ok(file) => file,
         Err(error) if is_not_found(&error) => return Ok(None),
         Err(error) => return Err(error),

@@ -4,14 +4,24 @@
 //! the state of the disk: every I/O error goes up as a [`FileError`]. After an append that failed, the files are cut
 //! back to the last whole batch; if even that fails, the log takes no more writes until it is opened again.
 
+mod aborted;
 mod append;
 mod compaction;
 mod config;
+mod damage;
+mod epoch_rebuild;
 mod epochs;
+mod evidence;
+mod filler;
+mod fresh;
 mod incoming;
 mod index;
+mod index_check;
+mod indexer;
 pub(crate) mod io;
+mod listing;
 mod names;
+pub mod offline;
 mod open;
 pub(crate) mod partition_metadata;
 pub(crate) mod presence;
@@ -19,26 +29,35 @@ mod producers;
 mod read;
 mod recent;
 mod recovery;
+mod repair;
+mod replay;
 mod restore;
 mod retention;
 mod roll;
 mod scan;
+mod scrub;
+mod seek;
 mod segment;
 mod segment_file;
+mod segment_view;
 mod transaction_index;
 mod transactions;
 mod truncate;
 mod validate;
 mod view;
+mod walk;
+mod window;
 
 pub use append::{AppendError, Appended, Origin};
 pub use compaction::{Compacted, Compaction, CompactionError};
 pub use config::{ConfigError, LogConfig};
+pub use damage::Damage;
 pub use incoming::Incoming;
 pub(crate) use names::{is_log_file, with_unique_suffix};
 pub use open::{LastStop, OpenError};
 pub use producers::{Producer, ProducerError};
 pub use read::{LogReader, ReadError, SendError, Slice, TimedOffset};
+pub(crate) use repair::Patch;
 pub use restore::Restored;
 pub(crate) use restore::put_aside;
 pub use retention::Reclaimed;
@@ -51,6 +70,7 @@ use std::sync::Arc;
 use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId};
 
 use crate::FileError;
+use damage::DamageList;
 use io::DiskFile;
 use names::Kind;
 use producers::Producers;
@@ -81,6 +101,10 @@ pub struct Log {
     deleted: Vec<(PathBuf, i64)>,
     /// The folder was made in this life and not synced yet: a crash may take it, and there is nothing in it that must stay.
     is_new: bool,
+    /// The content of `plimsoll.damage`.
+    saved_damage: DamageList,
+    /// Whether `plimsoll.truncated` may exist.
+    is_truncation_noted: bool,
     /// The errno of the write that could not be undone.
     poisoned: Option<i32>,
 }
@@ -106,6 +130,7 @@ impl Log {
 
     /// Applies new settings from the next operation on.
     pub fn configure(&mut self, config: LogConfig) {
+        self.shared.write().may_be_compacted = config.compact;
         self.config = config;
     }
 
@@ -203,6 +228,8 @@ impl Log {
             self.shared.write().recovery_point = end_offset;
             self.checkpointed = self.checkpointed.max(end_offset);
         }
+        self.forget_truncation()?;
+        self.save_damage()?;
         Ok(end_offset)
     }
 

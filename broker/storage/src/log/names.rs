@@ -12,9 +12,16 @@ pub(super) const CLEANED: &str = ".cleaned";
 /// Written by compaction and valid: takes the place of the files that it was made from.
 pub(super) const SWAP: &str = ".swap";
 
-/// Says from where on a log lacks records that it once had.
+/// A segment file that is being restored from its deleted original.
+pub(super) const PARTIAL: &str = ".restored.tmp";
+
+/// Lists the damaged ranges of a log.
+pub(super) const DAMAGE: &str = "plimsoll.damage";
+/// Holds the offset of a truncation that the recovery point's checkpoint may not reflect yet.
+pub(super) const TRUNCATED: &str = "plimsoll.truncated";
+/// Written by earlier releases in place of [`DAMAGE`]: the offset from which on records may be missing.
 pub(super) const LACKING: &str = "plimsoll.lacking";
-/// Says up to where a log may have holes: records that it lacks for good.
+/// Holds the offset up to which gaps between segments are intended, as after compaction.
 pub(super) const HOLES: &str = "plimsoll.holes";
 /// Begins the end of a name that a file gets which belongs to no log.
 pub(super) const ASIDE: &str = ".aside";
@@ -32,6 +39,15 @@ pub(crate) fn with_unique_suffix(name: &str, suffix: &str) -> String {
     let (topic, partition) = name.rsplit_once('-').unwrap_or((name, "0"));
     let end = format!("-{partition}.{}-{suffix}", uuid::Uuid::new_v4().simple());
     topic.chars().take(NAME_BYTES_MAX.saturating_sub(end.len())).collect::<String>() + &end
+}
+
+/// Whether an interrupted deletion, replacement or compaction left this file. An operator's files never match.
+pub(super) fn is_temporary(name: &str) -> bool {
+    let is_of_segment =
+        name.get(..20).is_some_and(|digits| digits.bytes().all(|digit| digit.is_ascii_digit()));
+    let is_ours = |stem: &str| [EPOCHS, PARTITION_METADATA].contains(&stem) || stem.starts_with("plimsoll.");
+    let stem = [DELETED, CLEANED, ".tmp"].iter().find_map(|suffix| name.strip_suffix(suffix));
+    stem.is_some_and(|stem| is_of_segment || is_ours(stem))
 }
 
 /// The files that lie beside each other for one offset.

@@ -1,20 +1,24 @@
 //! Opening a log: quick after a clean stop; after any other, what was not synced is checked, and a torn end cut off.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use wire::ids::{Offset, TopicId};
 
-use super::compaction::{finish_interrupted, upgrade};
+use super::compaction::upgrade;
+use super::damage::{Damage, DamageList};
 use super::epochs::Epochs;
+use super::evidence::{self, EndEvidence};
+use super::fresh::Fresh;
 use super::io;
-use super::names::{CLEANED, DELETED, Kind, SWAP, with_unique_suffix};
+use super::listing::Listing;
+use super::names::{EPOCHS, HOLES, Kind, LACKING, TRUNCATED, with_unique_suffix};
 use super::recent::Recent;
-use super::recovery;
+use super::recovery::{Found, Recovery};
+use super::restore::read_offset;
 use super::segment::Segment;
 use super::view::{Offsets, Shared, View};
-use super::{Log, LogConfig, partition_metadata};
+use super::{Log, LogConfig, epoch_rebuild, indexer, partition_metadata};
 use crate::FileError;
 
 /// What the directory's checkpoints say of a log.
@@ -50,37 +54,13 @@ impl OpenError {
     }
 }
 
-/// The files of a log's folder that go by offsets.
-#[derive(Debug, Default)]
-pub(super) struct Listing {
-    /// The segments' base offsets.
-    pub(super) segments: BTreeSet<Offset>,
-    pub(super) snapshots: BTreeSet<Offset>,
-    indexes: BTreeSet<(Offset, Kind)>,
-    /// What an interrupted deletion, replacement or compaction left behind.
-    left_over: Vec<String>,
-}
-
-impl Listing {
-    pub(super) fn read(folder: &Path) -> Result<Self, FileError> {
-        Ok(Self::of(io::list(folder)?))
-    }
-
-    fn of(names: Vec<String>) -> Self {
-        let mut listing = Self::default();
-        for name in names {
-            match Kind::parse(&name) {
-                Some((offset, Kind::Log)) => drop(listing.segments.insert(offset)),
-                Some((offset, Kind::Snapshot)) => drop(listing.snapshots.insert(offset)),
-                Some(index) => drop(listing.indexes.insert(index)),
-                None if [DELETED, CLEANED, ".tmp"].iter().any(|end| name.ends_with(end)) => {
-                    listing.left_over.push(name);
-                }
-                None => {}
-            }
-        }
-        listing
-    }
+/// The use of a log, which decides how far recovery may go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// It may be the only copy of its records: no intact batch is discarded.
+    Replica,
+    /// Its source still exists: it ends at the first hole after the recovery point, as in Kafka.
+    Copy,
 }
 
 impl Log {
@@ -116,7 +96,8 @@ impl Log {
         Ok(Self { is_new: known.is_none(), ..opened })
     }
 
-    /// Opens the log in `folder`. After an unclean stop every batch from the recovery point on is checked.
+    /// Opens the log in `folder`. After an unclean stop every batch from the recovery point on is checked, and the
+    /// log ends at the first hole there. Holes before the recovery point are [damage](super::Damage).
     ///
     /// # Errors
     /// When the disk fails, or a file is damaged in a way that no repair is safe for.
@@ -126,55 +107,50 @@ impl Log {
         last_stop: LastStop,
         now_ms: i64,
     ) -> Result<Self, OpenError> {
+        Self::open_for(Purpose::Copy, folder, config, last_stop, now_ms)
+    }
+
+    /// As [`open`](Self::open), but keeps intact batches behind any hole, and cross-checks the log start offset.
+    pub(crate) fn open_replica(
+        folder: &Path,
+        config: LogConfig,
+        last_stop: LastStop,
+        now_ms: i64,
+    ) -> Result<Self, OpenError> {
+        Self::open_for(Purpose::Replica, folder, config, last_stop, now_ms)
+    }
+
+    fn open_for(
+        purpose: Purpose,
+        folder: &Path,
+        config: LogConfig,
+        last_stop: LastStop,
+        now_ms: i64,
+    ) -> Result<Self, OpenError> {
         let folder: Arc<Path> = folder.into();
-        let listing = tidy(&folder)?;
         let topic_id = partition_metadata::load(&folder)?;
-        let saved_epochs = Epochs::load(&folder)?;
-        let mut epochs = saved_epochs.clone();
-        // Messages from before Kafka 0.11 have no epoch.
-        if let Some(first) = listing.segments.first()
-            && epochs.epoch_at(*first).is_none()
-        {
-            upgrade(&folder, listing.segments.iter().copied(), &config)?;
+        let (saved_epochs, saved_damage) = (Epochs::load(&folder)?, DamageList::load(&folder)?);
+        if saved_epochs.is_none() {
+            tracing::warn!(path = %folder.join(EPOCHS).display(), "the file is damaged and is rebuilt from the log");
         }
-        let mut segments = open_segments(&folder, &listing, last_stop, &config)?;
-        let found = recovery::examine(
-            &folder,
-            &mut segments,
-            &listing.snapshots,
-            &mut epochs,
+        let mut opening = Opening {
+            listing: Listing::read_completed(&folder)?,
+            epochs: saved_epochs.clone().unwrap_or_default(),
+            damage: saved_damage.clone(),
+            gaps_until: read_offset(&folder, HOLES)?.unwrap_or_default(),
+            folder: &folder,
+            config: &config,
+            purpose,
             last_stop,
-            &config,
-            now_ms,
-        )?;
-        // Each clean stop leaves one. Only those at a segment's start go with their segment.
-        for &snapshot in listing.snapshots.difference(&listing.segments) {
-            if found.state.snapshot != Some(snapshot) {
-                io::remove(&Kind::Snapshot.path(&folder, snapshot))?;
-            }
-        }
-        let Some(active) = segments.pop() else {
-            return Err(OpenError::damaged(&folder, 0, "it has no segment"));
         };
-        let first_offset = segments.first().unwrap_or(&active).base_offset;
-        let start_offset = last_stop.offsets.start.max(first_offset);
-        let end_offset = found.end_offset;
-        // A log that retention has emptied keeps the epoch of its last record: a leader tells by it whether it has diverged.
-        epochs.truncate(end_offset.max(start_offset.plus(1)));
-        epochs.advance_start(start_offset);
-        let epochs_changed = epochs != saved_epochs;
-        let view = View {
-            recent: Recent::default(),
-            older: segments,
-            active,
-            start_offset: start_offset.min(end_offset),
-            end_offset,
-            high_watermark: last_stop.offsets.high_watermark.max(start_offset).min(end_offset),
-            recovery_point: last_stop.offsets.recovery_point.min(end_offset),
-            first_dirty: last_stop.offsets.first_dirty.min(end_offset),
-            epochs,
-            transactions: found.state.transactions,
-        };
+        opening.prepare()?;
+        let start_offset = opening.last_stop.offsets.start;
+        let (is_truncation_noted, is_lacking) =
+            (opening.listing.has(TRUNCATED), opening.listing.has(LACKING));
+        let (segments, mut found) = opening.recover(now_ms)?;
+        let end_offset = found.end_offset.max(opening.damage.end_offset());
+        let view = opening.into_view(segments, &mut found)?;
+        let epochs_changed = Some(&view.epochs) != saved_epochs.as_ref();
         let mut log = Self {
             folder,
             topic_id,
@@ -188,8 +164,16 @@ impl Log {
             epochs_changed,
             deleted: Vec::new(),
             is_new: false,
+            saved_damage,
+            is_truncation_noted,
             poisoned: None,
         };
+        log.go_on_at(end_offset, now_ms)?;
+        log.save_damage()?;
+        log.reader().damage().iter().for_each(Damage::log);
+        if is_lacking {
+            io::remove(&log.folder.join(LACKING))?;
+        }
         if end_offset < start_offset {
             tracing::warn!(
                 folder = %log.folder.display(), %end_offset, %start_offset,
@@ -213,7 +197,8 @@ impl Log {
 
     pub(super) fn open_anew(&mut self, now_ms: i64) -> Result<(), OpenError> {
         let last_stop = LastStop { clean: false, offsets: self.shared.read().offsets() };
-        let opened = Self::open(&self.folder, self.config.clone(), last_stop, now_ms)?;
+        self.save_damage()?;
+        let opened = Self::open_replica(&self.folder, self.config.clone(), last_stop, now_ms)?;
         let (shared, checkpointed) = (self.shared.clone(), self.checkpointed);
         shared.replace(&opened.shared);
         *self = Self { shared, checkpointed, is_new: self.is_new, ..opened };
@@ -221,23 +206,102 @@ impl Log {
     }
 }
 
-/// Removes what belongs to nothing, and lists the rest.
-fn tidy(folder: &Path) -> Result<Listing, FileError> {
-    let mut names = io::list(folder)?;
-    if names.iter().any(|name| name.ends_with(SWAP)) {
-        finish_interrupted(folder, &names)?;
-        names = io::list(folder)?;
-    }
-    let listing = Listing::of(names);
-    for name in &listing.left_over {
-        io::remove(&folder.join(name))?;
-    }
-    for (offset, kind) in &listing.indexes {
-        if !listing.segments.contains(offset) {
-            io::remove(&kind.path(folder, *offset))?;
+/// The steps of opening a log.
+struct Opening<'a> {
+    folder: &'a Arc<Path>,
+    config: &'a LogConfig,
+    purpose: Purpose,
+    last_stop: LastStop,
+    listing: Listing,
+    epochs: Epochs,
+    damage: DamageList,
+    gaps_until: Offset,
+}
+
+impl Opening<'_> {
+    /// Determines the log's segments and its start offset.
+    fn prepare(&mut self) -> Result<(), OpenError> {
+        if self.purpose == Purpose::Replica || self.last_stop.clean {
+            self.find_lost_segments()?;
         }
+        self.listing.remove_leftovers(self.folder)?;
+        let Some(&first) = self.listing.segments.first() else { return Ok(()) };
+        self.last_stop.offsets.start = match self.purpose {
+            Purpose::Replica => evidence::confirmed_start(self.folder, self.last_stop, &self.epochs, first),
+            Purpose::Copy => self.last_stop.offsets.start.max(first),
+        };
+        // Messages from before Kafka 0.11 have no epoch.
+        if self.epochs.epoch_at(first).is_none() {
+            upgrade(self.folder, self.listing.segments.iter().copied(), self.config)?;
+        }
+        Ok(())
     }
-    Ok(listing)
+
+    fn find_lost_segments(&mut self) -> Result<(), FileError> {
+        let mut lost = self.listing.orphans(self.folder)?;
+        let first = self.listing.segments.first().into_iter().chain(lost.first()).min().copied();
+        lost.extend(first.and_then(|first| evidence::lost_start(self.last_stop, &self.epochs, first)));
+        for &base_offset in lost.iter().rev() {
+            if let Some(offsets) = self.listing.lost_range(self.folder, base_offset)?
+                && offsets.end > self.last_stop.offsets.start
+            {
+                self.damage.add(Damage::missing(self.folder, offsets));
+                self.listing.add_placeholder(self.folder, base_offset)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn recover(&mut self, now_ms: i64) -> Result<(Vec<Arc<Segment>>, Found), OpenError> {
+        let Self { folder, config, purpose, last_stop, ref listing, .. } = *self;
+        let mut segments = open_segments(folder, listing, last_stop, config)?;
+        let snapshots = &listing.snapshots;
+        let evidence = EndEvidence::read(folder, last_stop, snapshots, self.damage.end_offset())?;
+        self.last_stop.offsets.recovery_point = evidence.synced;
+        let (gaps_until, damage) = (self.gaps_until.max(last_stop.offsets.first_dirty), &mut self.damage);
+        let mut recovery =
+            Recovery { folder, config, snapshots, purpose, evidence, gaps_until, damage, now_ms };
+        let lacking = read_offset(folder, LACKING)?;
+        let resumed = if last_stop.clean && lacking.is_none() { recovery.resume(&segments)? } else { None };
+        let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));
+        let found = resumed.map_or_else(|| recovery.recover(&mut segments, from, &mut self.epochs), Ok)?;
+        // Each clean stop leaves one. Only those at a segment's start go with their segment.
+        for &snapshot in snapshots.difference(&listing.segments) {
+            if found.state.snapshot != Some(snapshot) {
+                io::remove(&Kind::Snapshot.path(folder, snapshot))?;
+            }
+        }
+        Ok((segments, found))
+    }
+
+    fn into_view(mut self, mut segments: Vec<Arc<Segment>>, found: &mut Found) -> Result<View, OpenError> {
+        let Offsets { start, high_watermark, recovery_point, first_dirty } = self.last_stop.offsets;
+        let end = found.end_offset.max(self.damage.end_offset());
+        epoch_rebuild::verify(&mut self.epochs, &segments, start..found.end_offset)?;
+        // A log that retention has emptied keeps the epoch of its last record: a leader tells by it whether it has diverged.
+        self.epochs.truncate(end.max(start.plus(1)));
+        self.epochs.advance_start(start);
+        let active = segments.pop().ok_or_else(|| OpenError::damaged(self.folder, 0, "it has no segment"))?;
+        active.transactions.track_from(found.end_offset);
+        Ok(View {
+            recent: Recent::default(),
+            fresh: Fresh::default(),
+            older: segments,
+            active,
+            start_offset: start.min(end),
+            end_offset: found.end_offset,
+            high_watermark: high_watermark.max(start).min(end),
+            recovery_point: recovery_point.min(end),
+            first_dirty: first_dirty.min(end),
+            epochs: self.epochs,
+            transactions: std::mem::take(&mut found.state.transactions),
+            damage: self.damage,
+            may_be_compacted: self.config.compact,
+            gaps_until: self.gaps_until,
+            generation: 0,
+            is_truncating: false,
+        })
+    }
 }
 
 fn open_segments(
@@ -254,7 +318,7 @@ fn open_segments(
         let has = |kind| listing.indexes.contains(&(base_offset, kind));
         let segment = Segment::open(folder, base_offset, has(Kind::TransactionIndex))?;
         if !has(Kind::OffsetIndex) || !has(Kind::TimeIndex) {
-            recovery::rebuild_indexes(&segment, config)?;
+            indexer::rebuild_indexes(&segment, config)?;
         }
         segments.push(Arc::new(segment));
     }

@@ -13,16 +13,18 @@ use crate::FileError;
 pub(crate) fn load(folder: &Path) -> Result<Option<TopicId>, FileError> {
     let path = folder.join(names::PARTITION_METADATA);
     let Some(content) = io::read(&path)? else { return Ok(None) };
-    let parsed = std::str::from_utf8(&content).ok().and_then(|content| {
-        let mut lines = content.lines();
-        let version = lines.next()?.strip_prefix("version:")?.trim();
-        let topic_id = lines.next()?.strip_prefix("topic_id:")?.trim();
-        if version == "0" { topic_id.parse().ok() } else { None }
-    });
+    let parsed = parse(&content);
     if parsed.is_none() {
         tracing::warn!(path = %path.display(), "the file is damaged: it names no topic id");
     }
     Ok(parsed)
+}
+
+pub(super) fn parse(content: &[u8]) -> Option<TopicId> {
+    let mut lines = std::str::from_utf8(content).ok()?.lines();
+    let version = lines.next()?.strip_prefix("version:")?.trim();
+    let topic_id = lines.next()?.strip_prefix("topic_id:")?.trim();
+    if version == "0" { topic_id.parse().ok() } else { None }
 }
 
 impl Log {

@@ -11,7 +11,7 @@ use rustix::io::Errno;
 use super::names::{EPOCHS, Kind, PARTITION_METADATA};
 use super::segment::Segment;
 use super::segment_file::SegmentFile;
-use super::{Log, io, partition_metadata, recovery};
+use super::{Log, indexer, io, partition_metadata};
 use crate::FileError;
 
 /// Which file it is, by whatever name. No other has the same for as long as this one is open.
@@ -152,7 +152,6 @@ impl Log {
 
     /// Puts a segment with indexes of its own in the place of one that writes to files without a name.
     fn renew(&self, old: &std::sync::Arc<Segment>) -> Result<(), FileError> {
-        let aborted = old.transactions.read()?;
         let has_aborted =
             Identity::named(&Kind::TransactionIndex.path(&self.folder, old.base_offset))?.is_some();
         let segment = Segment::open(&self.folder, old.base_offset, has_aborted)?;
@@ -160,9 +159,9 @@ impl Log {
         segment.log.share(&old.log)?;
         // The file may be longer: room that was taken beforehand.
         segment.publish(old.size_bytes());
-        recovery::rebuild_indexes(&segment, &self.config)?;
-        segment.transactions.rewrite(&aborted)?;
-        segment.set_latest_time(old.latest_time()?);
+        indexer::rebuild_indexes(&segment, &self.config)?;
+        segment.transactions.inherit(&old.transactions)?;
+        segment.latest_time()?;
         self.shared.write().exchange(old, segment.into());
         // A later cut is told to the new one only.
         old.withdraw(old.size_bytes());

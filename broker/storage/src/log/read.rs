@@ -1,15 +1,21 @@
 //! Reading, beside the writer.
 
+use std::ops::{ControlFlow, Range};
 use std::os::fd::AsFd;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use bytes::Bytes;
 use rustix::io::Errno;
 use wire::batch::{Batches, Record, RecordError};
 use wire::ids::{LeaderEpoch, Offset};
 
+use super::aborted;
+use super::damage::{Damage, overlap};
 use super::io::DiskFile;
 use super::segment::Segment;
+use super::segment_view::SegmentView;
 use super::transaction_index::AbortedTransaction;
 use super::view::{Offsets, Shared};
 use crate::FileError;
@@ -30,6 +36,9 @@ pub enum ReadError {
         /// The log's end.
         end_offset: Offset,
     },
+    /// The records are damaged in this replica.
+    #[error(transparent)]
+    Damaged(#[from] Damage),
     /// A batch that must be decoded cannot be.
     #[error(transparent)]
     Records(#[from] RecordError),
@@ -37,7 +46,7 @@ pub enum ReadError {
 
 /// Reads a log; cheap to clone.
 #[derive(Clone, Debug)]
-pub struct LogReader(Arc<Shared>);
+pub struct LogReader(pub(super) Arc<Shared>);
 
 /// Batches in a file, found but not read yet.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +56,8 @@ pub struct Slice {
     cuts: u64,
     position: u64,
     size_bytes: usize,
+    /// No batch from this offset on is transactional; `None` if none is.
+    pub(crate) transactional_end: Option<Offset>,
 }
 
 /// A record found by its time.
@@ -73,6 +84,9 @@ pub enum SendError {
 
 /// The most that is inflated to find one record by its time.
 const INFLATED_BYTES_MAX: usize = 128 << 20;
+
+/// A read up to this size is verified even if its batches are fresh: that costs less than finding them.
+const ALWAYS_VERIFIED_BYTES: usize = 64 << 10;
 
 impl LogReader {
     pub(super) const fn new(shared: Arc<Shared>) -> Self {
@@ -133,6 +147,39 @@ impl LogReader {
         self.0.read().epochs.epoch_at(offset)
     }
 
+    /// The damaged ranges that are known so far, ordered by offset.
+    #[must_use]
+    pub fn damage(&self) -> Vec<Damage> {
+        self.0.read().current_damage().0
+    }
+
+    pub(crate) fn damage_count(&self) -> u64 {
+        self.0.damage_count.load(Ordering::Relaxed)
+    }
+
+    /// Whether the damage changed since the last call.
+    pub(crate) fn take_damage_change(&self) -> bool {
+        let changed = &self.0.has_damage_changed;
+        changed.load(Ordering::Relaxed) && changed.swap(false, Ordering::AcqRel)
+    }
+
+    /// Notes that no replica could supply `offsets`. True if that is new.
+    pub(crate) fn mark_unrepairable(&self, offsets: &Range<Offset>) -> bool {
+        let mut view = self.0.write();
+        let damage = view.damage.0.iter_mut().find(|damage| overlap(&damage.offsets, offsets));
+        damage.is_some_and(|damage| !std::mem::replace(&mut damage.is_unrepairable, true))
+    }
+
+    /// Tolerates gaps between segments until the topic's settings are known.
+    pub(crate) fn assume_compacted(&self) {
+        self.0.write().may_be_compacted = true;
+    }
+
+    /// Stops reporting damage, because the files are about to be deleted.
+    pub(crate) fn retire(&self) {
+        self.0.write().begin_truncation();
+    }
+
     /// What the directory's checkpoints keep.
     #[must_use]
     pub fn offsets(&self) -> Offsets {
@@ -177,13 +224,14 @@ impl LogReader {
 
     /// The batches from the one that holds `from` up to `upto`, which must be the offset after a batch. Of more than
     /// `max_bytes` only the first batch, which may be larger alone: the caller knows whether it wants it even so.
+    /// The batches are verified, and end before any damage.
     ///
     /// # Errors
     /// When `from` is not in the log, or it cannot be read.
     pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset) -> Result<Slice, ReadError> {
         let mut at = from;
         loop {
-            let (segment, next_offset, cuts, size_bytes) = {
+            let (segment, is_fresh) = {
                 let view = self.0.read();
                 let (start_offset, end_offset) = (view.start_offset, view.end_offset);
                 if at < start_offset || at > end_offset {
@@ -195,28 +243,62 @@ impl LogReader {
                 if from >= view.high_watermark {
                     view.recent.follow();
                 }
-                let (segment, next_offset) = view.segment_at(at);
-                let cuts = segment.cuts();
-                let size_bytes = segment.size_bytes();
-                (segment, next_offset, cuts, size_bytes)
+                if let Some(damage) = view.damage.find(&(at..at.plus(1))) {
+                    return Err(damage.clone().into());
+                }
+                let is_fresh = at >= view.active.base_offset && view.fresh.covers(at, Instant::now());
+                (view.view_at(at), is_fresh && view.damage.0.is_empty())
             };
-            let Some(first) = segment.find(at)? else {
-                // Compaction left nothing of the segment from there on.
-                at = next_offset;
-                continue;
-            };
-            if first.header.base_offset >= upto {
-                return Ok(Slice::default());
+            if is_fresh && let Some(slice) = find_unverified(&segment, at, max_bytes, upto)? {
+                return Ok(slice);
             }
-            let end = if upto >= next_offset {
-                size_bytes
-            } else {
-                segment.find(upto)?.map_or(size_bytes, |found| found.position.min(size_bytes))
-            };
-            let available = end.saturating_sub(first.position) as usize;
-            let size_bytes = available.min(max_bytes.max(first.header.size_bytes()));
-            return Ok(Slice { segment: Some(segment), cuts, position: first.position, size_bytes });
+            let slice = self.find_verified(&segment, at, max_bytes, upto)?;
+            if slice.size_bytes > 0 || segment.is_truncated(&self.0.read()) {
+                return Ok(slice);
+            }
+            // Compaction left nothing of the segment from there on.
+            at = segment.bounds.offsets.end;
         }
+    }
+
+    fn find_verified(
+        &self,
+        view: &SegmentView,
+        from: Offset,
+        max_bytes: usize,
+        upto: Offset,
+    ) -> Result<Slice, ReadError> {
+        // The file stays open for sending.
+        view.segment.log.get()?;
+        let mut slice = Slice { segment: Some(view.segment.clone()), cuts: view.cuts, ..Slice::default() };
+        view.visit(&self.0, from, |verified| {
+            let is_first = slice.size_bytes == 0;
+            let (position, header) = match verified {
+                Ok((position, batch)) => (position, batch.header),
+                Err(damage) if is_first => return Err(ReadError::from(damage)),
+                Err(_) => return Ok(ControlFlow::Break(())),
+            };
+            if header.last_offset() >= upto || !is_first && slice.size_bytes + header.size_bytes() > max_bytes
+            {
+                return Ok(ControlFlow::Break(()));
+            }
+            if is_first {
+                slice.position = position;
+            }
+            slice.size_bytes += header.size_bytes();
+            if header.attributes.is_transactional() {
+                slice.transactional_end = Some(header.next_offset());
+            }
+            // Large batches tend to have one size, and verifying one that does not fit would double the work.
+            let is_full =
+                header.size_bytes() > ALWAYS_VERIFIED_BYTES.max(max_bytes.saturating_sub(slice.size_bytes));
+            Ok(if is_full || header.next_offset() >= upto {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            })
+        })?;
+        Ok(slice)
     }
 
     /// What [`read`](Self::read) would find, if it is in memory; else nothing. It never waits for a disk.
@@ -236,19 +318,18 @@ impl LogReader {
     /// # Errors
     /// When the log cannot be read.
     pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimedOffset>, ReadError> {
-        let (segments, start_offset) = {
-            let view = self.0.read();
-            (view.segments_from(view.start_offset), view.start_offset)
-        };
-        for segment in segments {
-            if segment.latest_time()?.is_none_or(|latest| latest.timestamp_ms < timestamp_ms) {
+        for view in self.0.views_from(self.start_offset()) {
+            let segment = &view.segment;
+            let near = if segment.latest_time()?.is_some_and(|latest| latest.timestamp_ms >= timestamp_ms) {
+                // All batches up to this entry's are older.
+                let entry = segment.times.last_up_to(timestamp_ms.saturating_sub(1))?;
+                segment.offset_of(entry.filter(|entry| entry.timestamp_ms < timestamp_ms))?
+            } else if self.may_end_later(&view, timestamp_ms)? {
+                view.bounds.offsets.end.plus(-1)
+            } else {
                 continue;
-            }
-            // All batches before this entry's are older.
-            let entry = segment.times.last_up_to(timestamp_ms)?;
-            let relative_offset = entry.map_or(0, |entry| entry.relative_offset.into());
-            let near = segment.base_offset.plus(relative_offset);
-            let found = search(&segment, near, start_offset, |time| time >= timestamp_ms)?;
+            };
+            let found = self.search(&view, near, |time| time >= timestamp_ms)?;
             if found.is_some() {
                 return Ok(found);
             }
@@ -256,25 +337,30 @@ impl LogReader {
         Ok(None)
     }
 
+    /// Whether records from `timestamp_ms` on may be missing at the end of a segment whose batches are all older.
+    fn may_end_later(&self, view: &SegmentView, timestamp_ms: i64) -> Result<bool, FileError> {
+        let Some(next) = self.0.views_from(view.bounds.offsets.end).next() else { return Ok(true) };
+        Ok(next.segment.latest_time()?.is_none_or(|latest| latest.timestamp_ms >= timestamp_ms))
+    }
+
     /// The record with the latest time, the first if there are several.
     ///
     /// # Errors
     /// When the log cannot be read.
     pub fn latest_record(&self) -> Result<Option<TimedOffset>, ReadError> {
-        let (segments, start_offset) = {
-            let view = self.0.read();
-            (view.segments_from(view.start_offset), view.start_offset)
-        };
+        if let Some(damage) = self.damage().pop() {
+            return Err(damage.into());
+        }
         let mut latest = None;
-        for segment in segments {
-            if let Some(time) = segment.latest_time()?
+        for segment in self.0.views_from(self.start_offset()) {
+            if let Some(time) = segment.segment.latest_time()?
                 && latest.as_ref().is_none_or(|(_, known): &(_, i64)| time.timestamp_ms > *known)
             {
                 latest = Some((segment, time.timestamp_ms));
             }
         }
         let Some((segment, timestamp_ms)) = latest else { return Ok(None) };
-        search(&segment, segment.base_offset, start_offset, |time| time == timestamp_ms)
+        self.search(&segment, segment.bounds.offsets.start, |time| time == timestamp_ms)
     }
 
     /// The aborted transactions that have records from `from` up to `upto`.
@@ -286,45 +372,64 @@ impl LogReader {
         from: Offset,
         upto: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        let segments = self.0.read().segments_from(from);
-        let mut aborted = Vec::new();
-        for segment in segments {
-            for transaction in segment.transactions.read()? {
-                if transaction.last_offset >= from && transaction.first_offset < upto {
-                    aborted.push(transaction);
-                }
-                if transaction.last_stable_offset >= upto {
-                    return Ok(aborted);
+        Ok(aborted::between(&self.0, from, upto)?)
+    }
+
+    /// The first record whose time is `wanted`, in the batch at `near` or after it.
+    fn search(
+        &self,
+        view: &SegmentView,
+        near: Offset,
+        wanted: impl Fn(i64) -> bool,
+    ) -> Result<Option<TimedOffset>, ReadError> {
+        let start_offset = self.start_offset();
+        view.visit(&self.0, near.max(start_offset), |verified| {
+            let (_, batch) = verified?;
+            let leader_epoch = batch.header.leader_epoch;
+            // The latest time tells whether it is worth to inflate the batch.
+            if !batch.header.attributes.is_control() && wanted(batch.header.max_timestamp_ms) {
+                for record in batch.read_records(INFLATED_BYTES_MAX)? {
+                    let Record { offset, timestamp_ms, .. } = record?;
+                    if offset >= start_offset && wanted(timestamp_ms) {
+                        return Ok(ControlFlow::Break(TimedOffset { timestamp_ms, offset, leader_epoch }));
+                    }
                 }
             }
-        }
-        Ok(aborted)
+            Ok(ControlFlow::Continue(()))
+        })
     }
 }
 
-/// The first record from `start_offset` on whose time is `wanted`, in the batch at `near` or after it.
-fn search(
-    segment: &Segment,
-    near: Offset,
-    start_offset: Offset,
-    wanted: impl Fn(i64) -> bool,
-) -> Result<Option<TimedOffset>, ReadError> {
-    let Some(first) = segment.find(near.max(start_offset))? else { return Ok(None) };
-    for found in segment.scan(first.position)? {
-        let found = found?;
-        let header = found.header;
-        // The latest time tells whether it is worth to inflate the batch.
-        if header.attributes.is_control() || !wanted(header.max_timestamp_ms) {
-            continue;
-        }
-        for record in found.read(segment.log.get()?)?.read_records(INFLATED_BYTES_MAX)? {
-            let Record { offset, timestamp_ms, .. } = record?;
-            if offset >= start_offset && wanted(timestamp_ms) {
-                return Ok(Some(TimedOffset { timestamp_ms, offset, leader_epoch: header.leader_epoch }));
-            }
-        }
+/// Finds fresh batches by their headers alone; `None` if they are few enough to verify.
+fn find_unverified(
+    view: &SegmentView,
+    from: Offset,
+    max_bytes: usize,
+    upto: Offset,
+) -> Result<Option<Slice>, FileError> {
+    let (segment, size_bytes) = (&view.segment, view.bounds.size_bytes);
+    let near = segment.entry_up_to(from)?.map_or(0, |entry| entry.position.into());
+    if max_bytes.min(size_bytes.saturating_sub(near) as usize) <= ALWAYS_VERIFIED_BYTES {
+        return Ok(None);
     }
-    Ok(None)
+    let Some(first) = segment.find(from)?.filter(|first| first.header.base_offset <= from) else {
+        return Ok(None);
+    };
+    let end = if upto >= view.bounds.offsets.end {
+        Some(size_bytes)
+    } else {
+        segment.find(upto)?.map(|it| it.position)
+    };
+    Ok(end.map(|end| {
+        let available = end.min(size_bytes).saturating_sub(first.position) as usize;
+        Slice {
+            segment: Some(segment.clone()),
+            cuts: view.cuts,
+            position: first.position,
+            size_bytes: available.min(max_bytes.max(first.header.size_bytes())),
+            transactional_end: Some(upto),
+        }
+    }))
 }
 
 impl Slice {

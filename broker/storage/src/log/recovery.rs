@@ -1,332 +1,248 @@
-//! Finding out what a log holds: its end, its producers, and after an unclean stop, which of its batches are whole.
+//! Recovery finds a log's end and producers. It truncates a torn tail, and records any other hole as damage.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use wire::batch::{Batch, BatchError, BatchHeader, NO_TIMESTAMP, legacy};
-use wire::ids::{Offset, ProducerId};
+use wire::batch::{BatchError, NO_TIMESTAMP, legacy};
+use wire::ids::Offset;
 
-use super::append::marker;
+use super::damage::{Damage, DamageList};
+use super::epoch_rebuild::EpochRuns;
 use super::epochs::Epochs;
-use super::index::{OffsetEntry, TimeEntry};
-use super::io;
+use super::evidence::{EndEvidence, complete_batch_end};
+use super::indexer::Indexer;
+use super::io::{self, DiskFile};
 use super::names::Kind;
-use super::open::{LastStop, OpenError};
-use super::producers::Producers;
-use super::restore::holes_until;
+use super::open::{OpenError, Purpose};
+use super::replay::{State, replay};
 use super::roll::Tail;
-use super::scan::{Scan, WholeBatches};
 use super::segment::Segment;
-use super::transaction_index::AbortedTransaction;
-use super::transactions::Transactions;
-use super::{LogConfig, Origin};
+use super::walk::{Bounds, Entry, Fault, Hole, Walk};
+use super::{LogConfig, aborted};
 use crate::FileError;
 
 /// An old message up to this size is told from garbage, and not cut off.
 const LEGACY_BYTES_MAX: usize = 16 << 20;
 
-/// What is known of a log once it is open.
+/// The result of recovery.
 #[derive(Debug)]
 pub(super) struct Found {
+    /// The offset after the last intact batch. Damage may reach further.
     pub(super) end_offset: Offset,
     pub(super) tail: Tail,
     pub(super) state: State,
 }
 
-/// What follows from all batches up to some offset.
-#[derive(Debug, Default)]
-pub(super) struct State {
-    pub(super) producers: Producers,
-    pub(super) transactions: Transactions,
-    /// The snapshot that it was made from.
-    pub(super) snapshot: Option<Offset>,
+/// The recovery of one log.
+pub(super) struct Recovery<'a> {
+    pub(super) folder: &'a Path,
+    pub(super) config: &'a LogConfig,
+    pub(super) snapshots: &'a BTreeSet<Offset>,
+    pub(super) purpose: Purpose,
+    pub(super) evidence: EndEvidence,
+    /// Compaction explains gaps between segments up to this offset.
+    pub(super) gaps_until: Offset,
+    pub(super) damage: &'a mut DamageList,
+    pub(super) now_ms: i64,
 }
 
-impl State {
-    /// Takes in the next batch; returns the transaction that it aborts.
-    fn add(&mut self, batch: &Batch) -> Option<AbortedTransaction> {
-        if batch.header.producer_id == ProducerId::NONE {
-            return None;
-        }
-        let mut staged = self.producers.stage();
-        // What a leader took is taken again: nothing is refused, and an unreadable marker marks nothing.
-        let _ = staged.add(&batch.header, marker(batch).ok().flatten(), Origin::Replication);
-        let (changes, ended) = staged.finish();
-        changes.open_transactions().for_each(|first_offset| self.transactions.begin(first_offset));
-        self.producers.commit(changes);
-        ended.iter().filter_map(|ended| self.transactions.end(ended)).next()
-    }
+/// The meaning of a hole.
+enum Diagnosis {
+    /// No record is missing.
+    Harmless,
+    /// An unfinished write: the log ends here.
+    Torn,
+    /// The records up to this offset are damaged.
+    Damaged(Offset),
 }
 
-/// Finds a log's end and state; cuts off what is not whole.
-pub(super) fn examine(
-    folder: &Path,
-    segments: &mut Vec<Arc<Segment>>,
-    snapshots: &BTreeSet<Offset>,
-    epochs: &mut Epochs,
-    last_stop: LastStop,
-    config: &LogConfig,
-    now_ms: i64,
-) -> Result<Found, OpenError> {
-    let mut unchecked = segments.len().saturating_sub(1);
-    if last_stop.clean {
-        if let Some(active) = segments.last()
-            && let Some((tail, end_offset)) = inspect(active, config, now_ms)?
+impl Recovery<'_> {
+    /// Checks only the end of a log that was closed. `None` if it does not look like that.
+    pub(super) fn resume(&mut self, segments: &[Arc<Segment>]) -> Result<Option<Found>, FileError> {
+        let Some(active) = segments.last() else { return Ok(None) };
+        let (position, end_offset) = active.intact_end_before(Offset(i64::MAX))?;
+        let was_closed = end_offset == self.evidence.synced || self.snapshots.last() == Some(&end_offset);
+        if !was_closed
+            || position < active.size_bytes()
+            || self.evidence.lost_end(end_offset, false).is_some()
         {
-            let state = replay(folder, segments, snapshots, end_offset)?;
-            return Ok(Found { end_offset, tail, state });
+            return Ok(None);
         }
-    } else {
-        let after =
-            segments.partition_point(|segment| segment.base_offset <= last_stop.offsets.recovery_point);
-        unchecked = after.saturating_sub(1);
+        let tail = read_tail(active, self.config, self.now_ms)?;
+        let state = replay(self.folder, segments, self.snapshots, end_offset, self.damage)?;
+        Ok(Some(Found { end_offset, tail, state }))
     }
-    // What was synced and is missing was not taken by a power loss, but by compaction or with a deleted file.
-    let synced = last_stop.offsets.recovery_point.max(last_stop.offsets.first_dirty);
-    let known = synced.max(holes_until(folder)?);
-    recover(folder, segments, (unchecked, known), snapshots, epochs, config, now_ms)
-}
 
-/// Finds the end of a segment that was closed. `None` when it does not look like that.
-pub(super) fn inspect(
-    active: &Segment,
-    config: &LogConfig,
-    now_ms: i64,
-) -> Result<Option<(Tail, Offset)>, FileError> {
-    let mut tail = Tail::new(config, now_ms);
-    let mut end_offset = active.base_offset;
-    let size_bytes = active.size_bytes();
-    if size_bytes == 0 {
-        return Ok(Some((tail, end_offset)));
-    }
-    let entry = active.offsets.last()?;
-    tail.latest = active.times.last()?;
-    tail.indexed_timestamp_ms = tail.latest.map_or(NO_TIMESTAMP, |latest| latest.timestamp_ms);
-    let whole = active.log.with(|file| {
-        let from = entry.map_or(0, |entry| entry.position.into());
-        if from > 0
-            && let Some(first) = Scan::new(file, 0, size_bytes).next()
-        {
-            tail.first_timestamp_ms = Some(first?.header.max_timestamp_ms);
-        }
-        let mut scan = Scan::new(file, from, size_bytes);
-        let mut is_indexed = entry.is_none();
-        for found in scan.by_ref() {
-            let header = found?.header;
-            is_indexed |= entry.is_some_and(|e| e.relative_offset == active.relative(header.last_offset()));
-            if !is_indexed || header.base_offset < end_offset {
-                return Ok(false);
+    /// Checks every batch from the segment that holds `from` on.
+    pub(super) fn recover(
+        &mut self,
+        segments: &mut Vec<Arc<Segment>>,
+        from: Offset,
+        epochs: &mut Epochs,
+    ) -> Result<Found, OpenError> {
+        let first = segments.partition_point(|segment| segment.base_offset <= from).saturating_sub(1);
+        let (checked, mut rest) = segments.split_at(first);
+        let end_offset = rest.first().map_or(Offset(0), |segment| segment.base_offset);
+        let state = replay(self.folder, checked, self.snapshots, end_offset, self.damage)?;
+        let mut found = Found { end_offset, tail: Tail::new(self.config, self.now_ms), state };
+        let mut runs = EpochRuns::default();
+        while let Some((segment, later)) = rest.split_first() {
+            rest = later;
+            if !self.check(segment, later, &mut found, &mut runs)? {
+                break;
             }
-            end_offset = header.next_offset();
-            tail.add(active.base_offset, &header, 0, u64::MAX);
-        }
-        Ok(is_indexed && scan.stopped_by().is_none())
-    })?;
-    active.set_latest_time(tail.latest);
-    Ok(whole.then_some((tail, end_offset)))
-}
-
-/// The state at `end_offset`: from the latest snapshot before it, and the batches since.
-pub(super) fn replay(
-    folder: &Path,
-    segments: &[Arc<Segment>],
-    snapshots: &BTreeSet<Offset>,
-    end_offset: Offset,
-) -> Result<State, FileError> {
-    let mut state = State::default();
-    let mut from = Offset(0);
-    for &offset in snapshots.range(..=end_offset).rev() {
-        if let Some(producers) = Producers::load(folder, offset)? {
-            let open = producers.iter().filter_map(|(_, producer)| producer.transaction_start);
-            open.for_each(|first_offset| state.transactions.begin(first_offset));
-            state.producers = producers;
-            state.snapshot = Some(offset);
-            from = offset;
-            break;
-        }
-        tracing::warn!(folder = %folder.display(), %offset, "a producers' snapshot is damaged: an older one is taken");
-        io::remove(&Kind::Snapshot.path(folder, offset))?;
-    }
-    if from == end_offset {
-        return Ok(state);
-    }
-    let after = segments.partition_point(|segment| segment.base_offset <= from);
-    for segment in segments.iter().skip(after.saturating_sub(1)) {
-        let Some(first) = segment.find(from)? else { continue };
-        segment.log.with(|file| {
-            for found in Scan::new(file, first.position, segment.size_bytes()) {
-                let found = found?;
-                if found.header.base_offset >= end_offset {
-                    break;
-                }
-                if found.header.producer_id != ProducerId::NONE && found.header.base_offset >= from {
-                    state.add(&found.read(file)?);
-                }
+            // A snapshot behind damage knows the records that are missing.
+            let end =
+                later.first().map_or(found.end_offset.max(self.damage.end_offset()), |it| it.base_offset);
+            if self.damage.find(&(segment.base_offset..end)).is_some()
+                && let Some(state) = State::load(self.folder, end)?
+            {
+                found.state = state;
             }
-            Ok(())
-        })?;
-    }
-    Ok(state)
-}
-
-/// Checks every batch of `segments` from number `unchecked` on, and cuts the log at the first that is not whole. Holes before
-/// `known` are meant.
-fn recover(
-    folder: &Path,
-    segments: &mut Vec<Arc<Segment>>,
-    (unchecked, known): (usize, Offset),
-    snapshots: &BTreeSet<Offset>,
-    epochs: &mut Epochs,
-    config: &LogConfig,
-    now_ms: i64,
-) -> Result<Found, OpenError> {
-    let (checked, rest) = segments.split_at(unchecked);
-    let mut end_offset = rest.first().map_or(Offset(0), |segment| segment.base_offset);
-    let mut state = replay(folder, checked, snapshots, end_offset)?;
-    let mut tail = Tail::new(config, now_ms);
-    let mut kept = unchecked;
-    for (index, segment) in rest.iter().enumerate() {
-        if end_offset > segment.base_offset {
-            break;
         }
-        // A power loss took the end of the segment before. A log that went on behind the hole would let its followers, or
-        // itself as one, never get what was in it.
-        if !config.compact && end_offset < segment.base_offset && segment.base_offset > known {
-            break;
-        }
-        kept += 1;
-        if end_offset < segment.base_offset && !config.compact {
-            let (path, to) = (segment.log.path(), segment.base_offset);
-            tracing::warn!(path = %path.display(), from = %end_offset, %to, "records are missing before this segment");
-        }
-        let mut check = Check::new(segment, config, now_ms);
-        if let Some(next) = rest.get(index + 1) {
-            check.limit = next.base_offset;
-        }
-        let whole = check.run(&mut state, epochs)?;
-        (tail, end_offset) = (check.tail, check.next_offset);
-        if !whole {
-            break;
-        }
-    }
-    let removed = segments.split_off(kept);
-    for segment in removed.iter().rev() {
-        tracing::warn!(path = %segment.log.path().display(), "removed: the log ends before this segment");
-        for kind in Kind::SEGMENT {
-            io::remove(&kind.path(folder, segment.base_offset))?;
-        }
-    }
-    if !removed.is_empty() {
-        // Or another crash would bring them back among what is written from now on.
-        io::sync_folder(folder)?;
-    }
-    for &snapshot in snapshots.range(end_offset.plus(1)..) {
-        io::remove(&Kind::Snapshot.path(folder, snapshot))?;
-    }
-    Ok(Found { end_offset, tail, state })
-}
-
-/// The check of one segment.
-struct Check<'a> {
-    segment: &'a Segment,
-    interval_bytes: u64,
-    tail: Tail,
-    next_offset: Offset,
-    /// No batch of this segment reaches it.
-    limit: Offset,
-    offsets: Vec<OffsetEntry>,
-    times: Vec<TimeEntry>,
-}
-
-impl<'a> Check<'a> {
-    fn new(segment: &'a Segment, config: &LogConfig, now_ms: i64) -> Self {
-        Self {
-            segment,
-            interval_bytes: config.index_interval_bytes,
-            tail: Tail::new(config, now_ms),
-            next_offset: segment.base_offset,
-            limit: segment.base_offset.plus(i64::from(i32::MAX) + 1),
-            offsets: Vec::new(),
-            times: Vec::new(),
-        }
+        runs.apply(epochs);
+        let removed = segments.split_off(segments.len() - rest.len());
+        self.remove(&removed, found.end_offset.max(self.damage.end_offset()))?;
+        Ok(found)
     }
 
-    fn add(&mut self, header: &BatchHeader, position: u64) {
-        let (offset, time) = self.tail.add(self.segment.base_offset, header, position, self.interval_bytes);
-        self.offsets.extend(offset);
-        self.times.extend(time);
-        self.next_offset = header.next_offset();
+    /// Checks one segment and rewrites its indexes. False if the log ends in it with a torn tail.
+    fn check(
+        &mut self,
+        segment: &Segment,
+        later: &[Arc<Segment>],
+        found: &mut Found,
+        runs: &mut EpochRuns,
+    ) -> Result<bool, OpenError> {
+        let (file, base_offset) = (segment.log.get()?, segment.base_offset);
+        let bounds =
+            Bounds::new(base_offset, later.first().map(|next| next.base_offset), segment.size_bytes());
+        let bounds = Bounds { boundary: later.is_empty().then_some(self.evidence.synced), ..bounds };
+        let mut indexer = Indexer::new(base_offset, self.config, self.now_ms);
+        let (mut aborted, mut is_torn) = (Vec::new(), false);
+        found.end_offset = base_offset;
+        let mut walk = Walk::new(file, &bounds);
+        while !is_torn && let Some(entry) = walk.next().transpose()? {
+            match entry {
+                Entry::Batch(position, batch) => {
+                    aborted.extend(found.state.add(&batch));
+                    runs.add(&batch.header);
+                    indexer.add(&batch.header, position);
+                    found.end_offset = batch.header.next_offset();
+                }
+                Entry::Hole(hole) => is_torn = self.handle(segment, later, hole)?,
+            }
+        }
+        indexer.write(segment)?;
+        if self.damage.find(&bounds.offsets).is_some() {
+            aborted = aborted::merge(aborted, segment.transactions.read_file()?);
+            aborted.retain(|entry| entry.last_offset < found.end_offset.max(self.damage.end_offset()));
+        }
+        segment.transactions.rewrite(aborted)?;
+        segment.set_latest_time(indexer.tail.latest);
+        found.tail = indexer.tail;
+        Ok(!is_torn)
     }
 
-    /// Checks all batches and writes the indexes anew. False when the segment had to be cut.
-    fn run(&mut self, state: &mut State, epochs: &mut Epochs) -> Result<bool, OpenError> {
-        let segment = self.segment;
+    /// Records a hole as damage or truncates the segment at it. True in the latter case.
+    fn handle(
+        &mut self,
+        segment: &Segment,
+        later: &[Arc<Segment>],
+        mut hole: Hole,
+    ) -> Result<bool, OpenError> {
         let file = segment.log.get()?;
-        let size_bytes = file.size_bytes()?;
-        let mut batches = WholeBatches::new(file, size_bytes);
-        let mut aborted = Vec::new();
-        let mut reason = None;
-        let mut end = 0;
-        for found in batches.by_ref() {
-            let (position, batch) = found?;
-            let header = &batch.header;
-            if let Err(error) = batch.verify_crc() {
-                reason = Some(error.to_string());
-                break;
+        refuse_legacy(file, &hole)?;
+        match self.diagnose(segment, later, &hole)? {
+            Diagnosis::Harmless => Ok(false),
+            Diagnosis::Damaged(end) => {
+                hole.offsets.end = end;
+                self.damage.add(Damage::new(segment.log.path(), &hole).tainting());
+                Ok(false)
             }
-            // The CRC does not cover the offset.
-            let is_within = header.base_offset >= self.next_offset && header.next_offset() <= self.limit;
-            if !is_within || header.last_offset_delta < 0 {
-                let (found, from, limit) = (header.base_offset, self.next_offset, self.limit);
-                reason = Some(format!("a batch at offset {found}, where one from {from} to {limit} belongs"));
-                break;
+            Diagnosis::Torn => {
+                let (position, cut_bytes) = (hole.bytes.start, segment.size_bytes() - hole.bytes.start);
+                if cut_bytes > 0 {
+                    let (path, offset, reason) = (file.path().display(), hole.offsets.start, hole.fault);
+                    tracing::warn!(%path, position, %offset, cut_bytes, %reason, "truncating a torn, unsynced tail");
+                    file.truncate(position)?;
+                    segment.publish(position);
+                }
+                Ok(true)
             }
-            aborted.extend(state.add(&batch));
-            epochs.confirm(header.leader_epoch, header.base_offset, header.next_offset());
-            self.add(header, position);
-            end = position + batch.bytes.len() as u64;
         }
-        let reason = reason.or_else(|| batches.stopped_by().map(|error| error.to_string()));
-        if let Some(BatchError::Magic(magic)) = batches.stopped_by()
-            && legacy::take_batch(&mut file.read_at(end, LEGACY_BYTES_MAX)?.into(), LEGACY_BYTES_MAX).is_ok()
-        {
-            // Those that a log begins with were written anew.
-            let reason = format!("a message of format {magic} behind newer ones");
-            return Err(OpenError::damaged(file.path(), end, reason));
+    }
+
+    fn diagnose(
+        &self,
+        segment: &Segment,
+        later: &[Arc<Segment>],
+        hole: &Hole,
+    ) -> Result<Diagnosis, FileError> {
+        let ends_file = hole.bytes.end == segment.size_bytes();
+        if ends_file && later.is_empty() {
+            let mut end = self.evidence.lost_end(hole.offsets.start, !hole.bytes.is_empty());
+            if self.purpose == Purpose::Replica {
+                end = end.max(complete_batch_end(segment.log.get()?, hole)?);
+            }
+            return Ok(end.map_or(Diagnosis::Torn, Diagnosis::Damaged));
         }
-        if let Some(reason) = &reason {
-            let path = file.path().display();
-            let cut_bytes = size_bytes - end;
-            tracing::warn!(%path, position = end, cut_bytes, %reason, "the log is cut: what follows is no whole batch");
-            file.truncate(end)?;
+        let is_gap = hole.fault == Fault::Missing
+            && (self.config.compact || hole.offsets.end <= self.gaps_until)
+            && self.damage.find(&hole.offsets).is_none();
+        if hole.offsets.is_empty() || is_gap && !segment.is_indexed(hole)? {
+            return Ok(Diagnosis::Harmless);
         }
-        segment.publish(end);
-        // A segment that is no longer written has its latest time in the index; for the last one this is no harm.
-        self.times.extend(self.tail.time_entry());
-        segment.offsets.rewrite(&self.offsets)?;
-        segment.times.rewrite(&self.times)?;
-        segment.transactions.rewrite(&aborted)?;
-        segment.set_latest_time(self.tail.latest);
-        Ok(reason.is_none())
+        let is_unsynced = hole.offsets.start >= self.evidence.synced.max(self.evidence.damaged);
+        let is_tail = ends_file && later.iter().all(|segment| segment.size_bytes() == 0);
+        let is_torn = is_unsynced && (is_tail || self.purpose == Purpose::Copy);
+        Ok(if is_torn { Diagnosis::Torn } else { Diagnosis::Damaged(hole.offsets.end) })
+    }
+
+    /// Removes the segments and snapshots behind a torn tail.
+    fn remove(&self, segments: &[Arc<Segment>], end_offset: Offset) -> Result<(), FileError> {
+        for segment in segments.iter().rev() {
+            tracing::warn!(path = %segment.log.path().display(), "removed: the log ends before this segment");
+            // The indexes go first, because without their segment they would be evidence of a loss.
+            for kind in Kind::SEGMENT.into_iter().rev() {
+                io::remove(&kind.path(self.folder, segment.base_offset))?;
+            }
+        }
+        if !segments.is_empty() {
+            // Or another crash would bring them back among what is written from now on.
+            io::sync_folder(self.folder)?;
+        }
+        let mut snapshots = self.snapshots.range(end_offset.plus(1)..);
+        snapshots.try_for_each(|offset| io::remove(&Kind::Snapshot.path(self.folder, *offset)))
     }
 }
 
-/// Writes the indexes of a synced segment anew, from its headers.
-pub(super) fn rebuild_indexes(segment: &Segment, config: &LogConfig) -> Result<(), FileError> {
-    let path = segment.log.path();
-    tracing::warn!(path = %path.display(), "an index is missing or wrong, and is written anew");
-    let mut check = Check::new(segment, config, 0);
-    segment.log.with(|file| {
-        let mut scan = Scan::new(file, 0, segment.size_bytes());
-        for found in scan.by_ref() {
-            let found = found?;
-            check.add(&found.header, found.position);
-        }
-        Ok(())
-    })?;
-    check.times.extend(check.tail.time_entry());
-    segment.offsets.rewrite(&check.offsets)?;
-    segment.times.rewrite(&check.times)?;
+/// Old messages at the start of a log were converted. One behind newer batches is intact, and must not be dropped.
+fn refuse_legacy(file: &DiskFile, hole: &Hole) -> Result<(), OpenError> {
+    let position = hole.bytes.start;
+    if let Fault::Batch(BatchError::Magic(magic)) = hole.fault
+        && legacy::take_batch(&mut file.read_at(position, LEGACY_BYTES_MAX)?.into(), LEGACY_BYTES_MAX).is_ok()
+    {
+        return Err(OpenError::damaged(
+            file.path(),
+            position,
+            format!("a message of format {magic} behind newer ones"),
+        ));
+    }
     Ok(())
+}
+
+/// The writer's state for appending to `active`.
+pub(super) fn read_tail(active: &Segment, config: &LogConfig, now_ms: i64) -> Result<Tail, FileError> {
+    let mut tail = Tail::new(config, now_ms);
+    if active.size_bytes() > 0 {
+        let indexed_bytes = active.offsets.last()?.map_or(0, |entry| entry.position.into());
+        tail.unindexed_bytes = active.size_bytes().saturating_sub(indexed_bytes);
+        tail.indexed_timestamp_ms = active.times.last()?.map_or(NO_TIMESTAMP, |entry| entry.timestamp_ms);
+        tail.first_timestamp_ms = Some(active.first_ms()?.unwrap_or(NO_TIMESTAMP));
+        tail.latest = active.read_latest_time()?;
+    }
+    active.set_latest_time(tail.latest);
+    Ok(tail)
 }

@@ -13,19 +13,18 @@ use std::sync::Arc;
 use rustix::fs::{AtFlags, CWD, FallocateFlags};
 use wire::ids::{LeaderEpoch, Offset};
 
+use super::damage::Damage;
 use super::io::DiskFile;
-use super::names::{ASIDE, HOLES, Kind, LACKING};
+use super::names::{ASIDE, HOLES, Kind, PARTIAL};
 use super::open::OpenError;
 use super::presence::Identity;
-use super::scan::WholeBatches;
 use super::segment::Segment;
+use super::walk::{Bounds, Walk};
 use super::{Log, io, partition_metadata};
 use crate::FileError;
 
 /// What a piece of a file takes on the disk twice.
 const PIECE_BYTES: usize = 4 << 20;
-/// A name for a file that is not complete. Opening the log removes it.
-const PARTIAL: &str = ".restored.tmp";
 
 /// What became of a log whose files were deleted or replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,6 +55,7 @@ impl Log {
     /// When a file cannot be written or linked. What is back stays, and another attempt goes on from there.
     pub(crate) fn restore(&mut self, now_ms: i64) -> Result<Restored, OpenError> {
         let mut restored = Restored::default();
+        self.shared.write().begin_truncation();
         io::create_folder(&self.folder)?;
         let (segments, end_offset) = {
             let view = self.shared.read();
@@ -73,6 +73,8 @@ impl Log {
                 }
                 Fate::Gone if next_offset > segment.base_offset => {
                     restored.lost.push(segment.base_offset..next_offset);
+                    self.shared.report(Damage::missing(&self.folder, segment.base_offset..next_offset));
+                    DiskFile::create(segment.log.path())?;
                 }
                 Fate::Gone => {}
             }
@@ -82,10 +84,8 @@ impl Log {
             partition_metadata::save(&self.folder, topic_id)?;
         }
         self.shared.read().epochs.clone().save(&self.folder)?;
-        if let Some(lost) = restored.lost.first() {
-            // A broker that starts anew must not take the log for whole.
-            io::replace(&self.folder.join(LACKING), lost.start.to_string().as_bytes())?;
-        }
+        let damage = self.shared.read().current_damage();
+        damage.save(&self.folder)?;
         io::sync_folder(&self.folder)?;
         if let Some(offset) = changed_from {
             let mut view = self.shared.write();
@@ -101,17 +101,13 @@ impl Log {
         Ok(restored)
     }
 
-    /// From where on the log lacks records that it once had, as far as nobody has come to terms with it.
-    pub(crate) fn lacks_from(&self) -> Result<Option<Offset>, FileError> {
-        read_offset(&self.folder, LACKING)
-    }
-
-    /// The log has all records that it can have.
-    pub(crate) fn lacks_nothing(&self) -> Result<(), FileError> {
-        let end_offset = self.shared.read().end_offset;
-        io::replace(&self.folder.join(HOLES), end_offset.to_string().as_bytes())?;
-        io::remove(&self.folder.join(LACKING))?;
-        io::sync_folder(&self.folder)
+    /// Records that gaps between segments are intended up to `offset`, whatever the topic's settings become.
+    pub(super) fn allow_gaps_until(&self, offset: Offset) -> Result<(), FileError> {
+        if offset > self.shared.read().gaps_until {
+            io::unless_full(io::replace(&self.folder.join(HOLES), offset.to_string().as_bytes()))?;
+            self.shared.write().gaps_until = offset;
+        }
+        Ok(())
     }
 
     /// Goes on with the file that has the segment's name now, so that the space of the old one is free.
@@ -123,9 +119,10 @@ impl Log {
     }
 
     /// Offsets are never given twice, also when the last records are gone.
-    fn go_on_at(&mut self, end_offset: Offset, now_ms: i64) -> Result<(), FileError> {
+    pub(super) fn go_on_at(&mut self, end_offset: Offset, now_ms: i64) -> Result<(), FileError> {
         if self.shared.read().end_offset < end_offset {
             self.shared.write().end_offset = end_offset;
+            self.save_damage()?;
             self.roll(now_ms)?;
         }
         Ok(())
@@ -158,17 +155,9 @@ impl Log {
 }
 
 /// The offset that a file of the log says.
-fn read_offset(folder: &Path, name: &str) -> Result<Option<Offset>, FileError> {
+pub(super) fn read_offset(folder: &Path, name: &str) -> Result<Option<Offset>, FileError> {
     let found = io::read(&folder.join(name))?;
     Ok(found.map(|text| Offset(String::from_utf8_lossy(&text).trim().parse().unwrap_or(0))))
-}
-
-/// Up to where holes in a log are no news: nothing that a crash took lies before it.
-pub(super) fn holes_until(folder: &Path) -> Result<Offset, FileError> {
-    if read_offset(folder, LACKING)?.is_some() {
-        return Ok(Offset(i64::MAX));
-    }
-    Ok(read_offset(folder, HOLES)?.unwrap_or(Offset(0)))
 }
 
 /// Sees to it that the segment's file has its name. Another file that has the name keeps it only if its batches go
@@ -184,8 +173,8 @@ fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result
     }
     if named.is_some() {
         let stranger = DiskFile::open(path.clone())?;
-        let ours = Content::measure(open, segment.size_bytes())?;
-        let theirs = Content::measure(&stranger, stranger.size_bytes()?)?;
+        let ours = Content::measure(open, segment.base_offset, segment.size_bytes())?;
+        let theirs = Content::measure(&stranger, segment.base_offset, stranger.size_bytes()?)?;
         let is_whole = segment.moved_bytes() == 0;
         // Someone has copied it back.
         if is_whole && theirs == ours {
@@ -213,13 +202,11 @@ struct Content {
 }
 
 impl Content {
-    fn measure(file: &DiskFile, size_bytes: u64) -> Result<Self, FileError> {
+    fn measure(file: &DiskFile, base_offset: Offset, size_bytes: u64) -> Result<Self, FileError> {
         let mut content = Self { epoch: LeaderEpoch::NONE, end_offset: Offset(-1), digest: 0 };
-        for found in WholeBatches::new(file, size_bytes) {
-            let (_, batch) = found?;
-            if batch.verify_crc().is_err() || batch.header.base_offset < content.end_offset {
-                break;
-            }
+        let bounds = Bounds::new(base_offset, None, size_bytes);
+        let mut walk = Walk::new(file, &bounds);
+        while let Ok((_, batch)) = walk.take_intact()? {
             content.epoch = batch.header.leader_epoch;
             content.end_offset = batch.header.next_offset();
             content.digest = content.digest.rotate_left(7) ^ u64::from(batch.header.crc);

@@ -2,8 +2,9 @@
 
 use wire::ids::Offset;
 
-use super::Log;
+use super::names::EPOCHS;
 use super::segment::Segment;
+use super::{Log, io};
 use crate::FileError;
 
 /// What retention took from a log.
@@ -24,6 +25,17 @@ impl Log {
         view.start_offset = start_offset;
         self.epochs_changed |= view.epochs.advance_start(start_offset);
         start_offset
+    }
+
+    /// As [`set_start_offset`](Self::set_start_offset), and writes the epochs, which confirm the start after a crash.
+    pub(crate) fn save_start_offset(&mut self, offset: Offset) -> Result<Offset, FileError> {
+        let start_offset = self.set_start_offset(offset);
+        if let Err(error) = self.save_epochs() {
+            io::unless_full(Err(error))?;
+            // The old file would contradict the new start. A missing one is rebuilt.
+            io::remove(&self.folder.join(EPOCHS))?;
+        }
+        Ok(start_offset)
     }
 
     /// Moves the log's start past the segments that no setting keeps, committed or not. For a log in a full directory: it

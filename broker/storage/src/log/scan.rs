@@ -1,7 +1,6 @@
 //! Walks over a log file batch by batch.
 
-use bytes::Bytes;
-use wire::batch::{Batch, BatchError, BatchHeader, HEADER_BYTES};
+use wire::batch::{BatchError, BatchHeader, HEADER_BYTES};
 
 use super::io::DiskFile;
 use crate::FileError;
@@ -17,12 +16,6 @@ impl Scanned {
     /// The position after the batch.
     pub(super) const fn end(&self) -> u64 {
         self.position + self.header.size_bytes() as u64
-    }
-
-    /// Reads the whole batch.
-    pub(super) fn read(&self, file: &DiskFile) -> Result<Batch, FileError> {
-        let bytes = Bytes::from(file.read_at(self.position, self.header.size_bytes())?);
-        Ok(Batch { header: self.header, bytes })
     }
 }
 
@@ -42,11 +35,6 @@ pub(super) struct Scan<'a> {
 impl<'a> Scan<'a> {
     pub(super) const fn new(file: &'a DiskFile, position: u64, end: u64) -> Self {
         Self { file, position, end, window: Vec::new(), window_position: 0, stopped_by: None }
-    }
-
-    /// What lies at the end of the last whole batch, if it is not the end.
-    pub(super) const fn stopped_by(&self) -> Option<BatchError> {
-        self.stopped_by
     }
 
     fn header(&mut self) -> Result<Result<BatchHeader, BatchError>, FileError> {
@@ -86,67 +74,5 @@ impl Iterator for Scan<'_> {
         }
         self.position = found.end();
         Some(Ok(found))
-    }
-}
-
-/// What one read brings in, unless a batch is larger.
-const CHUNK_BYTES: usize = 1 << 20;
-
-/// Whole batches with their positions, from a file's start; ends as [`Scan`] does.
-#[derive(Debug)]
-pub(super) struct WholeBatches<'a> {
-    file: &'a DiskFile,
-    position: u64,
-    end: u64,
-    chunk: Bytes,
-    stopped_by: Option<BatchError>,
-}
-
-impl<'a> WholeBatches<'a> {
-    pub(super) const fn new(file: &'a DiskFile, end: u64) -> Self {
-        Self { file, position: 0, end, chunk: Bytes::new(), stopped_by: None }
-    }
-
-    /// Where the next batch begins.
-    pub(super) const fn position(&self) -> u64 {
-        self.position
-    }
-
-    /// What lies at the end of the last whole batch, if it is not the end.
-    pub(super) const fn stopped_by(&self) -> Option<BatchError> {
-        self.stopped_by
-    }
-}
-
-impl Iterator for WholeBatches<'_> {
-    type Item = Result<(u64, Batch), FileError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        while self.position < self.end && self.stopped_by.is_none() {
-            let needed_bytes = match Batch::split_from(&mut self.chunk) {
-                Ok(batch) => {
-                    let position = self.position;
-                    self.position += batch.bytes.len() as u64;
-                    return Some(Ok((position, batch)));
-                }
-                Err(BatchError::Incomplete { needed_bytes, .. }) => needed_bytes,
-                Err(error) => {
-                    self.stopped_by = Some(error);
-                    break;
-                }
-            };
-            let available = (self.end - self.position) as usize;
-            if needed_bytes <= available {
-                match self.file.read_at(self.position, needed_bytes.max(CHUNK_BYTES).min(available)) {
-                    Ok(chunk) => self.chunk = chunk.into(),
-                    Err(error) => return Some(Err(error)),
-                }
-            }
-            if self.chunk.len() < needed_bytes {
-                let present_bytes = available.min(needed_bytes);
-                self.stopped_by = Some(BatchError::Incomplete { needed_bytes, present_bytes });
-            }
-        }
-        None
     }
 }

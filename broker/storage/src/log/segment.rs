@@ -29,7 +29,8 @@ pub(super) struct Segment {
     cuts: AtomicU64,
     /// Held by whoever reads what was found; a cut waits for them.
     reading: RwLock<()>,
-    latest: Mutex<Option<TimeEntry>>,
+    /// The outer `None` stands for "not read yet".
+    latest: Mutex<Option<Option<TimeEntry>>>,
     /// How much of its records lies in another file by now, and no longer in this one: see [`restore`](super::restore).
     moved_bytes: AtomicU64,
 }
@@ -75,7 +76,7 @@ impl Segment {
                 log,
                 offsets,
                 times,
-                transactions: TransactionIndex::new(folder.clone(), base_offset, false),
+                transactions: TransactionIndex::empty(folder.clone(), base_offset),
                 size_bytes: AtomicU64::new(0),
                 cuts: AtomicU64::new(0),
                 reading: RwLock::new(()),
@@ -158,13 +159,13 @@ impl Segment {
     }
 
     /// The last index entry up to `offset` whose batch readers may see: a writer indexes a batch before it shows it.
-    fn entry_up_to(&self, offset: Offset) -> Result<Option<OffsetEntry>, FileError> {
+    pub(super) fn entry_up_to(&self, offset: Offset) -> Result<Option<OffsetEntry>, FileError> {
         let shown_bytes = self.size_bytes();
         let mut relative = offset.0.saturating_sub(self.base_offset.0);
         loop {
             match self.offsets.last_up_to(relative)? {
                 Some(entry) if u64::from(entry.position) >= shown_bytes => {
-                    relative = i64::from(entry.relative_offset) - 1;
+                    relative = relative.min(entry.relative_offset.into()) - 1;
                 }
                 entry => return Ok(entry),
             }
@@ -177,12 +178,12 @@ impl Segment {
 
     /// The latest time in the segment, with the offset that has it.
     pub(super) fn latest_time(&self) -> Result<Option<TimeEntry>, FileError> {
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-        if latest.is_none() {
-            // Rolling and closing leave it in the index.
-            *latest = self.times.last()?;
+        let latest = || self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = *latest() {
+            return Ok(known);
         }
-        Ok(*latest)
+        let read = self.read_latest_time()?;
+        Ok(*latest().get_or_insert(read))
     }
 
     /// The latest time of its records; where they have none, that of its last write.
@@ -200,7 +201,7 @@ impl Segment {
     }
 
     pub(super) fn set_latest_time(&self, time: Option<TimeEntry>) {
-        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = time;
+        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(time);
     }
 
     pub(super) fn moved_bytes(&self) -> u64 {

@@ -30,6 +30,10 @@ impl SegmentFile {
         Ok(this)
     }
 
+    pub(super) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
     pub(super) fn path(&self) -> PathBuf {
         self.kind.path(&self.folder, self.offset)
     }

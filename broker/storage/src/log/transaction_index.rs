@@ -2,13 +2,13 @@
 
 use std::io::IoSlice;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf as _, BufMut as _};
 use wire::ids::{Offset, ProducerId};
 
-use super::io::DiskFile;
+use super::io::{self, DiskFile};
 use super::names::Kind;
 use super::segment_file::SegmentFile;
 use crate::FileError;
@@ -26,7 +26,7 @@ pub struct AbortedTransaction {
     pub last_stable_offset: Offset,
 }
 
-const ENTRY_BYTES: usize = 34;
+pub(super) const ENTRY_BYTES: usize = 34;
 
 /// The file; a segment without aborted transactions has none.
 #[derive(Debug)]
@@ -34,12 +34,83 @@ pub(super) struct TransactionIndex {
     file: SegmentFile,
     /// Whether it is there: most are not, and every reader of committed records asks.
     exists: AtomicBool,
+    known: Mutex<Known>,
+}
+
+/// The entries that this process derived from batches. Readers use these, never the file.
+#[derive(Clone, Debug)]
+struct Known {
+    /// In the order of their markers.
+    entries: Vec<AbortedTransaction>,
+    /// Every abort marker from this offset on has its entry.
+    from: Offset,
+    /// No transaction that began before this offset ends in a later segment.
+    stable: Offset,
+}
+
+impl Known {
+    const NOTHING: Self = Self { entries: Vec::new(), from: Offset(i64::MAX), stable: Offset(0) };
 }
 
 impl TransactionIndex {
     pub(super) const fn new(folder: Arc<Path>, base_offset: Offset, exists: bool) -> Self {
         let file = SegmentFile::new(folder, base_offset, Kind::TransactionIndex);
-        Self { file, exists: AtomicBool::new(exists) }
+        Self { file, exists: AtomicBool::new(exists), known: Mutex::new(Known::NOTHING) }
+    }
+
+    /// The index of a new segment.
+    pub(super) fn empty(folder: Arc<Path>, base_offset: Offset) -> Self {
+        let index = Self::new(folder, base_offset, false);
+        index.track_from(base_offset);
+        index
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that the segment ends at `offset`, so that all later entries pass through [`append`](Self::append).
+    pub(super) fn track_from(&self, offset: Offset) {
+        let mut known = self.known();
+        known.from = known.from.min(offset);
+    }
+
+    pub(super) fn is_known_from(&self, offset: Offset) -> bool {
+        self.known().from <= offset
+    }
+
+    /// Has the entries derived again on their next use.
+    pub(super) fn invalidate(&self) {
+        self.known().from = Known::NOTHING.from;
+    }
+
+    /// Caches the entries `derived` from all batches before `end`, if those batches `are_current`.
+    pub(super) fn learn(
+        &self,
+        mut derived: Vec<AbortedTransaction>,
+        end: Offset,
+        stable: Offset,
+        are_current: impl FnOnce() -> bool,
+    ) {
+        let mut known = self.known();
+        if are_current() {
+            derived.retain(|entry| entry.last_offset < end);
+            derived.extend(known.entries.iter().filter(|entry| entry.last_offset >= end));
+            *known = Known { entries: derived, from: Offset(0), stable };
+        }
+    }
+
+    /// Adds the transactions with records from `from` up to `upto`. True if no later segment can have any.
+    pub(super) fn collect(&self, from: Offset, upto: Offset, found: &mut Vec<AbortedTransaction>) -> bool {
+        let known = self.known();
+        let first = known.entries.partition_point(|entry| entry.last_offset < from);
+        for entry in known.entries.iter().skip(first) {
+            found.extend((entry.first_offset < upto).then_some(entry));
+            if entry.last_stable_offset >= upto {
+                return true;
+            }
+        }
+        known.stable >= upto
     }
 
     /// The file, if there should be one.
@@ -52,24 +123,27 @@ impl TransactionIndex {
         if self.exists.load(Ordering::Acquire) { self.file.get().map(Some) } else { Ok(None) }
     }
 
-    /// All entries, in the order of their markers.
-    pub(super) fn read(&self) -> Result<Vec<AbortedTransaction>, FileError> {
-        let Some(file) = self.get()? else { return Ok(Vec::new()) };
-        let content = file.read_at(0, file.size_bytes()? as usize)?;
-        let read = |mut entry: &[u8]| {
-            let _version = entry.get_i16();
-            AbortedTransaction {
-                producer_id: ProducerId(entry.get_i64()),
-                first_offset: Offset(entry.get_i64()),
-                last_offset: Offset(entry.get_i64()),
-                last_stable_offset: Offset(entry.get_i64()),
-            }
-        };
-        Ok(content.chunks_exact(ENTRY_BYTES).map(read).collect())
+    /// The unverified entries of the file.
+    pub(super) fn read_file(&self) -> Result<Vec<AbortedTransaction>, FileError> {
+        Ok(decode(&self.content()?))
+    }
+
+    fn content(&self) -> Result<Vec<u8>, FileError> {
+        match self.get() {
+            Ok(Some(file)) => file.read_at(0, file.size_bytes()? as usize),
+            Err(error) if !io::is_not_found(&error) => Err(error),
+            _ => Ok(Vec::new()),
+        }
     }
 
     /// Adds transactions at the end; after an error [`truncate`](Self::truncate) makes the file whole again.
     pub(super) fn append(&self, transactions: &[AbortedTransaction]) -> Result<(), FileError> {
+        self.write(transactions)?;
+        self.known().entries.extend(transactions);
+        Ok(())
+    }
+
+    fn write(&self, transactions: &[AbortedTransaction]) -> Result<(), FileError> {
         if transactions.is_empty() {
             return Ok(());
         }
@@ -78,13 +152,28 @@ impl TransactionIndex {
         file.write_at(&mut [IoSlice::new(&encode(transactions))], file.size_bytes()?)
     }
 
-    /// Puts `transactions` in place of all, unless they are there already.
-    pub(super) fn rewrite(&self, transactions: &[AbortedTransaction]) -> Result<(), FileError> {
-        if self.read()? == transactions {
-            return self.keep(transactions.len());
+    /// Replaces all entries by those derived from the whole segment.
+    pub(super) fn rewrite(&self, entries: Vec<AbortedTransaction>) -> Result<(), FileError> {
+        *self.known() = Known { entries, from: Offset(0), stable: Offset(0) };
+        self.rebuild_file().map(drop)
+    }
+
+    /// Rewrites the file if all entries are known and it has others. True if so.
+    pub(super) fn rebuild_file(&self) -> Result<bool, FileError> {
+        let known = self.known().clone();
+        if known.from > Offset(0) || self.content()? == encode(&known.entries) {
+            return Ok(false);
         }
         self.keep(0)?;
-        self.append(transactions)
+        self.write(&known.entries).map(|()| true)
+    }
+
+    /// Takes over from the index of the same segment whose file was deleted.
+    pub(super) fn inherit(&self, old: &Self) -> Result<(), FileError> {
+        let stored = old.read_file()?;
+        *self.known() = old.known().clone();
+        self.keep(0)?;
+        self.write(&stored)
     }
 
     fn keep(&self, transactions: usize) -> Result<(), FileError> {
@@ -93,7 +182,12 @@ impl TransactionIndex {
 
     /// Keeps the transactions that ended before `end_offset`.
     pub(super) fn truncate(&self, end_offset: Offset) -> Result<(), FileError> {
-        let kept = self.read()?.iter().take_while(|entry| entry.last_offset < end_offset).count();
+        {
+            let mut known = self.known();
+            known.entries.retain(|entry| entry.last_offset < end_offset);
+            (known.from, known.stable) = (known.from.min(end_offset), Offset(0));
+        }
+        let kept = self.read_file()?.iter().take_while(|entry| entry.last_offset < end_offset).count();
         self.keep(kept)
     }
 
@@ -117,4 +211,18 @@ pub(super) fn encode(transactions: &[AbortedTransaction]) -> Vec<u8> {
         content.put_i64(transaction.last_stable_offset.0);
     }
     content
+}
+
+/// The transactions in a file's content.
+pub(super) fn decode(content: &[u8]) -> Vec<AbortedTransaction> {
+    let read = |mut entry: &[u8]| {
+        let _version = entry.get_i16();
+        AbortedTransaction {
+            producer_id: ProducerId(entry.get_i64()),
+            first_offset: Offset(entry.get_i64()),
+            last_offset: Offset(entry.get_i64()),
+            last_stable_offset: Offset(entry.get_i64()),
+        }
+    };
+    content.chunks_exact(ENTRY_BYTES).map(read).collect()
 }

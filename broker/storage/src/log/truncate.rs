@@ -5,8 +5,8 @@ use std::sync::Arc;
 use wire::ids::Offset;
 
 use super::epochs::Epochs;
+use super::listing::Listing;
 use super::names::{DELETED, Kind};
-use super::open::Listing;
 use super::producers::Producers;
 use super::roll::Tail;
 use super::segment::Segment;
@@ -38,6 +38,10 @@ impl Log {
     }
 
     fn cut(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
+        let segment = self.shared.read().segment_at(offset).0;
+        let (position, end_offset) = segment.intact_end_before(offset)?;
+        self.note_truncation(end_offset)?;
+        self.shared.write().begin_truncation();
         // Readers stop at the new end before the files do. The newest segment goes first: what is left has no hole.
         let dropped = self.shared.write().keep_up_to(offset);
         for segment in dropped.iter().rev() {
@@ -48,35 +52,23 @@ impl Log {
             io::sync_folder(&self.folder)?;
         }
         let active = self.shared.read().active.clone();
-        let position = active.find(offset)?.map_or(active.size_bytes(), |found| found.position);
         active.withdraw(position);
-        active.log.get()?.truncate(position)?;
-        let relative = active.relative(offset);
+        let relative = active.relative(end_offset);
         active.offsets.truncate_where(|entry| entry.relative_offset < relative)?;
         active.times.truncate_where(|entry| entry.relative_offset < relative)?;
-        active.transactions.truncate(offset)?;
+        active.transactions.truncate(end_offset)?;
+        let file = active.log.get()?;
+        file.truncate(position)?;
+        // Or a power loss could bring old batches back behind new ones, where recovery would keep them.
+        file.sync()?;
 
-        let mut inspected = recovery::inspect(&active, &self.config, now_ms)?;
-        if inspected.is_none() {
-            recovery::rebuild_indexes(&active, &self.config)?;
-            inspected = recovery::inspect(&active, &self.config, now_ms)?;
-        }
-        let Some((tail, end_offset)) = inspected else {
-            let reason = std::io::Error::other("what is left of it is no list of batches");
-            return Err(FileError::of("truncate", &active.log.path())(reason));
-        };
-        let listing = Listing::read(&self.folder)?;
-        for snapshot in listing.snapshots.iter().filter(|snapshot| **snapshot > end_offset) {
-            io::remove(&Kind::Snapshot.path(&self.folder, *snapshot))?;
-        }
-        let segments: Vec<_> = self.shared.read().segments().cloned().collect();
-        let state = recovery::replay(&self.folder, &segments, &listing.snapshots, end_offset)?;
-        self.tail = tail;
-        self.snapshot = state.snapshot;
-        self.producers = state.producers;
+        self.tail = recovery::read_tail(&active, &self.config, now_ms)?;
+        let transactions = self.reload_producers(end_offset, end_offset)?;
         let mut view = self.shared.write();
-        view.transactions = state.transactions;
+        view.transactions = transactions;
         self.epochs_changed |= view.end_at(end_offset);
+        drop(view);
+        self.save_damage()?;
         Ok(end_offset)
     }
 
@@ -105,6 +97,8 @@ impl Log {
             let view = self.shared.read();
             (view.older.clone(), view.active.clone())
         };
+        self.note_truncation(offset)?;
+        self.shared.write().begin_truncation();
         for segment in &older {
             self.discard(segment, now_ms)?;
         }
@@ -114,6 +108,9 @@ impl Log {
         }
         io::remove(&Kind::TransactionIndex.path(&self.folder, active.base_offset))?;
         active.withdraw(0);
+        // Indexes with entries but without their segment would be evidence of a loss.
+        active.offsets.truncate(0)?;
+        active.times.truncate(0)?;
         let log = Kind::Log.path(&self.folder, offset);
         if offset < active.base_offset {
             io::truncate(&Kind::Log.path(&self.folder, active.base_offset))?;
@@ -126,7 +123,7 @@ impl Log {
         for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
             let (from, to) = (kind.path(&self.folder, active.base_offset), kind.path(&self.folder, offset));
             let moved = if from == to { Ok(()) } else { io::rename(&from, &to) };
-            match moved.and_then(|()| io::truncate(&to)) {
+            match moved {
                 // A full disk may have had no room for it.
                 Err(error) if io::is_not_found(&error) => {}
                 result => result?,
@@ -136,8 +133,9 @@ impl Log {
         let segment = Arc::new(Segment::open(&self.folder, offset, false)?);
         self.snapshot = None;
         self.tail = Tail::new(&self.config, now_ms);
+        segment.transactions.track_from(offset);
         self.shared.write().restart(segment);
-        Ok(())
+        self.save_damage()
     }
 
     /// Renames a segment's files and the snapshot at its start: they wait for their removal.

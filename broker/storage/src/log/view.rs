@@ -1,10 +1,13 @@
 //! What the writer shows to readers.
 
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use wire::ids::Offset;
 
+use super::damage::{Damage, DamageList};
 use super::epochs::Epochs;
+use super::fresh::Fresh;
 use super::recent::Recent;
 use super::segment::Segment;
 use super::transactions::Transactions;
@@ -24,7 +27,13 @@ pub struct Offsets {
 
 /// The view behind its lock, which nobody holds while a disk works.
 #[derive(Debug)]
-pub(super) struct Shared(RwLock<View>);
+pub(super) struct Shared {
+    view: RwLock<View>,
+    /// Set when the damage changes, until the directory has announced that.
+    pub(super) has_damage_changed: AtomicBool,
+    /// The number of damaged ranges found since the log was opened.
+    pub(super) damage_count: AtomicU64,
+}
 
 #[derive(Debug)]
 pub(super) struct View {
@@ -41,25 +50,54 @@ pub(super) struct View {
     pub(super) epochs: Epochs,
     pub(super) transactions: Transactions,
     pub(super) recent: Recent,
+    pub(super) fresh: Fresh,
+    pub(super) damage: DamageList,
+    /// Whether the topic is compacted, or its settings are not known yet.
+    pub(super) may_be_compacted: bool,
+    /// Gaps between segments are intended up to this offset.
+    pub(super) gaps_until: Offset,
+    /// Counts truncations, so that a reader can tell a concurrent one from damage.
+    pub(super) generation: u64,
+    pub(super) is_truncating: bool,
 }
 
 impl Shared {
-    pub(super) const fn new(view: View) -> Self {
-        Self(RwLock::new(view))
+    pub(super) fn new(view: View) -> Self {
+        let damage_count = AtomicU64::new(view.damage.0.len() as u64);
+        Self { view: RwLock::new(view), has_damage_changed: AtomicBool::new(false), damage_count }
+    }
+
+    /// Registers damage and logs it if it is new. Returns it with the state of its repair.
+    pub(super) fn report(&self, damage: Damage) -> Damage {
+        if self.write().damage.add(damage.clone()) {
+            damage.log();
+            self.damage_count.fetch_add(1, Ordering::Relaxed);
+            self.note_damage_change();
+        }
+        self.read().damage.find(&damage.offsets).cloned().unwrap_or(damage)
+    }
+
+    pub(super) fn note_damage_change(&self) {
+        self.has_damage_changed.store(true, Ordering::Release);
     }
 
     pub(super) fn read(&self) -> RwLockReadGuard<'_, View> {
         // Nothing that holds the lock can panic half-way through a change.
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.view.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Shows what `other` does.
     pub(super) fn replace(&self, other: &Self) {
-        std::mem::swap(&mut *self.write(), &mut *other.write());
+        let (mut view, mut other) = (self.write(), other.write());
+        other.generation = view.generation + 1;
+        if view.damage != other.damage {
+            self.note_damage_change();
+        }
+        std::mem::swap(&mut *view, &mut *other);
     }
 
     pub(super) fn write(&self) -> RwLockWriteGuard<'_, View> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)
+        self.view.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -71,6 +109,18 @@ impl View {
             high_watermark: self.high_watermark,
             first_dirty: self.first_dirty,
         }
+    }
+
+    /// The damage that retention has not made irrelevant.
+    pub(super) fn current_damage(&self) -> DamageList {
+        self.damage.within(self.start_offset..self.end_offset)
+    }
+
+    /// Announces that files shrink before the offsets here reflect it.
+    pub(super) fn begin_truncation(&mut self) {
+        self.generation += 1;
+        self.is_truncating = true;
+        self.fresh = Fresh::default();
     }
 
     /// All segments.
@@ -134,6 +184,8 @@ impl View {
     /// Ends at `end_offset`. True when epochs went with the records.
     pub(super) fn end_at(&mut self, end_offset: Offset) -> bool {
         self.end_offset = end_offset;
+        self.is_truncating = false;
+        self.damage = self.current_damage();
         self.recent.clear();
         self.high_watermark = self.high_watermark.min(end_offset);
         self.start_offset = self.start_offset.min(end_offset);
@@ -145,6 +197,8 @@ impl View {
     /// Has nothing but an empty segment.
     pub(super) fn restart(&mut self, segment: Arc<Segment>) {
         let offset = segment.base_offset;
+        self.is_truncating = false;
+        self.damage = DamageList::default();
         self.older.clear();
         self.recent.clear();
         self.active = segment;

@@ -38,7 +38,7 @@ impl Compactor {
                 match std::panic::catch_unwind(compact) {
                     Ok(Outcome::Compacted) => self.directory.outdate_checkpoints(),
                     Ok(Outcome::Interrupted) => break,
-                    Ok(Outcome::Refused) | Err(_) => {
+                    Err(_) => {
                         refused.insert((log.topic_id(), log.topic_partition().clone()));
                     }
                 }
@@ -69,8 +69,9 @@ impl Compactor {
         let mut result = match self.write(place, compaction) {
             Ok(written) => written,
             Err(error) => {
-                tracing::error!(%partition, %error, "the log is not compacted until the next start");
-                return Outcome::Refused;
+                tracing::error!(%partition, %error, "the log is not compacted until it is repaired");
+                place.announce_damage();
+                return Outcome::Interrupted;
             }
         };
         let installed = place.with(place.log().as_mut(), Access::Append, |log| {
@@ -92,7 +93,9 @@ impl Compactor {
                 Some(Err(CompactionError::File(_))) if place.is_closed() => Ok(Ok(None)),
                 Some(Err(CompactionError::File(error))) => Err(error),
                 Some(Ok(compacted)) => Ok(Ok(Some(compacted))),
-                Some(Err(damaged @ CompactionError::Damaged { .. })) => Ok(Err(damaged)),
+                Some(Err(damaged @ (CompactionError::Damaged { .. } | CompactionError::Inconsistent(_)))) => {
+                    Ok(Err(damaged))
+                }
                 Some(Err(CompactionError::Stopped)) | None => Ok(Ok(None)),
             }
         };
@@ -105,8 +108,6 @@ enum Outcome {
     Compacted,
     /// It came to nothing this time.
     Interrupted,
-    /// It never will.
-    Refused,
 }
 
 #[cfg(test)]

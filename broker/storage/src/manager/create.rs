@@ -34,6 +34,9 @@ pub enum CreateError {
     /// The assigned directory is not one of this broker's, or could not be read at start-up.
     #[error("no log directory has the id {0}")]
     UnknownDirectory(DirectoryId),
+    /// The log exists, and its own files cannot be opened.
+    #[error("{0}")]
+    Unopenable(Arc<str>),
     /// Another task is making it now.
     #[error("the log is being made")]
     InProgress,
@@ -85,7 +88,8 @@ impl LogManager {
         }
         let _claim = claim.ok_or(CreateError::InProgress)?;
         if let Some(unopened) = self.logs.unopened_log(name) {
-            return Err(unopened.directory.unavailable().into());
+            let failure = unopened.failure.get().cloned().map(CreateError::Unopenable);
+            return Err(failure.unwrap_or_else(|| unopened.directory.unavailable().into()));
         }
         let directory = self.choose(placement)?;
         let _berth = Berth::take(&directory);

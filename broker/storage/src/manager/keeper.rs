@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use super::compactor::Compactor;
 use super::guard::Guard;
 use super::logs::Logs;
+use super::scrubber::Scrubber;
 use super::{checkpoints, delete, recover};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, Patience, State};
@@ -69,6 +70,12 @@ impl Keeper {
             };
             threads.push(named("compactor").spawn(|| compactor.run())?);
         }
+        let scrubber = Scrubber {
+            directory: Arc::clone(&directory),
+            logs: Arc::clone(&logs),
+            letters: Arc::clone(&letters),
+        };
+        threads.push(named("scrubber").spawn(|| scrubber.run())?);
         let guard = Guard {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),

@@ -1,8 +1,9 @@
 //! Opening the logs of one directory at start-up, several at a time.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use wire::ids::{BrokerEpoch, TopicPartition};
@@ -12,7 +13,6 @@ use super::folder::{Content, Folder};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, checkpoint, clean_stop};
 use crate::log::{LastStop, Log};
-use crate::partition::Condition;
 use crate::{FileError, LogConfig, PartitionLog};
 
 /// What a directory held.
@@ -25,6 +25,8 @@ pub(super) struct Loaded {
     pub(super) unopened: Vec<Unopened>,
     /// Folders of deleted logs.
     pub(super) deleted: Vec<PathBuf>,
+    /// The checkpointed offsets of partitions that have no directory.
+    pub(super) vanished: checkpoint::Checkpointed,
     /// The broker's epoch, if the directory was closed by the last stop.
     pub(super) broker_epoch: Option<BrokerEpoch>,
 }
@@ -36,6 +38,8 @@ pub(super) struct Unopened {
     pub(super) directory: Arc<LogDirectory>,
     pub(super) folder: PathBuf,
     pub(super) last_stop: LastStop,
+    /// The fault in its own files that keeps it offline until the next start.
+    pub(super) failure: Arc<OnceLock<Arc<str>>>,
     /// Whether it was deleted. Held while it is being opened or deleted.
     is_deleted: Arc<Mutex<bool>>,
 }
@@ -84,6 +88,7 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
         // Of logs that are gone. New ones of the same name must not be taken for them.
         directory.outdate_checkpoints();
     }
+    loaded.vanished = checkpointed;
     Ok((loaded, stop.is_some()))
 }
 
@@ -134,7 +139,7 @@ impl Unopened {
         folder: PathBuf,
         last_stop: LastStop,
     ) -> Self {
-        Self { partition, directory, folder, last_stop, is_deleted: Arc::default() }
+        Self { partition, directory, folder, last_stop, failure: Arc::default(), is_deleted: Arc::default() }
     }
 
     /// Keeps it from being opened, and waits for an attempt that is under way.
@@ -145,18 +150,26 @@ impl Unopened {
     /// Opens the log; `None` when its directory cannot do that now.
     pub(super) fn open(&self, defaults: &LogConfig) -> Option<PartitionLog> {
         let is_deleted = self.is_deleted.lock().unwrap_or_else(PoisonError::into_inner);
-        if *is_deleted {
+        if *is_deleted || self.failure.get().is_some() {
             return None;
         }
-        let open =
-            || Log::open(&self.folder, defaults.clone(), self.last_stop, now_ms()).map_err(FileError::from);
-        let log = self.directory.attempt(Access::Administer, open).ok()?;
-        let lacks_from = self.directory.attempt(Access::Administer, || log.lacks_from()).ok()?;
-        let log = PartitionLog::new(self.partition.clone(), Arc::clone(&self.directory), log, false);
-        if let Some(from) = lacks_from {
-            log.place().set_condition(Condition::Holed(from));
+        let log = self.directory.attempt(Access::Administer, || self.try_open(defaults)).ok()??;
+        Some(PartitionLog::new(self.partition.clone(), Arc::clone(&self.directory), log, false))
+    }
+
+    /// `None` after an error that concerns only this log's files, and says nothing about the disk.
+    fn try_open(&self, defaults: &LogConfig) -> Result<Option<Log>, FileError> {
+        use ErrorKind::{InvalidData, IsADirectory, PermissionDenied};
+        match Log::open_replica(&self.folder, defaults.clone(), self.last_stop, now_ms())
+            .map_err(FileError::from)
+        {
+            Err(error) if matches!(error.source.kind(), InvalidData | IsADirectory | PermissionDenied) => {
+                tracing::error!(partition = %self.partition, %error, "the replica is offline: its log cannot be opened");
+                self.failure.get_or_init(|| error.to_string().into());
+                Ok(None)
+            }
+            result => result.map(Some),
         }
-        Some(log)
     }
 
     /// Deletes it, with its files.

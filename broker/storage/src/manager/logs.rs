@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 use wire::ids::TopicPartition;
 
 use super::load::Unopened;
+use super::scrubber::Scrubbing;
 use super::strays::Strays;
 use crate::directory::LogDirectory;
+use crate::directory::checkpoint::Checkpointed;
 use crate::{LogConfig, PartitionLog};
 
 /// All logs of the broker, by partition.
@@ -15,6 +17,9 @@ use crate::{LogConfig, PartitionLog};
 pub(super) struct Logs {
     /// Those that serve.
     pub(super) current: Table,
+    pub(super) scrubbing: Scrubbing,
+    /// The checkpointed offsets of partitions that had no directory at start-up.
+    pub(super) vanished: Mutex<Checkpointed>,
     /// Copies in other directories that will take their place.
     pub(super) future: Table,
     /// Those that the metadata does not account for.

@@ -1,8 +1,10 @@
 //! All log directories of a broker and the partitions in them.
 
+mod check;
 mod checkpoints;
 mod compactor;
 mod create;
+mod damage;
 mod delete;
 mod folder;
 mod guard;
@@ -13,6 +15,7 @@ mod parallel;
 mod recover;
 mod relocate;
 mod restore;
+mod scrubber;
 mod start;
 mod stop;
 mod stray_admin;
@@ -29,6 +32,7 @@ use wire::ids::{BrokerEpoch, TopicPartition};
 
 use crate::directory::{LogDirectory, State, Statuses};
 use crate::{DirectoryStatus, PartitionLog};
+pub use check::check;
 use create::InProgress;
 pub use create::{CreateError, Placement};
 use keeper::Keeper;

@@ -86,8 +86,7 @@ fn restore_log(log: &PartitionLog) -> Option<Result<Restored, OpenError>> {
         Ok(restored) => {
             let (bytes, lost, put_aside) = (restored.bytes, &restored.lost, &restored.put_aside);
             tracing::info!(%partition, bytes, ?lost, ?put_aside, "restored a log's files");
-            let hole = restored.lost.first().map(|lost| lost.start);
-            place.set_condition(hole.map_or(Condition::Whole, Condition::Holed));
+            place.set_condition(Condition::Whole);
         }
         Err(error) => tracing::error!(%partition, %error, "a log's files could not be restored"),
     }

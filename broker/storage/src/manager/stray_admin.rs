@@ -99,7 +99,7 @@ impl LogManager {
     pub async fn stray_end(&self, stray: &Stray) -> Result<(Option<LeaderEpoch>, Offset), StrayError> {
         let open = |stray: &Stray| {
             let last_stop = LastStop { clean: false, offsets: stray.offsets };
-            let reader = Log::open(&stray.path, LogConfig::default(), last_stop, now_ms())?.reader();
+            let reader = Log::open_replica(&stray.path, LogConfig::default(), last_stop, now_ms())?.reader();
             Ok((reader.latest_epoch(), reader.end_offset()))
         };
         // A stray that cannot be opened is no reason to take its log directory offline.

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use wire::ids::{DirectoryId, Offset};
+use wire::ids::DirectoryId;
 
 use super::{Partition, PartitionError, PartitionLog};
 use crate::DirectoryUnavailable;
@@ -14,16 +14,13 @@ use crate::directory::{Access, State};
 /// |------------|--------------------------------------------|-------------------------------------------------------------|
 /// | `Whole`    | nothing                                    | leads and follows                                           |
 /// | `Detached` | files were deleted or replaced             | leaves the ISR; nothing is written until they are restored  |
-/// | `Holed`    | some of them could not be restored         | is out until it is known whether another one has the records |
-/// | `Behind`   | another one has, and they are copied anew  | follows, and may not lead before it has them                |
+/// | `Behind`   | it was truncated at its first damage       | follows, and may not lead before it has caught up           |
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Condition {
     #[default]
     Whole,
     /// Says which files.
     Detached(Arc<str>),
-    /// Says from where on records are missing.
-    Holed(Offset),
     Behind,
 }
 
@@ -77,7 +74,7 @@ impl PartitionLog {
         }
     }
 
-    /// The directory as the controller is to know it: a log that lacks records is in none, so that it cannot lead.
+    /// The directory as the controller is to know it: a log without its files is in none, so that it cannot lead.
     #[must_use]
     pub fn dependable_directory(&self) -> DirectoryId {
         let place = self.at();
@@ -87,41 +84,46 @@ impl PartitionLog {
         }
     }
 
-    /// Whether records were lost with files that nobody had open, and nobody has said yet what to do about it.
+    /// Whether the log has [damage](Self::damage).
     #[must_use]
     pub fn has_holes(&self) -> bool {
-        matches!(self.at().condition(), Condition::Holed(_))
+        !self.damage().is_empty()
     }
 
-    /// Another replica has what is missing: keeps what lies before it, and the rest is to be copied anew.
+    /// Truncates the log at its first damage, intact records behind it included. The broker never does this: it
+    /// [repairs](Self::begin_repair) the damage.
     ///
     /// # Errors
-    /// When the log cannot be cut.
+    /// When the log cannot be truncated.
     pub async fn drop_from_hole(&self) -> Result<(), PartitionError> {
-        let place = self.place();
-        let Condition::Holed(from) = place.condition() else { return Ok(()) };
-        self.truncate_to(from).await?;
-        place.set_condition(Condition::Behind);
+        let Some(first) = self.damage().into_iter().next() else { return Ok(()) };
+        self.truncate_to(first.offsets.start).await?;
+        self.at().set_condition(Condition::Behind);
         Ok(())
     }
 
-    /// Nobody else has what is missing: what is left is the log from now on.
+    /// Gives up all damaged records, without asking other replicas for them.
     ///
     /// # Errors
-    /// When that cannot be written down.
+    /// When a segment cannot be rewritten.
     pub async fn accept_holes(&self) -> Result<(), PartitionError> {
-        self.write(Access::Administer, |log| log.lacks_nothing()).await?;
-        self.at().set_condition(Condition::Whole);
+        for damage in self.damage() {
+            while let Some(mut repair) = self.begin_repair(damage.offsets.clone()).await? {
+                repair.drop_until(repair.wanted().end).await?;
+                repair.install().await?;
+            }
+        }
         Ok(())
     }
 
-    /// The log has all that is committed. One that had to copy it anew can lead again.
+    /// The log has all committed records again after [`drop_from_hole`](Self::drop_from_hole), and may lead.
     ///
     /// # Errors
-    /// When that cannot be written down.
+    /// When they cannot be synced.
     pub async fn caught_up(&self) -> Result<(), PartitionError> {
         if matches!(self.at().condition(), Condition::Behind) {
-            self.accept_holes().await?;
+            self.flush().await?;
+            self.at().set_condition(Condition::Whole);
             self.place().directory.announce();
         }
         Ok(())

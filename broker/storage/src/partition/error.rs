@@ -36,7 +36,9 @@ impl PartitionError {
             Self::Append(error) => error.response_error(),
             Self::Read(ReadError::OutOfRange { .. }) => ResponseError::OffsetOutOfRange,
             Self::Read(ReadError::Records(_)) => ResponseError::CorruptMessage,
-            Self::Read(ReadError::File(_)) => ResponseError::KafkaStorageError,
+            Self::Read(ReadError::Damaged(damage)) if damage.is_unrepairable => ResponseError::CorruptMessage,
+            // Clients retry this one, and find the records repaired or at another leader.
+            Self::Read(ReadError::File(_) | ReadError::Damaged(_)) => ResponseError::KafkaStorageError,
         }
     }
 }

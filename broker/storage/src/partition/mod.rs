@@ -7,6 +7,7 @@ mod place;
 mod queue;
 mod queued;
 mod records;
+mod repair;
 mod stall;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ pub(crate) use error::Trouble;
 pub(crate) use place::Partition;
 pub use queued::Queued;
 pub use records::{Records, StoredRecords};
+pub use repair::Repair;
 pub use transfer::{Piece, Transfer};
 
 use crate::clock::now_ms;
@@ -60,6 +62,9 @@ impl PartitionLog {
         log: Log,
         configured: bool,
     ) -> Self {
+        if !configured {
+            log.reader().assume_compacted();
+        }
         Self(Arc::new(Handle {
             name,
             topic_id: log.topic_id().unwrap_or_default().into(),
@@ -350,6 +355,22 @@ impl PartitionLog {
         self.read_with(move |reader| reader.aborted_transactions(from, upto)).await
     }
 
+    /// The aborted transactions among `records`, which were found from `from` up to `upto`.
+    ///
+    /// # Errors
+    /// When the log cannot be read.
+    pub async fn aborted_among(
+        &self,
+        records: &StoredRecords,
+        from: Offset,
+        upto: Offset,
+    ) -> Result<Vec<AbortedTransaction>, PartitionError> {
+        match records.transactional_end(upto) {
+            Some(end) => self.aborted_transactions(from, end).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
     /// The producers that the log knows.
     ///
     /// # Errors
@@ -386,7 +407,7 @@ impl PartitionLog {
     /// # Errors
     /// When its directory is offline.
     pub async fn set_start_offset(&self, offset: Offset) -> Result<Offset, PartitionError> {
-        let move_start = move |log: &mut Log| Ok::<_, Trouble>(log.set_start_offset(offset));
+        let move_start = move |log: &mut Log| log.save_start_offset(offset);
         let start_offset = self.write(Access::Administer, move_start).await?;
         self.at().directory.outdate_checkpoints();
         Ok(start_offset)

@@ -57,6 +57,7 @@ impl Partition {
     /// Lets go of the log; nothing is done with it any more.
     pub(crate) fn close(&self) -> Option<Log> {
         self.is_closed.store(true, Ordering::Release);
+        self.reader.retire();
         self.berth.lock().unwrap_or_else(PoisonError::into_inner).take();
         self.log().take()
     }
@@ -71,7 +72,7 @@ impl Partition {
     ) -> Result<T, PartitionError> {
         let log = log.ok_or(PartitionError::Closed)?;
         self.admit(access)?;
-        self.directory.attempt(access, || {
+        let result = self.directory.attempt(access, || {
             if !log.is_writable() {
                 log.reopen(now_ms())?;
             }
@@ -83,7 +84,16 @@ impl Partition {
                 },
                 sort,
             )
-        })?
+        });
+        self.announce_damage();
+        result?
+    }
+
+    /// Notifies the directory's watchers if damage was found or repaired.
+    pub(crate) fn announce_damage(&self) {
+        if self.reader.take_damage_change() {
+            self.directory.announce();
+        }
     }
 
     /// Syncs the log. Most of it is done while others may append.
@@ -102,7 +112,9 @@ impl Partition {
             Err(_) if self.is_closed() => Ok(Err(PartitionError::Closed)),
             result => sort(result),
         };
-        self.directory.attempt(Access::Administer, read)?
+        let result = self.directory.attempt(Access::Administer, read);
+        self.announce_damage();
+        result?
     }
 }
 

@@ -48,6 +48,19 @@ impl Default for StoredRecords {
 }
 
 impl StoredRecords {
+    /// An offset from which on none of the batches, which end by `upto`, is transactional; `None` if none is.
+    pub(super) fn transactional_end(&self, upto: Offset) -> Option<Offset> {
+        match self {
+            Self::Slice(slice, _) => slice.transactional_end,
+            // The tail cache splits batches into pieces.
+            Self::Read(pieces) if pieces.len() > 1 => Some(upto),
+            Self::Read(pieces) => {
+                let headers = Batches::new(pieces.first()?.clone()).flatten().map(|batch| batch.header);
+                headers.filter(|it| it.attributes.is_transactional()).last().map(|it| it.next_offset())
+            }
+        }
+    }
+
     /// Their size on the wire.
     #[must_use]
     pub fn size_bytes(&self) -> usize {

@@ -23,9 +23,9 @@ use wire::ids::Offset;
 
 use super::names::Kind;
 use super::roll::is_countable;
-use super::scan::WholeBatches;
 use super::segment::Segment;
-use super::{AbortedTransaction, Log, LogConfig};
+use super::view::Shared;
+use super::{AbortedTransaction, Damage, Log, LogConfig, aborted};
 use crate::FileError;
 use filter::{Filter, INFLATED_BYTES_MAX, LastOfProducers};
 use keys::Keys;
@@ -37,6 +37,7 @@ use transactions::Transactions;
 pub struct Compaction {
     folder: Arc<Path>,
     config: LogConfig,
+    shared: Arc<Shared>,
     /// From the log's first segment to the last that may be compacted.
     segments: Vec<Arc<Segment>>,
     /// Before it, every key is unique.
@@ -83,9 +84,21 @@ pub enum CompactionError {
         /// What is wrong.
         reason: BatchError,
     },
+    /// Records are missing or out of place.
+    #[error(transparent)]
+    Inconsistent(Damage),
     /// It was told to.
     #[error("the compaction was stopped")]
     Stopped,
+}
+
+impl From<Damage> for CompactionError {
+    fn from(damage: Damage) -> Self {
+        match damage.batch_error {
+            Some(reason) => Self::Damaged { path: damage.path, position: damage.position, reason },
+            None => Self::Inconsistent(damage),
+        }
+    }
 }
 
 impl Log {
@@ -122,16 +135,12 @@ impl Log {
             }
             segments.push(segment);
         }
-        if dirty_bytes == 0 {
+        if dirty_bytes == 0 || !self.reader().damage().is_empty() {
             return Ok(None);
         }
         let dirty_ratio = dirty_bytes as f64 / (clean_bytes + dirty_bytes) as f64;
         let overdue = oldest_dirty_ms
             .is_some_and(|oldest| now_ms.saturating_sub(oldest) > self.config.max_compaction_lag_ms);
-        let mut aborted = Vec::new();
-        for segment in &all {
-            aborted.extend(segment.transactions.read()?);
-        }
         Ok(Some(Compaction {
             folder: self.folder.clone(),
             config: self.config.clone(),
@@ -143,7 +152,8 @@ impl Log {
                 .iter()
                 .map(|(id, p)| (id, (p.epoch, p.last_offset())))
                 .collect(),
-            aborted,
+            aborted: Vec::new(),
+            shared: self.shared.clone(),
             now_ms,
             dirty_ratio,
             is_due: dirty_ratio > self.config.min_cleanable_dirty_ratio || overdue,
@@ -165,6 +175,7 @@ impl Log {
             swap::discard(&self.folder, compacted.groups.iter().map(|group| group.base_offset))?;
             return Ok(false);
         }
+        self.allow_gaps_until(compacted.end_offset)?;
         for group in &compacted.groups {
             self.replace(group, now_ms).inspect_err(|error| self.poison(error))?;
         }
@@ -209,6 +220,7 @@ impl Compaction {
     fn write(mut self, memory_bytes: usize, stop: &AtomicBool) -> Result<Compacted, CompactionError> {
         // Lowered where there is no room for all keys.
         let next_offset = self.end_offset;
+        self.aborted = aborted::between(&self.shared, Offset(0), next_offset)?;
         let keys = self.read_keys(memory_bytes, stop)?;
         let mut filter = Filter {
             keys: &keys,
@@ -223,7 +235,7 @@ impl Compaction {
             let Some(first) = group.first() else { continue };
             let mut output = Output::create(&self.folder, first.base_offset, &self.config)?;
             for segment in group {
-                let _: ControlFlow<()> = for_each_batch(segment, stop, |batch| {
+                let _: ControlFlow<()> = for_each_batch(&self.shared, segment, stop, |batch| {
                     let (batch, aborted) = filter.apply(batch);
                     batch.map_or(Ok(()), |batch| output.add(&batch, aborted))?;
                     Ok(ControlFlow::Continue(()))
@@ -241,7 +253,7 @@ impl Compaction {
         let mut transactions = Transactions::new(&self.aborted);
         let first = self.segments.partition_point(|segment| segment.base_offset <= self.first_dirty);
         for segment in self.segments.iter().skip(first.saturating_sub(1)) {
-            let full = for_each_batch(segment, stop, |batch| {
+            let full = for_each_batch(&self.shared, segment, stop, |batch| {
                 let header = &batch.header;
                 let is_clean = header.next_offset() <= self.first_dirty;
                 if is_clean || header.attributes.is_control() || transactions.is_aborted(header) {
@@ -266,26 +278,22 @@ impl Compaction {
 
 /// Does `work` with each batch of a segment, as long as it wants more. Ends with an error at the first that is not whole.
 fn for_each_batch<T>(
-    segment: &Segment,
+    shared: &Shared,
+    segment: &Arc<Segment>,
     stop: &AtomicBool,
     mut work: impl FnMut(&Batch) -> Result<ControlFlow<T>, CompactionError>,
 ) -> Result<ControlFlow<T>, CompactionError> {
-    let file = segment.log.get()?;
-    let damaged =
-        |position, reason| CompactionError::Damaged { path: file.path().to_owned(), position, reason };
-    let mut batches = WholeBatches::new(file, segment.size_bytes());
-    for found in batches.by_ref() {
-        if stop.load(Ordering::Relaxed) {
-            return Err(CompactionError::Stopped);
-        }
-        let (position, batch) = found?;
-        batch.verify_crc().map_err(|reason| damaged(position, reason))?;
-        if let ControlFlow::Break(found) = work(&batch)? {
-            return Ok(ControlFlow::Break(found));
-        }
+    let view = shared.read().view_at(segment.base_offset);
+    if !Arc::ptr_eq(&view.segment, segment) {
+        return Err(CompactionError::Stopped);
     }
-    let stopped_by = batches.stopped_by();
-    stopped_by.map_or(Ok(ControlFlow::Continue(())), |reason| Err(damaged(batches.position(), reason)))
+    let found = view.visit(shared, segment.base_offset, |verified| {
+        if stop.load(Ordering::Relaxed) { Err(CompactionError::Stopped) } else { work(&verified?.1) }
+    })?;
+    if view.is_truncated(&shared.read()) {
+        return Err(CompactionError::Stopped);
+    }
+    Ok(found.map_or(ControlFlow::Continue(()), ControlFlow::Break))
 }
 
 /// Neighbours that together are no larger than one segment may be; `next_offset` follows the last.

@@ -10,7 +10,7 @@ use wire::ids::Offset;
 use crate::FileError;
 use crate::log::io::{self, DiskFile, is_not_found};
 use crate::log::names::{CLEANED, Kind, SWAP};
-use crate::log::scan::Scan;
+use crate::log::walk::{Bounds, Entry, Walk};
 
 /// The indexes come first, and the log last: it makes the others count.
 const ORDER: [Kind; 4] = [Kind::TransactionIndex, Kind::TimeIndex, Kind::OffsetIndex, Kind::Log];
@@ -59,8 +59,10 @@ pub(in crate::log) fn finish_interrupted(folder: &Path, names: &[String]) -> Res
     for (base_offset, _) in logs {
         let file = DiskFile::open(Kind::Log.path_with(folder, base_offset, SWAP))?;
         let mut end_offset = base_offset.plus(1);
-        for found in Scan::new(&file, 0, file.size_bytes()?) {
-            end_offset = found?.header.next_offset();
+        for entry in Walk::new(&file, &Bounds::new(base_offset, None, file.size_bytes()?)) {
+            if let Entry::Batch(_, batch) = entry? {
+                end_offset = batch.header.next_offset();
+            }
         }
         let replaced = names.iter().filter_map(|name| Kind::parse(name));
         for (offset, kind) in replaced.filter(|(offset, _)| (base_offset..end_offset).contains(offset)) {

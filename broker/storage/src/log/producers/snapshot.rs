@@ -51,7 +51,7 @@ impl Producers {
         content
     }
 
-    fn decode(content: &[u8]) -> Option<Self> {
+    pub(in crate::log) fn decode(content: &[u8]) -> Option<Self> {
         let (mut prefix, mut entries) = content.split_at_checked(PREFIX_BYTES)?;
         if prefix.get_i16() != VERSION || prefix.get_u32() != crc_fast::crc32_iscsi(entries) {
             return None;

@@ -1,97 +1,333 @@
-use std::path::{Path, PathBuf};
+//! Each file of a log is damaged in each way. Every record is then served or reported, and a repair restores all.
 
-use wire::batch::Marker;
+use std::collections::BTreeMap;
+use std::fs;
+use std::ops::{ControlFlow, Range};
+
+use wire::batch::{HEADER_BYTES, Marker};
 use wire::ids::{ProducerEpoch, ProducerId};
 
 use super::model::transactional;
 use super::*;
+use crate::log::offline::{CheckReport, check_partition};
+
+type Files = BTreeMap<String, Vec<u8>>;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Damage {
-    Removed,
+enum Harm {
+    Missing,
     Empty,
-    Half,
+    Truncated,
     Flipped,
     Zeroed,
-    /// The same file of another log.
-    Swapped,
+    Older,
 }
-
-const DAMAGES: [Damage; 6] =
-    [Damage::Removed, Damage::Empty, Damage::Half, Damage::Flipped, Damage::Zeroed, Damage::Swapped];
 
 fn config() -> LogConfig {
     LogConfig { segment_bytes: 700, index_interval_bytes: 100, ..LogConfig::default() }
 }
 
-/// A log of some segments, with every kind of file.
-fn write(folder: &Path, batches: i64, values: &[&str]) -> (PathBuf, Vec<String>) {
-    let mut log = Log::create(folder, TOPIC, Offset(0), config(), NOW_MS).unwrap();
-    for i in 0..batches {
-        append(&mut log, values);
-        let bytes = transactional(1, i as i32, "aborted");
-        log.append_leader(bytes, EPOCH, Origin::Client, NOW_MS + i).unwrap();
-        let marker = Marker { committed: false, coordinator_epoch: 0 };
-        let marker = BatchBuilder::marker(ProducerId(1), ProducerEpoch(0), marker, NOW_MS + i);
-        log.append_leader(marker, EPOCH, Origin::Coordinator, NOW_MS + i).unwrap();
-    }
-    let found = records(&log, 0);
-    let folder = log.folder().to_owned();
-    log.close().unwrap();
-    (folder, found)
+fn files(folder: &Path) -> Files {
+    io::list(folder)
+        .unwrap()
+        .into_iter()
+        .map(|name| (name.clone(), fs::read(folder.join(name)).unwrap()))
+        .collect()
 }
 
-fn damage(path: &Path, other: &Path, damage: Damage) {
-    let mut content = std::fs::read(path).unwrap();
-    match damage {
-        Damage::Removed => return std::fs::remove_file(path).unwrap(),
-        Damage::Empty => content.clear(),
-        Damage::Half => content.truncate(content.len() / 2),
-        Damage::Flipped => {
-            let middle = content.len() / 2;
-            content.get_mut(middle).into_iter().for_each(|byte| *byte ^= 0x10);
+/// A healthy log of several segments and epochs, with every kind of file.
+pub(super) struct Original {
+    pub(super) log: Log,
+    /// The first version of each file.
+    older: Files,
+    _home: TempDir,
+}
+
+/// A copy of an [`Original`], to be damaged.
+pub(super) struct Replica {
+    pub(super) home: TempDir,
+    pub(super) last_stop: LastStop,
+}
+
+impl Original {
+    /// Each round has four offsets: two plain records, one in a transaction, and its marker. Odd rounds abort.
+    pub(super) fn new() -> Self {
+        let home = in_memory();
+        let (mut log, mut older) = (create(&home, config()), Files::new());
+        for round in 0..12 {
+            let (epoch, now_ms) = (LeaderEpoch(round / 4), NOW_MS + i64::from(round));
+            let marker = Marker { committed: round % 2 == 0, coordinator_epoch: 0 };
+            let marker = BatchBuilder::marker(ProducerId(1), ProducerEpoch(0), marker, now_ms);
+            log.append_leader(batch(&["a", "b"]), epoch, Origin::Client, now_ms).unwrap();
+            log.append_leader(transactional(1, round, "c"), epoch, Origin::Client, now_ms).unwrap();
+            log.append_leader(marker, epoch, Origin::Coordinator, now_ms).unwrap();
+            log.reader().set_high_watermark(log.flush().unwrap());
+            older = files(log.folder()).into_iter().chain(older).collect();
         }
-        Damage::Zeroed => content.fill(0),
-        Damage::Swapped => content = std::fs::read(other).unwrap_or_default(),
+        Self { log: reopen(log, true), older, _home: home }
     }
-    std::fs::write(path, content).unwrap();
+
+    pub(super) fn copy(&self) -> Replica {
+        let home = in_memory();
+        files(self.log.folder()).iter().for_each(|(name, it)| fs::write(home.path().join(name), it).unwrap());
+        Replica { home, last_stop: LastStop { clean: true, offsets: self.log.reader().offsets() } }
+    }
+
+    /// The offsets that `log` reports as damaged. It must serve all others exactly as the original does.
+    pub(super) fn unreadable(&self, log: &Log) -> Vec<i64> {
+        let end = self.log.reader().end_offset();
+        assert_eq!((log.reader().start_offset(), log.reader().end_offset()), (Offset(0), end));
+        let read = |log: &Log, at| log.reader().read(Offset(at), 1 << 20, end).map(|it| it.read().unwrap());
+        let is_damaged = |at: &i64| match read(log, *at) {
+            Err(ReadError::Damaged(damage)) if damage.offsets.contains(&Offset(*at)) => true,
+            found => {
+                let found = found.unwrap();
+                assert!(
+                    !found.is_empty() && read(&self.log, *at).unwrap().starts_with(&found),
+                    "offset {at}"
+                );
+                false
+            }
+        };
+        (0..end.0).filter(is_damaged).collect()
+    }
+
+    pub(super) fn assert_same(&self, log: &Log) {
+        assert_eq!((self.unreadable(log), log.reader().damage()), (vec![], vec![]));
+        let derived = |log: &Log| {
+            let (reader, end) = (log.reader(), log.reader().end_offset());
+            let epochs: Vec<_> = (0..end.0).map(|at| reader.epoch_at(Offset(at))).collect();
+            let times: Vec<_> = (0..13).map(|ms| reader.offset_for_timestamp(NOW_MS + ms).unwrap()).collect();
+            let producers: Vec<_> =
+                log.active_producers().map(|(_, it)| (it.last_sequence(), it.transaction_start)).collect();
+            (epochs, times, producers, reader.aborted_transactions(Offset(0), end).unwrap())
+        };
+        assert_eq!(derived(log), derived(&self.log));
+    }
+}
+
+impl Replica {
+    pub(super) fn open(&self) -> Log {
+        Log::open_replica(self.home.path(), config(), self.last_stop, NOW_MS).unwrap()
+    }
+
+    /// As after `kill -9` before the first checkpoint.
+    fn unsynced(self) -> Self {
+        fs::remove_file(Kind::Snapshot.path(self.home.path(), self.last_stop.offsets.recovery_point))
+            .unwrap();
+        Self { last_stop: LastStop::default(), ..self }
+    }
+
+    /// Edits the file that holds the batch at `offset`, given that batch's extent.
+    pub(super) fn edit(
+        &self,
+        original: &Original,
+        offset: i64,
+        edit: impl FnOnce(&mut Vec<u8>, Range<usize>),
+    ) {
+        let segment = original.log.shared.read().segment_at(Offset(offset)).0;
+        let found = segment.find(Offset(offset)).unwrap().unwrap();
+        let path = Kind::Log.path(self.home.path(), segment.base_offset);
+        let mut content = fs::read(&path).unwrap();
+        edit(&mut content, found.position as usize..found.end() as usize);
+        fs::write(path, content).unwrap();
+    }
+
+    pub(super) fn check(&self) -> CheckReport {
+        let (mut report, before) = (CheckReport::default(), files(self.home.path()));
+        check_partition(self.home.path(), self.last_stop, &mut report).unwrap();
+        assert_eq!(files(self.home.path()), before, "the check is read-only");
+        report
+    }
+
+    /// False if the file stays as it was.
+    fn harm(&self, original: &Original, name: &str, harm: Harm) -> bool {
+        let path = self.home.path().join(name);
+        let before = fs::read(&path).unwrap();
+        let (mut content, middle) = (before.clone(), before.len() / 2);
+        match harm {
+            Harm::Missing => return fs::remove_file(path).is_ok(),
+            Harm::Empty => content.clear(),
+            Harm::Truncated => content.truncate(middle),
+            Harm::Flipped => content.get_mut(middle).into_iter().for_each(|byte| *byte ^= 1),
+            Harm::Zeroed => content[..middle].fill(0),
+            Harm::Older => content = original.older.get(name).unwrap_or(&before).clone(),
+        }
+        fs::write(path, &content).unwrap();
+        content != before
+    }
+}
+
+pub(super) fn repair(log: &mut Log, source: &Log) -> Result<(), FileError> {
+    let (source, end) = (source.reader(), source.reader().end_offset());
+    for damage in log.reader().damage() {
+        while let Some(mut patch) = log.begin_patch(&damage.offsets, NOW_MS)? {
+            while !patch.wanted().is_empty() {
+                let from = patch.wanted().start;
+                match source.read(from, 200, end) {
+                    Err(ReadError::File(error)) => return Err(error),
+                    slice => patch.add(slice.unwrap().read()?, end)?,
+                }
+                assert!(patch.wanted().start > from, "{damage}");
+            }
+            patch.finish()?;
+            assert!(log.install_patch(&mut patch)?);
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn scrub(log: &mut Log) {
+    let mut offset = Offset(0);
+    while let Some(mut scrubbed) =
+        log.reader().scrub(offset, log.config(), |_| ControlFlow::Continue(())).unwrap()
+    {
+        log.rebuild_derived(&mut scrubbed).unwrap();
+        offset = scrubbed.end_offset();
+    }
 }
 
 #[test]
-fn damaged_files_are_repaired_or_named() {
-    let names = {
-        let folder = in_memory();
-        io::list(&write(&folder.path().join("t-0"), 8, &["a", "b"]).0).unwrap()
-    };
-    assert!(names.len() > 12, "{names:?}");
-    for name in &names {
-        for kind in DAMAGES {
-            for clean in [true, false] {
-                let case = format!("{name} {kind:?} {clean}");
-                let folder = in_memory();
-                let (path, expected) = write(&folder.path().join("t-0"), 8, &["a", "b"]);
-                let (other, _) = write(&folder.path().join("t-1"), 8, &["longer", "records"]);
-                damage(&path.join(name), &other.join(name), kind);
-                let last_stop = LastStop { clean, ..LastStop::default() };
-                let log = match Log::open(&path, config(), last_stop, NOW_MS) {
-                    Ok(log) => log,
-                    Err(OpenError::Damaged { path, .. }) => {
-                        assert!(path.ends_with(name), "{case}: {}", path.display());
-                        continue;
-                    }
-                    Err(error) => panic!("{case}: {error}"),
-                };
-                if name.ends_with(".log") && (clean || kind == Damage::Swapped) {
-                    // What was synced is trusted after a clean stop: clients see the CRC.
-                    continue;
-                }
-                let found = records(&log, log.reader().start_offset().0);
-                if name.ends_with(".log") {
-                    assert!(found.iter().all(|record| expected.contains(record)), "{case}: {found:?}");
-                } else {
-                    assert_eq!(found, expected, "{case}");
-                }
-            }
+fn every_damaged_file_is_rebuilt_or_reported_and_repaired() {
+    use Harm::*;
+    let original = Original::new();
+    assert_eq!(original.log.reader().aborted_transactions(Offset(0), Offset(48)).unwrap().len(), 6);
+    let mut names = files(original.log.folder());
+    names.remove(names::PARTITION_METADATA);
+    assert!(names.len() > 20, "{:?}", names.keys());
+    for (name, clean) in names.keys().flat_map(|name| [(name, true), (name, false)]) {
+        for harm in [Missing, Empty, Truncated, Flipped, Zeroed, Older] {
+            println!("{name} {harm:?} clean={clean}");
+            let mut replica = original.copy();
+            replica.last_stop.clean = clean;
+            let loses_records = replica.harm(&original, name, harm) && name.ends_with(".log");
+            assert_eq!(replica.check().damage.iter().any(|it| it.offsets.is_some()), loses_records);
+            let mut log = replica.open();
+            assert_eq!(!original.unreadable(&log).is_empty(), loses_records);
+            repair(&mut log, &original.log).unwrap();
+            original.assert_same(&log);
+            scrub(&mut log);
+            log.close().unwrap();
+            replica.last_stop.clean = true;
+            assert_eq!(replica.check().damage, []);
         }
     }
+}
+
+#[test]
+fn a_flipped_header_byte_costs_exactly_its_batch() {
+    let original = Original::new();
+    for (offsets, is_synced) in
+        [(0..2, true), (6..7, false), (11..12, true), (42..43, false), (47..48, true), (47..48, false)]
+    {
+        for byte in 0..=HEADER_BYTES {
+            // No later batch contradicts a higher epoch in the last one, nor, before a checkpoint, a higher offset.
+            if offsets.end == 48 && ((13..16).contains(&byte) || !is_synced && (5..8).contains(&byte)) {
+                continue;
+            }
+            println!("{offsets:?} byte {byte} synced={is_synced}");
+            let replica = if is_synced { original.copy() } else { original.copy().unsynced() };
+            replica.edit(&original, offsets.start, |content, batch| content[batch.start + byte] ^= 0x80);
+            let mut log = replica.open();
+            assert_eq!(original.unreadable(&log), offsets.clone().collect::<Vec<_>>());
+            repair(&mut log, &original.log).unwrap();
+            original.assert_same(&log);
+        }
+    }
+}
+
+#[test]
+fn only_an_unsynced_tail_is_truncated() {
+    let original = Original::new();
+    let tears: [fn(&mut Vec<u8>, Range<usize>); 3] = [
+        |content, batch| content.truncate(batch.end - 5),
+        |content, batch| content[batch.end - 30..].fill(0),
+        |content, batch| content[batch].fill(0xa5),
+    ];
+    for tear in tears {
+        let (synced, unsynced) = (original.copy(), original.copy().unsynced());
+        [&synced, &unsynced].iter().for_each(|replica| replica.edit(&original, 47, tear));
+        assert_eq!((unsynced.check().damage.len(), unsynced.check().notes.len()), (0, 1));
+        let reader = unsynced.open().reader();
+        assert_eq!((reader.end_offset(), reader.damage()), (Offset(47), vec![]));
+        drop(synced.open());
+        let without_checkpoints = Replica { last_stop: LastStop::default(), ..synced };
+        assert_eq!(original.unreadable(&without_checkpoints.open()), [47]);
+    }
+}
+
+#[test]
+fn a_batch_inside_a_torn_record_is_not_taken_for_one_of_the_log() {
+    let home = in_memory();
+    let mut log = create(&home, config());
+    let (mut inner, mut outer) = (BatchBuilder::new(Offset(5)), BatchBuilder::new(Offset(0)));
+    inner.append(NOW_MS, None, Some(b"payload"));
+    outer.append(NOW_MS, Some(&inner.build()), Some(b"torn here"));
+    log.append_leader(outer.build(), EPOCH, Origin::Client, NOW_MS).unwrap();
+    DiskFile::open(Kind::Log.path(log.folder(), Offset(0)))
+        .unwrap()
+        .truncate(log.reader().size_bytes() - 3)
+        .unwrap();
+    let log = Log::open_replica(log.folder(), config(), LastStop::default(), NOW_MS).unwrap();
+    assert_eq!(log.reader().end_offset(), Offset(0));
+}
+
+#[test]
+fn segments_that_are_gone_with_all_their_files_are_missed() {
+    let original = Original::new();
+    for segment in original.log.shared.read().segments_from(Offset(0)) {
+        let replica = original.copy();
+        for kind in Kind::SEGMENT.into_iter().chain([Kind::Snapshot]) {
+            io::remove(&kind.path(replica.home.path(), segment.base_offset)).unwrap();
+        }
+        let mut log = replica.open();
+        scrub(&mut log);
+        assert_eq!(log.reader().damage()[0].offsets.start, segment.base_offset);
+        let within = NOW_MS + segment.base_offset.0 / 4;
+        let found = log.reader().offset_for_timestamp(within);
+        assert!(matches!(found, Err(ReadError::Damaged(_))), "{found:?}");
+        repair(&mut log, &original.log).unwrap();
+        original.assert_same(&reopen(log, false));
+    }
+}
+
+#[test]
+fn a_wrong_checkpoint_or_time_index_neither_deletes_nor_invents_records() {
+    let original = Original::new();
+    let right = original.log.reader().offsets();
+    for (wrong, clean) in [0, 30, 948].into_iter().flat_map(|it| [(Offset(it), true), (Offset(it), false)]) {
+        for offsets in [
+            Offsets { start: wrong, ..right },
+            Offsets { recovery_point: wrong, ..right },
+            Offsets { high_watermark: wrong, ..right },
+            Offsets { first_dirty: wrong, ..right },
+        ] {
+            let replica = Replica { last_stop: LastStop { clean, offsets }, ..original.copy() };
+            fs::write(Kind::TimeIndex.path(replica.home.path(), Offset(0)), [0; 12]).unwrap();
+            let mut log = replica.open();
+            assert_eq!(log.reclaim(NOW_MS, false).unwrap().segments, 0);
+            original.assert_same(&log);
+        }
+    }
+}
+
+#[test]
+fn a_truncation_below_the_checkpoints_is_no_loss() {
+    let mut replica = Original::new().copy();
+    replica.open().truncate_to(Offset(20), NOW_MS).unwrap();
+    replica.last_stop.clean = false;
+    let reader = replica.open().reader();
+    assert_eq!((reader.end_offset(), reader.damage()), (Offset(20), vec![]));
+}
+
+#[test]
+fn opening_keeps_foreign_files_and_a_half_restored_segment() {
+    let original = Original::new();
+    let replica = original.copy();
+    let (folder, notes) = (replica.home.path(), replica.home.path().join("notes.tmp"));
+    fs::write(&notes, "an operator's").unwrap();
+    fs::rename(Kind::Log.path(folder, Offset(0)), Kind::Log.path_with(folder, Offset(0), names::PARTIAL))
+        .unwrap();
+    original.assert_same(&replica.open());
+    assert!(notes.exists());
 }

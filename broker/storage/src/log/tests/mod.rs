@@ -6,6 +6,7 @@ mod concurrency;
 mod damage;
 mod faults;
 mod model;
+mod repair;
 mod restore;
 mod upgrade;
 mod validation;

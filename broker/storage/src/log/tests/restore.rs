@@ -138,6 +138,10 @@ fn what_nobody_had_open_is_named_and_the_rest_is_served() {
         !gone.iter().any(|gone| gone.contains(&offset))
     };
     let left: Vec<_> = expected.iter().filter(is_left).cloned().collect();
+    let damaged: Vec<_> =
+        log.reader().damage().iter().map(|it| it.offsets.start.0..it.offsets.end.0).collect();
+    assert_eq!(damaged, gone);
+    super::repair::drop_damaged(&mut log);
     check(log, left);
 }
 

@@ -1,0 +1,185 @@
+//! The damaged offset ranges of a log. `plimsoll.damage` keeps them across restarts.
+
+use std::fmt::Write as _;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use wire::batch::BatchError;
+use wire::ids::Offset;
+
+use super::names::{DAMAGE, Kind};
+use super::walk::{Fault, Hole};
+use super::{Log, io};
+use crate::FileError;
+
+const VERSION: &str = "0";
+
+/// A range of offsets whose records are unreadable or missing in this replica.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "offsets {} to {} are damaged in {} at byte {position}: {reason}",
+    offsets.start, offsets.end.plus(-1), path.display()
+)]
+pub struct Damage {
+    /// The segment file.
+    pub path: PathBuf,
+    /// The first unusable byte.
+    pub position: u64,
+    /// The affected offsets.
+    pub offsets: Range<Offset>,
+    /// The check that failed.
+    pub reason: String,
+    /// That check, if it was one of a single batch.
+    pub(super) batch_error: Option<BatchError>,
+    /// Whether the last attempt at a repair found no replica with these records.
+    pub is_unrepairable: bool,
+    /// Whether the producer state was computed without these records, and must be recomputed after a repair.
+    pub(super) taints_producers: bool,
+}
+
+impl Damage {
+    pub(super) fn new(path: PathBuf, hole: &Hole) -> Self {
+        let (position, offsets, reason) = (hole.bytes.start, hole.offsets.clone(), hole.fault.to_string());
+        let batch_error = if let Fault::Batch(error) = hole.fault { Some(error) } else { None };
+        Self { path, position, offsets, reason, batch_error, is_unrepairable: false, taints_producers: false }
+    }
+
+    /// The loss of the whole segment that held `offsets`.
+    pub(super) fn missing(folder: &Path, offsets: Range<Offset>) -> Self {
+        let path = Kind::Log.path(folder, offsets.start);
+        Self::new(path, &Hole { bytes: 0..0, offsets, fault: Fault::Missing }).tainting()
+    }
+
+    pub(super) fn tainting(self) -> Self {
+        Self { taints_producers: true, ..self }
+    }
+
+    pub(super) fn log(&self) {
+        tracing::error!(
+            path = %self.path.display(), position = self.position, first_offset = %self.offsets.start,
+            last_offset = %self.offsets.end.plus(-1), reason = self.reason,
+            "damaged records: they are not served until they are repaired from another replica"
+        );
+    }
+
+    fn parse(folder: &Path, line: &str) -> Option<Self> {
+        let mut fields = line.splitn(6, ' ');
+        Some(Self {
+            offsets: Offset(fields.next()?.parse().ok()?)..Offset(fields.next()?.parse().ok()?),
+            path: folder.join(fields.next()?),
+            position: fields.next()?.parse().ok()?,
+            taints_producers: fields.next()?.parse().ok()?,
+            reason: fields.next()?.to_owned(),
+            batch_error: None,
+            is_unrepairable: false,
+        })
+    }
+}
+
+pub(super) fn overlap(a: &Range<Offset>, b: &Range<Offset>) -> bool {
+    a.start.max(b.start) < a.end.min(b.end)
+}
+
+/// Disjoint damaged ranges, ordered by offset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct DamageList(pub(super) Vec<Damage>);
+
+impl DamageList {
+    pub(super) fn find(&self, offsets: &Range<Offset>) -> Option<&Damage> {
+        self.0.iter().find(|damage| overlap(&damage.offsets, offsets))
+    }
+
+    /// Merges `damage` with the ranges that it overlaps. True if it adds offsets.
+    pub(super) fn add(&mut self, mut damage: Damage) -> bool {
+        let offsets = damage.offsets.clone();
+        let mut is_new = true;
+        for known in self.0.extract_if(.., |known| overlap(&known.offsets, &offsets)) {
+            damage.offsets.start = damage.offsets.start.min(known.offsets.start);
+            damage.offsets.end = damage.offsets.end.max(known.offsets.end);
+            damage.taints_producers |= known.taints_producers;
+            is_new = damage.offsets != known.offsets;
+            damage.is_unrepairable = known.is_unrepairable && !is_new;
+        }
+        let at = self.0.partition_point(|known| known.offsets.start < damage.offsets.start);
+        self.0.insert(at, damage);
+        is_new
+    }
+
+    /// The damage that lies within `offsets`.
+    pub(super) fn within(&self, offsets: Range<Offset>) -> Self {
+        let clip = |damage: &Damage| Damage {
+            offsets: damage.offsets.start.max(offsets.start)..damage.offsets.end.min(offsets.end),
+            ..damage.clone()
+        };
+        Self(self.0.iter().filter(|damage| overlap(&damage.offsets, &offsets)).map(clip).collect())
+    }
+
+    pub(super) fn end_offset(&self) -> Offset {
+        self.0.last().map_or(Offset(0), |damage| damage.offsets.end)
+    }
+
+    /// An unreadable list is rebuilt: readers and the scrubber find the damage again.
+    pub(super) fn load(folder: &Path) -> Result<Self, FileError> {
+        let path = folder.join(DAMAGE);
+        let Some(content) = io::read(&path)? else { return Ok(Self::default()) };
+        Ok(Self::parse(folder, &String::from_utf8_lossy(&content)).unwrap_or_else(|| {
+            tracing::warn!(path = %path.display(), "the list of damaged ranges is unreadable and is rebuilt");
+            Self::default()
+        }))
+    }
+
+    fn parse(folder: &Path, content: &str) -> Option<Self> {
+        let (_, lines) = content.split_once('\n').filter(|(first, lines)| *first == heading(lines))?;
+        lines.lines().map(|line| Damage::parse(folder, line)).collect::<Option<_>>().map(Self)
+    }
+
+    pub(super) fn save(&self, folder: &Path) -> Result<(), FileError> {
+        let path = folder.join(DAMAGE);
+        if self.0.is_empty() {
+            return io::remove(&path).and_then(|()| io::sync_folder(folder));
+        }
+        let mut lines = String::new();
+        for Damage { path, position, offsets: Range { start, end }, reason, taints_producers, .. } in &self.0
+        {
+            let name = path.file_name().unwrap_or_default().display();
+            // Writing to a String cannot fail.
+            let _ = writeln!(lines, "{start} {end} {name} {position} {taints_producers} {reason}");
+        }
+        io::replace(&path, format!("{}\n{lines}", heading(&lines)).as_bytes())
+    }
+}
+
+/// The file's first line: the format version and the CRC of the rest.
+fn heading(lines: &str) -> String {
+    format!("{VERSION} {:08x}", crc_fast::crc32_iscsi(lines.as_bytes()))
+}
+
+impl Log {
+    /// Writes the list of damaged ranges if it changed. A full disk postpones that.
+    pub(super) fn save_damage(&mut self) -> Result<(), FileError> {
+        let damage = self.shared.read().current_damage();
+        if damage != self.saved_damage {
+            match damage.save(&self.folder) {
+                Ok(()) => self.saved_damage = damage,
+                result => io::unless_full(result)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Records that this empty log replaces one that held `offsets` and is gone.
+    pub(crate) fn declare_lost(&mut self, offsets: Range<Offset>, now_ms: i64) -> Result<(), FileError> {
+        if self.shared.read().end_offset > Offset(0) {
+            return Ok(());
+        }
+        self.restart_at(offsets.start, now_ms)?;
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let reason = "the partition's directory is missing".to_owned();
+        self.shared.report(Damage { reason, ..Damage::missing(&self.folder, offsets.clone()) });
+        self.go_on_at(offsets.end, now_ms)?;
+        self.reader().set_high_watermark(offsets.end);
+        self.flush().map(drop)
+    }
+}

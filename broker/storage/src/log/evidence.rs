@@ -1,0 +1,123 @@
+//! Evidence of the offsets that a log once held. It tells lost records from a torn tail. The checkpoints have no
+//! checksum, so none of them alone makes records count as lost or as deleted.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use wire::batch::{BatchHeader, HEADER_BYTES, LENGTH_PREFIX_BYTES};
+use wire::ids::Offset;
+
+use super::epochs::Epochs;
+use super::io::{self, DiskFile};
+use super::names::TRUNCATED;
+use super::restore::read_offset;
+use super::walk::{Hole, MAGIC, MAGIC_AT};
+use super::window::Window;
+use super::{LastStop, Log};
+use crate::FileError;
+
+/// A power loss leaves unwritten blocks as zeros. Records themselves rarely end with this many.
+const ZEROS_MIN: usize = 16;
+
+/// The witnesses of a log's end.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EndEvidence {
+    /// No crash tears what lies before this offset.
+    pub(super) synced: Offset,
+    /// The highest offset that a second file vouches for.
+    witnessed: Offset,
+    /// The end of damage that was found earlier.
+    pub(super) damaged: Offset,
+}
+
+impl EndEvidence {
+    pub(super) fn read(
+        folder: &Path,
+        last_stop: LastStop,
+        snapshots: &BTreeSet<Offset>,
+        damaged: Offset,
+    ) -> Result<Self, FileError> {
+        let snapshot = snapshots.last().copied().unwrap_or_default();
+        let truncated = if last_stop.clean { None } else { read_offset(folder, TRUNCATED)? };
+        let synced = last_stop.offsets.recovery_point.min(truncated.unwrap_or(Offset(i64::MAX)));
+        Ok(Self { synced, witnessed: snapshot.max(last_stop.offsets.high_watermark), damaged })
+    }
+
+    /// The end that the log had, if that is later than the `end` of its intact batches.
+    pub(super) fn lost_end(&self, end: Offset, has_garbage: bool) -> Option<Offset> {
+        let synced = if has_garbage || self.witnessed > end { self.synced } else { end };
+        Some(synced.max(self.damaged)).filter(|lost| *lost > end)
+    }
+}
+
+/// The offset after the batch at the start of a final `hole`, if that batch was written completely: it is then
+/// damaged, not torn.
+pub(super) fn complete_batch_end(file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
+    let mut window = Window::new(file, hole.bytes.end);
+    let stored = window.get(hole.bytes.start, HEADER_BYTES)?;
+    let Some(mut bytes) = stored.first_chunk::<HEADER_BYTES>().copied() else { return Ok(None) };
+    let length = (hole.bytes.end - hole.bytes.start) as usize - LENGTH_PREFIX_BYTES;
+    bytes[8..LENGTH_PREFIX_BYTES].copy_from_slice(&(length as i32).to_be_bytes());
+    bytes[MAGIC_AT] = MAGIC;
+    let Ok(header) = BatchHeader::parse(&bytes) else { return Ok(None) };
+    let end = |header: BatchHeader| {
+        (header.last_offset_delta >= 0)
+            .then(|| hole.offsets.start.plus(i64::from(header.last_offset_delta) + 1))
+    };
+    // An interrupted reuse of a segment file leaves batches from before its base offset.
+    if hole.bytes.start == 0 && (Offset(0)..hole.offsets.start).contains(&header.base_offset) {
+        return Ok(None);
+    }
+    for guess in [header, BatchHeader { last_offset_delta: header.record_count.saturating_sub(1), ..header }]
+    {
+        if window.crc(&guess, hole.bytes.clone())? == header.crc {
+            return Ok(end(guess));
+        }
+    }
+    let is_complete = *stored == bytes
+        && header.base_offset == hole.offsets.start
+        && window.get(hole.bytes.end - ZEROS_MIN as u64, ZEROS_MIN)?.iter().any(|byte| *byte != 0);
+    Ok(end(header).filter(|_| is_complete))
+}
+
+/// The checkpointed log start offset, as far as the first leader epoch, which moves with it, confirms it.
+pub(super) fn confirmed_start(folder: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Offset {
+    let claimed = last_stop.offsets.start;
+    let committed = Some(claimed).filter(|claimed| *claimed <= last_stop.offsets.high_watermark);
+    let confirmed = epochs.starts().next().or(committed).unwrap_or(first).min(claimed).max(first);
+    if confirmed < claimed {
+        tracing::warn!(
+            directory = %folder.display(), %claimed, %confirmed,
+            "log-start-offset-checkpoint is not confirmed by leader-epoch-checkpoint: keeping the records"
+        );
+    }
+    confirmed
+}
+
+/// The start of the log, if a clean stop recorded in two files that it lies before the `first` segment.
+pub(super) fn lost_start(last_stop: LastStop, epochs: &Epochs, first: Offset) -> Option<Offset> {
+    let start = last_stop.offsets.start;
+    let is_checkpointed = last_stop.clean && last_stop.offsets.recovery_point >= first;
+    (is_checkpointed && start < first && epochs.starts().next() == Some(start)).then_some(start)
+}
+
+impl Log {
+    /// Notes a truncation below the checkpointed recovery point, so that recovery does not take it for a loss.
+    pub(super) fn note_truncation(&mut self, offset: Offset) -> Result<(), FileError> {
+        if offset >= self.checkpointed {
+            return Ok(());
+        }
+        let offset = offset.min(self.recovery_point());
+        self.is_truncation_noted = true;
+        io::unless_full(io::replace(&self.folder.join(TRUNCATED), offset.to_string().as_bytes()))
+    }
+
+    /// Removes that note once the log is synced up to every recovery point that a checkpoint may name.
+    pub(super) fn forget_truncation(&mut self) -> Result<(), FileError> {
+        if self.is_truncation_noted && self.recovery_point() >= self.checkpointed {
+            io::remove(&self.folder.join(TRUNCATED))?;
+            self.is_truncation_noted = false;
+        }
+        Ok(())
+    }
+}

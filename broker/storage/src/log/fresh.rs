@@ -1,0 +1,42 @@
+//! The offsets appended a moment ago. Their CRC was checked then, so large reads send them without a copy.
+
+use std::time::{Duration, Instant};
+
+use wire::ids::Offset;
+
+/// An append counts as fresh for one to two periods.
+const PERIOD: Duration = Duration::from_millis(100);
+
+/// The first offset and the start of the previous and of the current period.
+#[derive(Debug, Default)]
+pub(super) struct Fresh([Option<(Offset, Instant)>; 2]);
+
+impl Fresh {
+    pub(super) fn appended(&mut self, first_offset: Offset, now: Instant) {
+        let [_, current] = self.0;
+        if current.is_none_or(|(_, start)| now >= start + PERIOD) {
+            self.0 = [current, Some((first_offset, now))];
+        }
+    }
+
+    pub(super) fn covers(&self, offset: Offset, now: Instant) -> bool {
+        self.0.iter().flatten().any(|(first, start)| offset >= *first && now < *start + 2 * PERIOD)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn appends_stay_fresh_for_at_most_two_periods() {
+        let (mut fresh, start) = (Fresh::default(), Instant::now());
+        fresh.appended(Offset(10), start);
+        fresh.appended(Offset(20), start + PERIOD);
+        assert!(!fresh.covers(Offset(9), start + PERIOD) && fresh.covers(Offset(10), start + PERIOD));
+        assert!(
+            !fresh.covers(Offset(19), start + 2 * PERIOD) && fresh.covers(Offset(20), start + 2 * PERIOD)
+        );
+        assert!(!fresh.covers(Offset(20), start + 3 * PERIOD));
+    }
+}

@@ -1,0 +1,270 @@
+//! Verifies every file of a partition directory by the rules that a broker applies.
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use wire::batch::legacy;
+use wire::ids::Offset;
+
+use super::decode_index;
+use crate::FileError;
+use crate::log::damage::{Damage, DamageList};
+use crate::log::epoch_rebuild::EpochRuns;
+use crate::log::epochs::Epochs;
+use crate::log::evidence::{self, EndEvidence};
+use crate::log::index::{self, OffsetEntry, TimeEntry};
+use crate::log::index_check::IndexCheck;
+use crate::log::io::{self, DiskFile};
+use crate::log::listing::Listing;
+use crate::log::names::{EPOCHS, HOLES, Kind, PARTITION_METADATA};
+use crate::log::replay::State;
+use crate::log::restore::read_offset;
+use crate::log::seek::names_batch_in;
+use crate::log::walk::{Bounds, Entry, Fault, Hole, Walk};
+use crate::log::{AbortedTransaction, LastStop, partition_metadata, transaction_index};
+
+const LEGACY_BYTES_MAX: usize = 16 << 20;
+
+/// One problem with one file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Finding {
+    /// The file or directory.
+    pub path: PathBuf,
+    /// The first unusable byte of a segment.
+    pub position: Option<u64>,
+    /// The offsets whose records are unreadable, if any are.
+    pub offsets: Option<Range<Offset>>,
+    /// The check that failed.
+    pub reason: String,
+}
+
+impl Finding {
+    /// A problem with a file as a whole.
+    pub fn new(path: PathBuf, reason: impl ToString) -> Self {
+        Self { path, position: None, offsets: None, reason: reason.to_string() }
+    }
+}
+
+impl From<Damage> for Finding {
+    fn from(Damage { path, position, offsets, reason, .. }: Damage) -> Self {
+        Self { path, position: Some(position), offsets: Some(offsets), reason }
+    }
+}
+
+/// The result of an offline check.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct CheckReport {
+    /// The number of partitions checked.
+    pub partitions: usize,
+    /// The size of their segments.
+    pub bytes: u64,
+    /// Damaged or missing files.
+    pub damage: Vec<Finding>,
+    /// Observations that are no damage, such as a torn tail after a crash.
+    pub notes: Vec<Finding>,
+}
+
+struct PartitionCheck<'a> {
+    folder: &'a Path,
+    last_stop: LastStop,
+    listing: &'a Listing,
+    evidence: EndEvidence,
+    known: DamageList,
+    epochs: Epochs,
+    gaps_until: Offset,
+    runs: EpochRuns,
+    state: State,
+    end_offset: Offset,
+    report: &'a mut CheckReport,
+}
+
+pub(crate) fn check_partition(
+    folder: &Path,
+    last_stop: LastStop,
+    report: &mut CheckReport,
+) -> Result<(), FileError> {
+    report.partitions += 1;
+    let (listing, known, epochs) = (Listing::read(folder)?, DamageList::load(folder)?, Epochs::load(folder)?);
+    if listing.has_swap() {
+        report.notes.push(Finding::new(folder.into(), "not checked: the next start completes a compaction"));
+        return Ok(());
+    }
+    let mut check = PartitionCheck {
+        evidence: EndEvidence::read(folder, last_stop, &listing.snapshots, known.end_offset())?,
+        gaps_until: read_offset(folder, HOLES)?.unwrap_or_default().max(last_stop.offsets.first_dirty),
+        epochs: epochs.clone().unwrap_or_default(),
+        runs: EpochRuns::default(),
+        state: State::default(),
+        end_offset: Offset(0),
+        listing: &listing,
+        folder,
+        last_stop,
+        known,
+        report,
+    };
+    check.start()?;
+    for &base_offset in &listing.segments {
+        check.segment(base_offset, listing.segments.range(base_offset.plus(1)..).next().copied())?;
+    }
+    check.epochs(epochs.is_some());
+    check.side_files()
+}
+
+impl PartitionCheck<'_> {
+    fn derived(&mut self, path: PathBuf, problem: &str) {
+        self.report.damage.push(Finding::new(path, format!("{problem}; the broker rebuilds this file")));
+    }
+
+    /// Looks for segments that are missing before the first one.
+    fn start(&mut self) -> Result<(), FileError> {
+        let start = self.last_stop.offsets.start;
+        let lost = match self.listing.segments.first() {
+            None => self.evidence.lost_end(start, false).map(|end| start..end),
+            Some(&first) => {
+                if start > first && self.epochs.starts().next().is_some_and(|confirmed| confirmed < start) {
+                    let reason =
+                        format!("log start offset {start} in log-start-offset-checkpoint is unconfirmed");
+                    self.report.damage.push(Finding::new(self.folder.into(), reason));
+                }
+                let orphan =
+                    self.listing.orphans(self.folder)?.first().copied().filter(|it| start.max(*it) < first);
+                orphan.or(evidence::lost_start(self.last_stop, &self.epochs, first)).map(|start| start..first)
+            }
+        };
+        self.report.damage.extend(lost.map(|offsets| Damage::missing(self.folder, offsets).into()));
+        Ok(())
+    }
+
+    fn segment(&mut self, base_offset: Offset, next: Option<Offset>) -> Result<(), FileError> {
+        let file = DiskFile::open_read_only(Kind::Log.path(self.folder, base_offset))?;
+        let bounds = Bounds::new(base_offset, next, file.size_bytes()?);
+        let bounds = Bounds { boundary: next.is_none().then_some(self.evidence.synced), ..bounds };
+        self.report.bytes += bounds.size_bytes;
+        // Recovery rewrites the indexes of the other segments anyway.
+        let is_synced = self.last_stop.clean || next.is_some_and(|next| next < self.evidence.synced);
+        let offsets: Vec<OffsetEntry> = self.index(base_offset, is_synced)?;
+        let times: Vec<TimeEntry> = self.index(base_offset, is_synced)?;
+        let last = (offsets.last().copied(), times.last().copied());
+        let mut indexes = IndexCheck::new(base_offset, &offsets, times);
+        let (mut aborted, mut is_whole) = (Vec::new(), true);
+        if let Some(state) = State::load(self.folder, base_offset)? {
+            self.state = state;
+        }
+        for entry in Walk::new(&file, &bounds) {
+            match entry? {
+                Entry::Batch(position, batch) => {
+                    indexes.add(&batch.header, position);
+                    self.runs.add(&batch.header);
+                    aborted.extend(self.state.add(&batch));
+                    self.end_offset = batch.header.next_offset();
+                }
+                Entry::Hole(hole) => {
+                    let is_final = next.is_none() && hole.bytes.end == bounds.size_bytes;
+                    if is_final
+                        || names_batch_in(&hole, base_offset, last.0, last.1)
+                        || !self.is_gap(&hole)?
+                    {
+                        is_whole &= !self.hole(&file, hole, is_final)?;
+                    }
+                }
+            }
+        }
+        if is_whole && is_synced {
+            for kind in indexes.wrong(true) {
+                self.derived(kind.path(self.folder, base_offset), "the index does not match its segment");
+            }
+            self.transactions(base_offset, &aborted)?;
+        }
+        Ok(())
+    }
+
+    fn index<E: index::Entry>(&mut self, base_offset: Offset, is_synced: bool) -> Result<Vec<E>, FileError> {
+        let path = E::KIND.path(self.folder, base_offset);
+        let content = io::read(&path)?;
+        if is_synced && content.as_ref().is_none_or(|content| content.len() % E::SIZE_BYTES != 0) {
+            self.derived(path, "the index is missing or truncated");
+        }
+        Ok(decode_index(&content.unwrap_or_default()))
+    }
+
+    /// Whether compaction explains the hole.
+    fn is_gap(&self, hole: &Hole) -> Result<bool, FileError> {
+        Ok(hole.fault == Fault::Missing
+            && hole.offsets.end <= self.gaps_until
+            && self.known.find(&hole.offsets).is_none()
+            && self.listing.orphans(self.folder)?.range(hole.offsets.clone()).next().is_none())
+    }
+
+    /// Reports a hole, unless no record is missing because of it. True if it did.
+    fn hole(&mut self, file: &DiskFile, mut hole: Hole, is_final: bool) -> Result<bool, FileError> {
+        let position = hole.bytes.start;
+        let note = |reason| Finding { position: Some(position), ..Finding::new(file.path().into(), reason) };
+        let content = file.read_at(position, LEGACY_BYTES_MAX.min((hole.bytes.end - position) as usize))?;
+        if legacy::is_legacy(&content) && legacy::take_batch(&mut content.into(), LEGACY_BYTES_MAX).is_ok() {
+            self.report.notes.push(note("not checked: messages in a format from before Kafka 0.11"));
+            return Ok(true);
+        }
+        if is_final {
+            let lost = self.evidence.lost_end(hole.offsets.start, !hole.bytes.is_empty());
+            hole.offsets.end =
+                lost.max(evidence::complete_batch_end(file, &hole)?).unwrap_or(hole.offsets.start);
+        }
+        if hole.offsets.end > hole.offsets.start.max(self.last_stop.offsets.start) {
+            self.report.damage.push(Damage::new(file.path().into(), &hole).into());
+        } else if hole.bytes.is_empty() {
+            return Ok(false);
+        } else if is_final {
+            self.report.notes.push(note("a torn, unsynced tail, which the next start truncates"));
+        } else {
+            self.report.notes.push(note("unreadable bytes that hold no record of the log"));
+        }
+        Ok(true)
+    }
+
+    fn transactions(&mut self, base_offset: Offset, derived: &[AbortedTransaction]) -> Result<(), FileError> {
+        let path = Kind::TransactionIndex.path(self.folder, base_offset);
+        let stored = transaction_index::decode(&io::read(&path)?.unwrap_or_default());
+        // Compaction and retention remove the first records of a transaction, but not its entry.
+        let complete_from = self.gaps_until.max(self.listing.segments.first().copied().unwrap_or_default());
+        let comparable = |entries: &[AbortedTransaction]| -> Vec<_> {
+            let complete = entries.iter().filter(|entry| entry.first_offset >= complete_from);
+            complete.map(|entry| (entry.producer_id, entry.first_offset, entry.last_offset)).collect()
+        };
+        if comparable(&stored) != comparable(derived) {
+            self.derived(path, "the transaction index does not match its segment");
+        }
+        Ok(())
+    }
+
+    fn epochs(&mut self, is_readable: bool) {
+        let mut rebuilt = self.epochs.clone();
+        for (offsets, epoch) in self.runs.apply(&mut rebuilt) {
+            let segment =
+                self.listing.segments.range(..=offsets.start).next_back().copied().unwrap_or_default();
+            let finding = Finding::new(Kind::Log.path(self.folder, segment), Fault::Epoch(epoch));
+            self.report.damage.push(Finding { offsets: Some(offsets), ..finding });
+        }
+        let first = self.listing.segments.first().copied().unwrap_or_default();
+        let (start, synced) =
+            (first.max(self.last_stop.offsets.start), self.evidence.synced.min(self.end_offset));
+        if !is_readable || rebuilt.common_end(&self.epochs, start, synced) < synced {
+            self.derived(self.folder.join(EPOCHS), "the leader epochs do not match the log");
+        }
+    }
+
+    fn side_files(&mut self) -> Result<(), FileError> {
+        for &offset in self.listing.snapshots.range(..=self.evidence.synced) {
+            if State::load(self.folder, offset)?.is_none() {
+                self.derived(Kind::Snapshot.path(self.folder, offset), "the producer snapshot is unreadable");
+            }
+        }
+        let path = self.folder.join(PARTITION_METADATA);
+        let topic_id = io::read(&path)?.and_then(|content| partition_metadata::parse(&content));
+        if topic_id.is_none() && self.end_offset > Offset(0) {
+            self.report.damage.push(Finding::new(path, "the file is missing or names no topic id"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,116 @@
+//! Computes a log's producer state from a snapshot and the batches after it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use wire::batch::Batch;
+use wire::ids::{Offset, ProducerId};
+
+use super::append::marker;
+use super::damage::{Damage, DamageList};
+use super::listing::Listing;
+use super::names::Kind;
+use super::producers::Producers;
+use super::segment::Segment;
+use super::transaction_index::AbortedTransaction;
+use super::transactions::Transactions;
+use super::walk::{Bounds, Entry, Fault};
+use super::{Log, Origin, io};
+use crate::FileError;
+
+/// The producers and open transactions as of some offset.
+#[derive(Debug, Default)]
+pub(super) struct State {
+    pub(super) producers: Producers,
+    pub(super) transactions: Transactions,
+    /// The snapshot that it was made from.
+    pub(super) snapshot: Option<Offset>,
+}
+
+impl State {
+    /// Reads the snapshot at `offset`; `None` if it is missing or damaged.
+    pub(super) fn load(folder: &Path, offset: Offset) -> Result<Option<Self>, FileError> {
+        let Some(producers) = Producers::load(folder, offset)? else { return Ok(None) };
+        let mut transactions = Transactions::default();
+        let open = producers.iter().filter_map(|(_, producer)| producer.transaction_start);
+        open.for_each(|first_offset| transactions.begin(first_offset));
+        Ok(Some(Self { producers, transactions, snapshot: Some(offset) }))
+    }
+
+    /// Takes in the next batch; returns the transaction that it aborts.
+    pub(super) fn add(&mut self, batch: &Batch) -> Option<AbortedTransaction> {
+        if batch.header.producer_id == ProducerId::NONE {
+            return None;
+        }
+        let mut staged = self.producers.stage();
+        // What a leader took is taken again: nothing is refused, and an unreadable marker marks nothing.
+        let _ = staged.add(&batch.header, marker(batch).ok().flatten(), Origin::Replication);
+        let (changes, ended) = staged.finish();
+        changes.open_transactions().for_each(|first_offset| self.transactions.begin(first_offset));
+        self.producers.commit(changes);
+        ended.iter().filter_map(|ended| self.transactions.end(ended)).next()
+    }
+}
+
+/// The state at `end_offset`, where `segments` end. Damage on the way is added to `damage`.
+pub(super) fn replay(
+    folder: &Path,
+    segments: &[Arc<Segment>],
+    snapshots: &BTreeSet<Offset>,
+    end_offset: Offset,
+    damage: &mut DamageList,
+) -> Result<State, FileError> {
+    let mut state = latest_snapshot(folder, snapshots, end_offset)?;
+    let from = state.snapshot.unwrap_or(Offset(0));
+    let ends = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
+    for (segment, end) in segments.iter().zip(ends).filter(|(_, end)| *end > from) {
+        let bounds = Bounds::new(segment.base_offset, Some(end), segment.size_bytes());
+        segment.log.with(|file| {
+            for entry in segment.walk_from(file, &bounds, from)? {
+                match entry? {
+                    Entry::Batch(_, batch) if batch.header.base_offset >= from => drop(state.add(&batch)),
+                    Entry::Batch(..) => {}
+                    Entry::Hole(hole) if hole.offsets.is_empty() => {}
+                    Entry::Hole(hole)
+                        if hole.fault == Fault::Missing && damage.find(&hole.offsets).is_none() => {}
+                    Entry::Hole(hole) => drop(damage.add(Damage::new(segment.log.path(), &hole).tainting())),
+                }
+            }
+            Ok(())
+        })?;
+    }
+    Ok(state)
+}
+
+fn latest_snapshot(folder: &Path, snapshots: &BTreeSet<Offset>, end: Offset) -> Result<State, FileError> {
+    for &offset in snapshots.range(..=end).rev() {
+        if let Some(state) = State::load(folder, offset)? {
+            return Ok(state);
+        }
+        let path = Kind::Snapshot.path(folder, offset);
+        tracing::warn!(path = %path.display(), "a producer snapshot is damaged: the state is rebuilt from the log");
+        io::remove(&path)?;
+    }
+    Ok(State::default())
+}
+
+impl Log {
+    /// Removes the snapshots after `valid_until` and recomputes the producers. Returns the open transactions.
+    pub(super) fn reload_producers(
+        &mut self,
+        valid_until: Offset,
+        end: Offset,
+    ) -> Result<Transactions, FileError> {
+        let mut snapshots = Listing::read(&self.folder)?.snapshots;
+        for snapshot in snapshots.split_off(&valid_until.plus(1)) {
+            io::remove(&Kind::Snapshot.path(&self.folder, snapshot))?;
+        }
+        let segments: Vec<_> = self.shared.read().segments().cloned().collect();
+        let mut damage = self.shared.read().damage.clone();
+        let state = replay(&self.folder, &segments, &snapshots, end, &mut damage)?;
+        damage.0.into_iter().for_each(|damage| drop(self.shared.report(damage)));
+        (self.snapshot, self.producers) = (state.snapshot, state.producers);
+        Ok(state.transactions)
+    }
+}

@@ -1,0 +1,31 @@
+//! Damage to whole logs: those that cannot be opened, and those whose directory is gone.
+
+use std::sync::{Arc, PoisonError};
+
+use wire::ids::TopicPartition;
+
+use super::LogManager;
+use crate::{PartitionError, PartitionLog};
+
+impl LogManager {
+    /// The partitions that are offline because their own files cannot be opened, each with the cause.
+    #[must_use]
+    pub fn unopenable(&self) -> Vec<(TopicPartition, Arc<str>)> {
+        let unopened = self.logs.unopened();
+        unopened.iter().filter_map(|log| Some((log.partition.clone(), log.failure.get()?.clone()))).collect()
+    }
+
+    /// Marks records as damaged in the new, empty `log` if the checkpoints listed them at start-up although the
+    /// partition had no directory. The caller knows that the replica existed before.
+    ///
+    /// # Errors
+    /// When that cannot be written.
+    pub async fn restore_lost_offsets(&self, log: &PartitionLog) -> Result<(), PartitionError> {
+        let lost =
+            self.logs.vanished.lock().unwrap_or_else(PoisonError::into_inner).remove(log.topic_partition());
+        match lost {
+            Some(offsets) => log.declare_lost(offsets.start..offsets.recovery_point).await,
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! The scrubber reads all logs of a directory at a limited rate, to find damage while healthy copies still exist.
+
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use rand::seq::SliceRandom as _;
+
+use super::LogManager;
+use super::keeper::Letters;
+use super::logs::Logs;
+use crate::PartitionLog;
+use crate::directory::{Access, LogDirectory};
+
+/// The longest sleep, and so the delay before new settings apply.
+const TICK: Duration = Duration::from_millis(200);
+/// The first pass starts no later than this, so that a broker that restarts often is scrubbed too.
+const FIRST_PASS: Duration = Duration::from_secs(60);
+/// The charge for opening a segment's files, which limits the rate for many small segments.
+const SEGMENT_BYTES: usize = 16 << 10;
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Settings {
+    bytes_per_second: u64,
+    interval: Duration,
+}
+
+/// The settings and counters that the scrubbers of all directories share.
+#[derive(Debug, Default)]
+pub(super) struct Scrubbing {
+    settings: Mutex<Settings>,
+    bytes: AtomicU64,
+    passes: AtomicU64,
+}
+
+impl LogManager {
+    /// Sets `log.scrub.bytes.per.second`, which is 0 (off) until then, and `log.scrub.interval.ms`.
+    pub fn configure_scrubber(&self, bytes_per_second: u64, interval: Duration) {
+        let settings = Settings { bytes_per_second, interval };
+        *self.logs.scrubbing.settings.lock().unwrap_or_else(PoisonError::into_inner) = settings;
+    }
+
+    /// The bytes that the scrubbers have verified.
+    #[must_use]
+    pub fn scrubbed_bytes(&self) -> u64 {
+        self.logs.scrubbing.bytes.load(Ordering::Relaxed)
+    }
+
+    /// The completed passes, summed over all directories.
+    #[must_use]
+    pub fn scrub_passes(&self) -> u64 {
+        self.logs.scrubbing.passes.load(Ordering::Relaxed)
+    }
+}
+
+/// The bytes that were read and not yet slept for.
+#[derive(Debug, Default)]
+struct Debt(u64);
+
+impl Debt {
+    /// True if the debt is worth another tick of sleep, which it is then reduced by.
+    fn take_tick(&mut self, bytes_per_second: u64) -> bool {
+        let per_tick = (bytes_per_second as f64 * TICK.as_secs_f64()).ceil() as u64;
+        self.0.checked_sub(per_tick).map(|rest| self.0 = rest).is_some()
+    }
+}
+
+pub(super) struct Scrubber {
+    pub(super) directory: Arc<LogDirectory>,
+    pub(super) logs: Arc<Logs>,
+    pub(super) letters: Arc<Letters>,
+}
+
+impl Scrubber {
+    pub(super) fn run(self) {
+        let (mut last, mut wait_max) = (Instant::now(), FIRST_PASS);
+        while self.letters.rest(TICK) {
+            if last.elapsed() >= self.settings().interval.min(wait_max) && self.may_run() && self.pass() {
+                self.logs.scrubbing.passes.fetch_add(1, Ordering::Relaxed);
+                (last, wait_max) = (Instant::now(), Duration::MAX);
+            }
+        }
+    }
+
+    fn settings(&self) -> Settings {
+        *self.logs.scrubbing.settings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn may_run(&self) -> bool {
+        self.settings().bytes_per_second > 0 && !self.directory.is_impaired.load(Ordering::Relaxed)
+    }
+
+    /// False if the pass was interrupted.
+    fn pass(&self) -> bool {
+        // Only names are kept: the handle of a log that is deleted meanwhile would keep its files open.
+        let logs = self.logs.current.within(&self.directory).into_iter();
+        let mut names: Vec<_> = logs.map(|log| log.topic_partition().clone()).collect();
+        // Progress is not stored, so a random order gives every log its turn across restarts.
+        names.shuffle(&mut rand::rng());
+        let mut debt = Debt::default();
+        let logs = names.iter().filter_map(|name| self.logs.current.get(name));
+        logs.filter(|log| log.is_in(&self.directory)).all(|log| {
+            self.scrub(&log, &mut debt);
+            self.may_run()
+        })
+    }
+
+    /// `None` if the log is not available. An I/O error has had its consequence for the directory then.
+    fn scrub(&self, log: &PartitionLog, debt: &mut Debt) -> Option<()> {
+        let place = log.place();
+        let config = place.log().as_ref()?.config().clone();
+        let (mut offset, end_offset) = (log.start_offset(), log.end_offset());
+        while offset < end_offset && self.pace(debt, SEGMENT_BYTES).is_continue() {
+            place.admit(Access::Append).ok()?;
+            let scrubbed = place.reader().scrub(offset, &config, |bytes| {
+                place.announce_damage();
+                self.logs.scrubbing.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+                self.pace(debt, bytes)
+            });
+            // The directory only judges the result: the sleeps above must not look like a stalled disk.
+            let mut result = Some(scrubbed).filter(|_| !place.is_closed());
+            let mut scrubbed =
+                self.directory.attempt(Access::Append, || result.take().unwrap_or(Ok(None))).ok()??;
+            place
+                .with(place.log().as_mut(), Access::Append, |log| log.rebuild_derived(&mut scrubbed))
+                .ok()?;
+            offset = scrubbed.end_offset();
+        }
+        Some(())
+    }
+
+    fn pace(&self, debt: &mut Debt, bytes: usize) -> ControlFlow<()> {
+        debt.0 += bytes as u64;
+        while self.may_run() {
+            if !debt.take_tick(self.settings().bytes_per_second) {
+                return ControlFlow::Continue(());
+            }
+            if !self.letters.rest(TICK) {
+                break;
+            }
+        }
+        ControlFlow::Break(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_sleep_is_proportional_to_the_bytes_read() {
+        let mut debt = Debt(3_050);
+        let ticks = std::iter::from_fn(|| debt.take_tick(1_000).then_some(TICK));
+        assert_eq!(ticks.sum::<Duration>(), Duration::from_secs(3));
+        assert_eq!(debt.0, 50);
+    }
+}

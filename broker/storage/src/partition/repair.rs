@@ -1,0 +1,157 @@
+//! The damage of a partition's log, and the steps of its repair.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use wire::ids::Offset;
+
+use super::{Partition, PartitionError, PartitionLog};
+use crate::clock::now_ms;
+use crate::directory::Access;
+use crate::log::{Damage, Log, Patch};
+use crate::{DirectoryUnavailable, FileError};
+
+/// The repair of one hole. Nothing in the log changes before [`install`](Self::install).
+#[derive(Debug)]
+pub struct Repair {
+    place: Arc<Partition>,
+    /// `None` while a step runs, and after one that was cancelled.
+    patch: Option<Patch>,
+}
+
+impl PartitionLog {
+    /// The damaged ranges that are known so far, ordered by offset.
+    #[must_use]
+    pub fn damage(&self) -> Vec<Damage> {
+        self.at().reader.damage()
+    }
+
+    /// The number of damaged ranges found since the log was opened, repaired ones included.
+    #[must_use]
+    pub fn damage_count(&self) -> u64 {
+        self.at().reader.damage_count()
+    }
+
+    /// Notes that no replica could supply `offsets`: clients get a final error from now on. True if that is new.
+    pub fn mark_unrepairable(&self, offsets: &Range<Offset>) -> bool {
+        self.at().reader.mark_unrepairable(offsets)
+    }
+
+    /// Starts to repair the first hole in `offsets`; `None` once the range is intact.
+    ///
+    /// # Errors
+    /// When the directory takes no records, or has no room for a second copy of the segment.
+    pub async fn begin_repair(&self, offsets: Range<Offset>) -> Result<Option<Repair>, PartitionError> {
+        let place = self.place();
+        let directory = Arc::clone(&place.directory);
+        let begin = move |log: &mut Log| {
+            let patch = log.begin_patch(&offsets, now_ms())?;
+            let needed_bytes = patch.as_ref().map_or(0, Patch::needed_bytes);
+            if directory.look().is_some_and(|space| space.usable_bytes < needed_bytes) {
+                let reason = format!("the repair needs {needed_bytes} free bytes").into();
+                return Ok(Err(DirectoryUnavailable { reason, ..directory.unavailable() }));
+            }
+            Ok::<_, FileError>(Ok(patch))
+        };
+        let patch = self.write(Access::Append, begin).await??;
+        Ok(patch.map(|patch| Repair { place, patch: Some(patch) }))
+    }
+
+    /// Truncates damage that no intact record follows, for a replica that then fetches those records again.
+    ///
+    /// # Errors
+    /// When the log cannot be truncated.
+    pub async fn truncate_damaged_tail(&self) -> Result<(), PartitionError> {
+        let truncate = |log: &mut Log| {
+            let reader = log.reader();
+            while let Some(last) = reader.damage().pop().filter(|it| it.offsets.end == reader.end_offset()) {
+                log.truncate_to(last.offsets.start, now_ms())?;
+            }
+            Ok::<_, FileError>(())
+        };
+        self.write(Access::Administer, truncate).await?;
+        self.at().directory.outdate_checkpoints();
+        Ok(())
+    }
+
+    pub(crate) async fn declare_lost(&self, offsets: Range<Offset>) -> Result<(), PartitionError> {
+        self.write(Access::Administer, move |log| log.declare_lost(offsets.clone(), now_ms())).await
+    }
+}
+
+impl Repair {
+    /// The offsets that are still needed.
+    #[must_use]
+    pub fn wanted(&self) -> Range<Offset> {
+        self.patch.as_ref().map(Patch::wanted).unwrap_or_default()
+    }
+
+    /// The base offset of the first of `batches`, if it is intact and of this log's history.
+    #[must_use]
+    pub fn usable_from(&self, batches: Bytes, committed: Offset) -> Option<Offset> {
+        self.patch.as_ref()?.usable_from(batches, committed)
+    }
+
+    /// Adds batches that a replica with the high watermark `committed` returned for the first wanted offset.
+    /// Those that are damaged or of another history are ignored.
+    ///
+    /// # Errors
+    /// When they cannot be written.
+    pub async fn add(&mut self, batches: Bytes, committed: Offset) -> Result<(), PartitionError> {
+        self.write(move |patch| patch.add(batches.clone(), committed)).await
+    }
+
+    /// Gives up the wanted records before `offset`. Only an operator may decide that.
+    ///
+    /// # Errors
+    /// When the batches that stand in for them cannot be written.
+    pub async fn drop_until(&mut self, offset: Offset) -> Result<(), PartitionError> {
+        self.write(move |patch| patch.drop_until(offset)).await
+    }
+
+    /// Makes the repair part of the log. False if it is too incomplete, or the log changed meanwhile.
+    ///
+    /// # Errors
+    /// When the new segment cannot be written.
+    pub async fn install(mut self) -> Result<bool, PartitionError> {
+        self.write(Patch::finish).await?;
+        self.run(|place, patch| {
+            place.with(place.log().as_mut(), Access::Append, |log| log.install_patch(patch))
+        })
+        .await
+    }
+
+    async fn write(
+        &mut self,
+        work: impl Fn(&mut Patch) -> Result<(), FileError> + Send + 'static,
+    ) -> Result<(), PartitionError> {
+        self.run(move |place, patch| Ok(place.directory.attempt(Access::Append, || work(patch))?)).await
+    }
+
+    /// Runs a step on its own thread: copying a segment would block one of the directory's for too long.
+    async fn run<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&Partition, &mut Patch) -> Result<T, PartitionError> + Send + 'static,
+    ) -> Result<T, PartitionError> {
+        let (place, mut patch) =
+            (Arc::clone(&self.place), self.patch.take().ok_or(PartitionError::Internal)?);
+        let (sender, receiver) = oneshot::channel();
+        let step = move || drop(sender.send((work(&place, &mut patch), patch)));
+        if let Err(error) = std::thread::Builder::new().name("repair".to_owned()).spawn(step) {
+            tracing::warn!(%error, "cannot start a thread for a repair");
+        }
+        let (result, patch) = receiver.await.map_err(|_| PartitionError::Internal)?;
+        self.patch = Some(patch);
+        result
+    }
+}
+
+impl Drop for Repair {
+    fn drop(&mut self) {
+        // Dropping the patch removes its file, which must not block a thread of the runtime.
+        let patch = self.patch.take();
+        self.place.directory.writes.push(Box::new(move || drop(patch)));
+    }
+}

@@ -1,0 +1,160 @@
+//! Damaged replicas are repaired from each other, and only an operator gives records up.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod cluster;
+
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use broker::api::log_dirs::{Damaged, DropDamagedRequest, Dropped, LogDirsReportRequest};
+use cluster::{Cluster, fetch, until};
+use kafka_protocol::ResponseError;
+use serde_json::{Value, json};
+
+const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+const VALUE_BYTES: usize = 1000;
+
+async fn filled(brokers: i32, replicas: &[i32]) -> Cluster {
+    let cluster = Cluster::start(brokers).await;
+    cluster.create_topic_on("t", replicas).await;
+    for key in KEYS {
+        cluster.produce_until_accepted("t", key, VALUE_BYTES).await;
+    }
+    for id in replicas {
+        until("all is committed", async || cluster.high_watermark("t", *id).await == Some(6)).await;
+    }
+    cluster
+}
+
+fn segment(cluster: &Cluster, id: i32) -> PathBuf {
+    cluster.members[id as usize - 1].disk.path().join("t-0/00000000000000000000.log")
+}
+
+fn damage(cluster: &Cluster, id: i32, offsets: &[u64]) {
+    let file = fs::File::options().write(true).open(segment(cluster, id)).unwrap();
+    let batch_bytes = file.metadata().unwrap().len() / KEYS.len() as u64;
+    offsets.iter().for_each(|offset| file.write_all_at(b"?", offset * batch_bytes + 500).unwrap());
+}
+
+async fn damaged(cluster: &Cluster, id: i32) -> Vec<Damaged> {
+    cluster.client(id).await.call(LogDirsReportRequest::default()).await.unwrap().read().unwrap().damaged
+}
+
+async fn drop_damaged(cluster: &Cluster, id: i32, force: bool) -> Dropped {
+    cluster.client(id).await.call(DropDamagedRequest::new("t-0", force)).await.unwrap().read().unwrap()
+}
+
+async fn until_corrupt(cluster: &Cluster, id: i32, offset: i64) {
+    let (client, corrupt) = (cluster.client(id).await, ResponseError::CorruptMessage.code());
+    until("the error is final", async || fetch(&client, "t", offset).await.error_code == corrupt).await;
+}
+
+async fn until_whole(cluster: &Cluster, replicas: &[i32], content: &[u8]) {
+    let is_whole = |id: &i32| fs::read(segment(cluster, *id)).is_ok_and(|found| found == content);
+    until("the segments are equal", async || replicas.iter().all(is_whole)).await;
+    cluster.until_partition("all are in sync", "t", |it| it.isr_nodes.len() == replicas.len()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_that_are_damaged_at_different_places_repair_each_other() {
+    let cluster = filled(2, &[2, 1]).await;
+    let content = fs::read(segment(&cluster, 1)).unwrap();
+    damage(&cluster, 2, &[1, 5]);
+    damage(&cluster, 1, &[3]);
+    assert_eq!(cluster.read_all("t").await, KEYS);
+    cluster.configure((4, ""), "log.scrub.interval.ms", "100").await;
+    until_whole(&cluster, &[1, 2], &content).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_cannot_repair_itself_yet_hands_over() {
+    let mut cluster = filled(2, &[2, 1]).await;
+    cluster.produce_until_accepted("t", "large", 900_000).await;
+    let content = fs::read(segment(&cluster, 1)).unwrap();
+    cluster.member(2).leave_free(500_000);
+    damage(&cluster, 2, &[0]);
+    let client = cluster.client(2).await;
+    until("the damage is met", async || fetch(&client, "t", 0).await.error_code != 0).await;
+    cluster.until_partition("the intact replica leads", "t", |it| it.leader_id.0 == 1).await;
+    assert_eq!(cluster.read_all("t").await[..6], KEYS);
+    assert_eq!(damaged(&cluster, 2).await[0].state, "repairing");
+    cluster.member(2).enlarge();
+    until_whole(&cluster, &[1, 2], &content).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_leader_comes_back_short_and_nothing_is_lost() {
+    let losses: [fn(&Path); 2] =
+        [|file| fs::write(file, []).unwrap(), |file| fs::remove_dir_all(file.parent().unwrap()).unwrap()];
+    for lose in losses {
+        let mut cluster = filled(3, &[2, 3]).await;
+        let content = fs::read(segment(&cluster, 2)).unwrap();
+        cluster.stop_member(3).await;
+        cluster.stop_member(2).await;
+        lose(&segment(&cluster, 2));
+        cluster.start_member(2).await;
+        until("the loss is reported", async || !damaged(&cluster, 2).await.is_empty()).await;
+        let refused = drop_damaged(&cluster, 2, false).await;
+        assert!(refused.dropped_offsets.is_empty() && refused.error.unwrap().contains("broker 3"));
+        cluster.start_member(3).await;
+        until_whole(&cluster, &[2, 3], &content).await;
+        until("no damage is left", async || damaged(&cluster, 2).await.is_empty()).await;
+        assert_eq!(cluster.read_all("t").await, KEYS);
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_records_that_no_replica_has_are_dropped() {
+    let cluster = filled(2, &[2, 1]).await;
+    damage(&cluster, 2, &[1, 2, 3, 4]);
+    damage(&cluster, 1, &[2]);
+    until_corrupt(&cluster, 2, 2).await;
+    cluster.until_partition("both stay in use", "t", |it| it.isr_nodes.len() == 2).await;
+    assert_eq!(
+        drop_damaged(&cluster, 2, false).await,
+        Dropped { dropped_offsets: vec![(2, 2)], error: None }
+    );
+    until("the other replica follows", async || damaged(&cluster, 1).await.is_empty()).await;
+    assert_eq!(cluster.read_all("t").await, ["a", "b", "d", "e", "f"]);
+    cluster.stop().await;
+}
+
+/// The exit code and the JSON values that a command prints for `path`.
+fn run(arguments: &[&str], path: &Path) -> (Option<i32>, Vec<Value>) {
+    let output = Command::new(env!("CARGO_BIN_EXE_plimsoll"))
+        .args(arguments)
+        .arg("--json")
+        .arg(path)
+        .output()
+        .unwrap();
+    let values = serde_json::Deserializer::from_slice(&output.stdout).into_iter().map(Result::unwrap);
+    (output.status.code(), values.collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_replica_reports_its_damage_and_serves_the_rest() {
+    let mut cluster = filled(2, &[2]).await;
+    let directory = cluster.member(2).disk.path().to_owned();
+    cluster.stop_member(2).await;
+    assert_eq!(run(&["check"], &directory).0, Some(0));
+    damage(&cluster, 2, &[2]);
+    let (code, report) = run(&["check"], &directory);
+    assert_eq!((code, &report[0]["damage"][0]["offsets"]), (Some(1), &json!([2, 2])));
+    let (code, lines) = run(&["dump-log", "--records"], &directory.join("t-0"));
+    let keys: String = lines.iter().filter_map(|line| line["key"].as_str()).collect();
+    assert_eq!((code, keys.as_str()), (Some(1), "abdef"));
+
+    cluster.start_member(2).await;
+    until_corrupt(&cluster, 2, 2).await;
+    assert_eq!(damaged(&cluster, 2).await[0].file, Some(segment(&cluster, 2)));
+    assert!(!fetch(&cluster.client(2).await, "t", 3).await.records.unwrap().is_empty());
+    cluster.produce_until_accepted("t", "g", VALUE_BYTES).await;
+    assert_eq!(drop_damaged(&cluster, 2, false).await.dropped_offsets, [(2, 2)]);
+    assert_eq!(cluster.read_all("t").await, ["a", "b", "d", "e", "f", "g"]);
+    cluster.stop().await;
+}
