@@ -75,7 +75,7 @@ async fn a_directory_that_cannot_be_read_at_start_up_is_offline_and_the_others_s
 }
 
 #[tokio::test]
-async fn damage_that_no_repair_is_safe_for_is_named() {
+async fn a_damaged_partition_metadata_file_is_no_disk_failure() {
     let (damaged, healthy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let manager = start(&[damaged.path(), healthy.path()]).await;
     let log = create(&manager, "topic", LogConfig::default()).await;
@@ -84,10 +84,8 @@ async fn damage_that_no_repair_is_safe_for_is_named() {
     let path = damaged.path().join("topic-0/partition.metadata");
     std::fs::write(&path, [0; 40]).unwrap();
     let manager = start(&[damaged.path(), healthy.path()]).await;
-    let status = manager.directories().remove(0);
-    let reason = status.reason.unwrap();
-    assert_eq!(status.state, State::Offline);
-    assert!(reason.contains(path.to_str().unwrap()) && reason.contains("damaged at byte 0"), "{reason}");
+    assert_eq!(manager.directories()[0].state, State::Online);
+    assert_eq!(numbers(&manager.get(log.topic_partition()).unwrap()).await, [1]);
     assert_eq!(manager.directories()[1].state, State::Online);
     manager.stop(None).await;
 }
