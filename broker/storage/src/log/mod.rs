@@ -261,7 +261,9 @@ impl Log {
         }
         self.save_epochs()?;
         // With a snapshot of its end, the log is as the last clean stop left it.
-        if self.snapshot != Some(end_offset) {
+        let is_indexed =
+            self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
+        if self.snapshot != Some(end_offset) || !is_indexed {
             self.finish_indexes()?;
             let active = self.shared.read().active.clone();
             active.sync_indexes()?;

@@ -113,6 +113,11 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
             let log = (0..TRIES).find_map(|_| unopened.open(defaults));
             let mut guard = loaded.lock().unwrap_or_else(PoisonError::into_inner);
             let (loaded, told) = &mut *guard;
+            // Either the checkpoint is wrong or records are lost: the controller must not trust the clean stop.
+            if log.as_ref().is_some_and(|log| log.end_offset() < unopened.last_stop.offsets.recovery_point) {
+                tracing::warn!(partition = %unopened.partition, "the log ends before its checkpointed recovery point");
+                loaded.broker_epoch = None;
+            }
             match log {
                 None => loaded.unopened.push(unopened.clone()),
                 Some(log) => loaded.logs.push(log),

@@ -239,7 +239,8 @@ fn a_flipped_header_byte_costs_exactly_its_batch() {
 #[test]
 fn only_an_unsynced_tail_is_truncated() {
     let original = Original::new();
-    let tears: [fn(&mut Vec<u8>, Range<usize>); 3] = [
+    type Tear = fn(&mut Vec<u8>, Range<usize>);
+    let tears: [Tear; 3] = [
         |content, batch| content.truncate(batch.end - 5),
         |content, batch| content[batch.end - 30..].fill(0),
         |content, batch| content[batch].fill(0xa5),
