@@ -2,6 +2,7 @@
 //! to it nor its loss can be seen in the file. A segment from before the last start is read once, on first use.
 
 use std::collections::BTreeMap;
+use std::io::{Error, ErrorKind};
 use std::ops::ControlFlow;
 
 use wire::ids::Offset;
@@ -26,6 +27,11 @@ pub(super) fn between(
         } else if let Some(view) = shared.views_from(segment.base_offset).next() {
             state = derive(shared, &view, state, |_| ControlFlow::Continue(()))?;
             segment = view.segment;
+            if !segment.transactions.is_known_from(segment.base_offset) {
+                // An incomplete list would expose aborted records. The reader retries.
+                let changed = Error::new(ErrorKind::NotFound, "it was truncated or moved meanwhile");
+                return Err(FileError::of("read", &segment.log.path())(changed));
+            }
         }
         if segment.transactions.collect(from, upto, &mut aborted) {
             break;

@@ -47,7 +47,7 @@ impl Damage {
     /// The loss of the whole segment that held `offsets`.
     pub(super) fn missing(folder: &Path, offsets: Range<Offset>) -> Self {
         let path = Kind::Log.path(folder, offsets.start);
-        Self::new(path, &Hole { bytes: 0..0, offsets, fault: Fault::Missing }).tainting()
+        Self::new(path, &Hole { bytes: 0..0, offsets, fault: Fault::Missing })
     }
 
     pub(super) fn tainting(self) -> Self {
@@ -98,7 +98,10 @@ impl DamageList {
             damage.offsets.end = damage.offsets.end.max(known.offsets.end);
             damage.taints_producers |= known.taints_producers;
             is_new = damage.offsets != known.offsets;
-            damage.is_unrepairable = known.is_unrepairable && !is_new;
+            damage.is_unrepairable = false;
+            if !is_new {
+                damage = Damage { taints_producers: damage.taints_producers, ..known };
+            }
         }
         let at = self.0.partition_point(|known| known.offsets.start < damage.offsets.start);
         self.0.insert(at, damage);
@@ -177,7 +180,7 @@ impl Log {
             return Ok(());
         }
         let reason = "the partition's directory is missing".to_owned();
-        self.shared.report(Damage { reason, ..Damage::missing(&self.folder, offsets.clone()) });
+        self.shared.report(Damage { reason, ..Damage::missing(&self.folder, offsets.clone()).tainting() });
         self.go_on_at(offsets.end, now_ms)?;
         self.reader().set_high_watermark(offsets.end);
         self.flush().map(drop)

@@ -158,7 +158,14 @@ impl Recovery<'_> {
             Diagnosis::Harmless => Ok(false),
             Diagnosis::Damaged(end) => {
                 hole.offsets.end = end;
-                self.damage.add(Damage::new(segment.log.path(), &hole).tainting());
+                // The snapshot that a roll left there shows that the next file is missing, not a part of this one.
+                let is_next_file = hole.bytes.is_empty() && self.snapshots.contains(&hole.offsets.start);
+                let damage = if is_next_file {
+                    Damage::missing(self.folder, hole.offsets)
+                } else {
+                    Damage::new(segment.log.path(), &hole)
+                };
+                self.damage.add(damage.tainting());
                 Ok(false)
             }
             Diagnosis::Torn => {

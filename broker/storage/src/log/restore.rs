@@ -55,7 +55,6 @@ impl Log {
     /// When a file cannot be written or linked. What is back stays, and another attempt goes on from there.
     pub(crate) fn restore(&mut self, now_ms: i64) -> Result<Restored, OpenError> {
         let mut restored = Restored::default();
-        self.shared.write().begin_truncation();
         io::create_folder(&self.folder)?;
         let (segments, end_offset) = {
             let view = self.shared.read();

@@ -121,7 +121,18 @@ impl Log {
         let Some(retention_ms) = self.config.retention_ms.filter(|_| self.config.delete) else {
             return Ok(false);
         };
-        Ok(now_ms.saturating_sub(segment.latest_ms()?) > retention_ms)
+        let is_old = |time_ms: i64| now_ms.saturating_sub(time_ms) > retention_ms;
+        if !is_old(segment.latest_ms()?) {
+            return Ok(false);
+        }
+        let view = self.shared.read().view_at(segment.base_offset);
+        let end_offset = view.bounds.offsets.end;
+        if view.may_be_compacted || segment.intact_end_before(end_offset)?.1 == end_offset {
+            return Ok(true);
+        }
+        // Its last records are missing here and may be younger. Followers would delete their copies too.
+        let next = self.shared.read().segment_at(end_offset).0;
+        Ok(is_old(next.first_ms()?.map_or_else(|| next.latest_ms(), Ok)?))
     }
 
     /// Deletes the oldest segment, never the active one.

@@ -58,7 +58,7 @@ impl Shared {
 impl SegmentView {
     /// Whether the log was truncated since the view was taken: the file may then have any content.
     pub(super) fn is_truncated(&self, view: &View) -> bool {
-        self.generation != Some(view.generation)
+        self.generation != Some(view.generation) || self.cuts != self.segment.cuts()
     }
 
     /// Whether the segment is still part of the log, with the same batches.

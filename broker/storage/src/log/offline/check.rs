@@ -212,7 +212,13 @@ impl PartitionCheck<'_> {
                 lost.max(evidence::complete_batch_end(file, &hole)?).unwrap_or(hole.offsets.start);
         }
         if hole.offsets.end > hole.offsets.start.max(self.last_stop.offsets.start) {
-            self.report.damage.push(Damage::new(file.path().into(), &hole).into());
+            let is_orphaned = self.listing.orphans(self.folder)?.contains(&hole.offsets.start);
+            let damage = if is_orphaned {
+                Damage::missing(self.folder, hole.offsets)
+            } else {
+                Damage::new(file.path().into(), &hole)
+            };
+            self.report.damage.push(damage.into());
         } else if hole.bytes.is_empty() {
             return Ok(false);
         } else if is_final {

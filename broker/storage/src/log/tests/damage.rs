@@ -332,3 +332,20 @@ fn opening_keeps_foreign_files_and_a_half_restored_segment() {
     original.assert_same(&replica.open());
     assert!(notes.exists());
 }
+
+#[test]
+fn missing_records_do_not_expire_with_the_older_ones_before_them() {
+    let home = in_memory();
+    let mut log = create(&home, LogConfig { retention_ms: Some(100), ..config() });
+    for time_ms in [NOW_MS, NOW_MS + 1000, NOW_MS + 1000] {
+        let mut batch = BatchBuilder::new(Offset(0));
+        batch.append(time_ms, None, Some(b"value"));
+        log.append_leader(batch.build(), EPOCH, Origin::Client, time_ms).unwrap();
+        log.roll(time_ms).unwrap();
+    }
+    log.reader().set_high_watermark(log.flush().unwrap());
+    Kind::SEGMENT.iter().for_each(|kind| io::remove(&kind.path(log.folder(), Offset(1))).unwrap());
+    let mut log = reopen(log, true);
+    assert_eq!(log.reclaim(NOW_MS + 1000, false).unwrap().segments, 0);
+    assert_eq!(log.reclaim(NOW_MS + 2000, false).unwrap().segments, 2);
+}

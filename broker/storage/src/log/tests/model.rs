@@ -260,9 +260,12 @@ impl Model {
             clean,
             offsets: Offsets { recovery_point: self.recovery_point, start: self.start, ..Offsets::default() },
         };
-        let log =
-            Log::open(&self.folder.path().join("t-0"), config(), last_stop, NOW_MS).map_err(file_error)?;
+        let mut log = Log::open_replica(&self.folder.path().join("t-0"), config(), last_stop, NOW_MS)
+            .map_err(file_error)?;
         log.reader().set_high_watermark(self.acknowledged);
+        // The model saves no epochs that would confirm its start.
+        log.set_start_offset(self.start);
+        assert_eq!(log.reader().damage(), [], "an interrupted operation is no damage");
         self.log = Some(log);
         Ok(())
     }
