@@ -128,7 +128,7 @@ impl World {
                 self.apply_metadata(id, version);
             }
             38..42 if is_reachable => self.report_logs(id),
-            42..57 => self.produce(id),
+            42..57 => (1..=BROKERS).for_each(|id| self.produce(id)),
             57..70 => self.fetch(id),
             70..73 => self.decide(|draft| draft.fence_expired()),
             73..79 => self.step(id, Event::Ticked { now, lag_max: LAG_MAX }),

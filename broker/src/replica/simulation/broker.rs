@@ -31,6 +31,8 @@ pub(super) struct Broker {
     /// It has reported missing logs, and takes roles.
     pub(super) is_ready: bool,
     pub(super) is_leaving: bool,
+    /// Its requests reach the controller, but it receives no new metadata.
+    pub(super) has_stale_metadata: bool,
     pub(super) stopped_cleanly: bool,
     /// It has lost its log, and the controller cannot know yet.
     pub(super) has_unreported_loss: bool,
@@ -107,6 +109,9 @@ impl World {
     }
 
     pub(super) fn apply_metadata(&mut self, id: i32, version: usize) {
+        if self.brokers[&id].has_stale_metadata {
+            return;
+        }
         let (me, now, image) = (BrokerId(id), self.instant(), self.versions[version].0.clone());
         self.broker(id).version = version;
         if !self.brokers[&id].is_ready {

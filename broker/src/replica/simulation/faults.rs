@@ -40,6 +40,7 @@ impl World {
     }
 
     pub(super) fn repair(&mut self, id: i32) {
+        self.broker(id).has_stale_metadata = false;
         self.cut_off.take_if(|cut_off| *cut_off == id);
         if !self.brokers[&id].is_alive {
             self.start(id);
