@@ -70,3 +70,20 @@ async fn a_last_leader_that_returns_without_its_log_does_not_lead() {
     }
     cluster.stop().await;
 }
+
+/// A log without its topic id is not a lost log, so the replica that is behind must not win.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_last_leader_that_lost_only_its_topic_id_keeps_its_records() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.create_topic_on("t", &[2, 3]).await;
+    cluster.produce_until_accepted("t", "on both", 100).await;
+    cluster.stop_member(3).await;
+    cluster.produce_until_accepted("t", "on one", 100).await;
+    cluster.stop_member(2).await;
+    std::fs::remove_file(cluster.member(2).disk.path().join("t-0/partition.metadata")).unwrap();
+    cluster.start_member(3).await;
+    cluster.start_member(2).await;
+    cluster.until_partition("both are in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    assert_eq!(cluster.read_all("t").await, ["on both", "on one"]);
+    cluster.stop().await;
+}

@@ -31,7 +31,7 @@ impl LogEnd {
 /// The state of a replica's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogState {
-    /// The log does not exist.
+    /// The log was not found at start-up. This says nothing of its end, since the broker may yet adopt a stray.
     Missing,
     /// The log may exist, but cannot be opened.
     Unreadable,
@@ -42,8 +42,7 @@ pub enum LogState {
 impl LogState {
     pub(super) fn end(self) -> Option<LogEnd> {
         match self {
-            Self::Missing => Some(LogEnd::EMPTY),
-            Self::Unreadable => None,
+            Self::Missing | Self::Unreadable => None,
             Self::Open(end) => Some(end),
         }
     }

@@ -86,7 +86,8 @@ impl Recovery<'_> {
 
     fn state(&self, broker: BrokerId) -> Option<LogState> {
         let report = self.draft.sessions.log_report(broker, self.id)?;
-        (report.leader_epoch == self.partition.leader_epoch).then_some(report.state)
+        (report.leader_epoch == self.partition.leader_epoch && report.state != LogState::Missing)
+            .then_some(report.state)
     }
 
     fn end(&self, broker: BrokerId) -> Option<LogEnd> {

@@ -1,7 +1,7 @@
 //! Elections after the ISR has become empty.
 
 use kafka_protocol::ResponseError;
-use metadata::controller::{self, LogState};
+use metadata::controller::{self, LogEnd, LogState};
 use wire::ids::DirectoryId;
 
 use crate::cluster::{Cluster, MIN_ISR, TOPIC, directory, ends_at, ids};
@@ -42,6 +42,7 @@ fn every_replica_is_awaited_after_the_last_complete_one_lost_its_log() {
         cluster.register(1, true, &[directory(1)]).unwrap();
         cluster.report(1, LogState::Missing);
         cluster.unfence(1);
+        cluster.report(1, LogState::Open(LogEnd::EMPTY));
         cluster.start_clean(3);
         cluster.report(3, ends_at(0, 4));
         assert_eq!(cluster.elect(0), Err(ResponseError::PreferredLeaderNotAvailable));

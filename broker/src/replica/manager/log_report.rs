@@ -7,7 +7,7 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use metadata::controller::{LogEnd, LogReport, LogState};
 use metadata::{MetadataImage, PartitionImage};
-use storage::{DirectoryStatus, PartitionLog, State};
+use storage::{DirectoryStatus, PartitionLog, State, Stray};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
@@ -25,6 +25,11 @@ const REPEAT: Duration = Duration::from_secs(1);
 pub(in crate::replica) trait LocalLogs {
     /// The state of a replica's log; `None` while the replica leads or follows, since its log can still grow.
     fn state(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState>;
+
+    /// The state that stands for a missing log in an election; `None` while the log may still turn up.
+    fn resolve_missing(&self, _id: &TopicIdPartition) -> Option<LogState> {
+        Some(LogState::Open(LogEnd::EMPTY))
+    }
 }
 
 /// The report at start-up: replicas that the controller counts on, but whose logs are gone.
@@ -33,11 +38,12 @@ pub(in crate::replica) fn missing(
     me: BrokerId,
     logs: &impl LocalLogs,
 ) -> Vec<LogReport> {
-    let mut reports = collect(image, me, logs, |partition| {
+    let is_counted_on = |partition: &PartitionImage| {
         [&partition.isr, &partition.eligible, &partition.last_eligible].iter().any(|set| set.contains(&me))
-    });
-    reports.retain(|report| report.state == LogState::Missing);
-    reports
+    };
+    collect(image, me, is_counted_on, |id, assigned| {
+        logs.state(id, assigned).filter(|state| *state == LogState::Missing)
+    })
 }
 
 /// The report while running: the logs of replicated partitions without a leader.
@@ -46,7 +52,11 @@ pub(in crate::replica) fn leaderless(
     me: BrokerId,
     logs: &impl LocalLogs,
 ) -> Vec<LogReport> {
-    collect(image, me, logs, |partition| needs_report(partition, me))
+    let state = |id: &TopicIdPartition, assigned| match logs.state(id, assigned)? {
+        LogState::Missing => logs.resolve_missing(id),
+        state => Some(state),
+    };
+    collect(image, me, |partition| needs_report(partition, me), state)
 }
 
 fn needs_report(partition: &PartitionImage, me: BrokerId) -> bool {
@@ -56,8 +66,8 @@ fn needs_report(partition: &PartitionImage, me: BrokerId) -> bool {
 fn collect(
     image: &MetadataImage,
     me: BrokerId,
-    logs: &impl LocalLogs,
     which: impl Fn(&PartitionImage) -> bool,
+    state: impl Fn(&TopicIdPartition, DirectoryId) -> Option<LogState>,
 ) -> Vec<LogReport> {
     let mut reports = Vec::new();
     for topic in image.topics() {
@@ -65,7 +75,7 @@ fn collect(
         reports.extend(partitions.filter_map(|(index, partition)| {
             let topic_partition = TopicPartition { topic: topic.name.clone(), partition: *index };
             let id = TopicIdPartition { topic_id: topic.id, topic_partition };
-            let state = logs.state(&id, partition.directory_of(me)?)?;
+            let state = state(&id, partition.directory_of(me)?)?;
             Some(LogReport {
                 topic: topic.id,
                 partition: *index,
@@ -130,6 +140,20 @@ impl LocalLogs for StoredLogs<'_> {
             _ if self.may_be_stray(id, assigned) => LogState::Unreadable,
             _ => LogState::Missing,
         })
+    }
+
+    fn resolve_missing(&self, id: &TopicIdPartition) -> Option<LogState> {
+        let name = &id.topic_partition;
+        // Reconciliation repairs a lost topic id, or adopts a stray.
+        if self.manager.settling().contains_key(name) {
+            return None;
+        }
+        let may_hold_records = |stray: &Stray| {
+            stray.partition == *name && stray.has_records && stray.topic_id.is_none_or(|it| it == id.topic_id)
+        };
+        let is_gone =
+            self.manager.logs.strays(may_hold_records).is_empty() && self.manager.logs.get(name).is_none();
+        Some(if is_gone { LogState::Open(LogEnd::EMPTY) } else { LogState::Unreadable })
     }
 }
 
