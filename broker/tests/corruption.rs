@@ -158,3 +158,15 @@ async fn a_single_replica_reports_its_damage_and_serves_the_rest() {
     assert_eq!(cluster.read_all("t").await, ["a", "b", "d", "e", "f", "g"]);
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_names_a_damaged_quorum_file() {
+    let mut cluster = filled(1, &[1]).await;
+    let directory = cluster.member(1).disk.path().to_owned();
+    cluster.stop_member(1).await;
+    assert_eq!(run(&["check"], &directory).0, Some(0));
+    let file = directory.join("__cluster_metadata-0/log.1");
+    std::fs::write(&file, "").unwrap();
+    let (code, report) = run(&["check"], &directory);
+    assert_eq!((code, &report[0]["damage"][0]["file"]), (Some(1), &json!(file)));
+}

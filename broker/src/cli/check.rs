@@ -9,6 +9,7 @@ use storage::log::offline::{CheckReport, Finding};
 
 use super::log_dirs::bytes;
 use crate::config::{self, BrokerConfig};
+use crate::controller::QUORUM_DIRECTORY;
 use crate::node;
 
 #[derive(Debug, Args)]
@@ -31,6 +32,8 @@ impl Check {
             if let Err(error) = storage::check(&directory, &mut report) {
                 report.damage.push(Finding::new(error.path, error.source));
             }
+            let problems = metadata::quorum::verify(&directory.join(QUORUM_DIRECTORY));
+            report.damage.extend(problems.into_iter().map(|it| Finding::new(it.file, it.description)));
         }
         let mut out = std::io::stdout().lock();
         if self.json {

@@ -159,7 +159,6 @@ impl RunningController {
     }
 
     /// The controller's part of `/health`.
-    #[expect(dead_code, reason = "/health does not include the controller yet")]
     pub(super) fn health(&self) -> impl Fn() -> Result<(), String> + Send + Sync + use<> {
         let controller = Arc::clone(&self.controller);
         move || controller.health()

@@ -145,7 +145,7 @@ impl Node {
         }
         let mut metrics = None;
         if let Some(address) = metrics_address {
-            let health = health::probe(broker.as_ref());
+            let health = health::probe(controller.as_ref(), broker.as_ref());
             metrics = Some(ServedMetrics::start(&address, registry, health).await?);
         }
         tracing::info!(cluster = cluster_id, listeners = ?addresses, took = ?begun.elapsed(), "started");
