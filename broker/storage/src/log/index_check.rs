@@ -52,7 +52,8 @@ impl IndexCheck {
     /// The wrong indexes. The time index of a closed segment must end with the latest timestamp.
     pub(super) fn wrong(&self, is_closed: bool) -> Vec<Kind> {
         let offsets = !self.positions.is_empty() || !self.offsets.is_empty();
-        let times = !self.times.is_empty() || is_closed && self.indexed_ms != self.latest_ms;
+        // An entry for timestamp 0 at the first offset cannot be told from preallocated zeros.
+        let times = !self.times.is_empty() || is_closed && self.indexed_ms.max(0) != self.latest_ms.max(0);
         offsets.then_some(Kind::OffsetIndex).into_iter().chain(times.then_some(Kind::TimeIndex)).collect()
     }
 }

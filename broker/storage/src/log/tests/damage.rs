@@ -349,3 +349,14 @@ fn missing_records_do_not_expire_with_the_older_ones_before_them() {
     assert_eq!(log.reclaim(NOW_MS + 1000, false).unwrap().segments, 0);
     assert_eq!(log.reclaim(NOW_MS + 2000, false).unwrap().segments, 2);
 }
+
+#[test]
+fn a_time_index_of_zeros_is_right_for_a_record_with_timestamp_zero() {
+    let (home, mut batch) = (in_memory(), BatchBuilder::new(Offset(0)));
+    let mut log = Log::create(home.path(), TOPIC, Offset(0), config(), NOW_MS).unwrap();
+    batch.append(0, None, Some(b"value"));
+    log.append_leader(batch.build(), EPOCH, Origin::Client, NOW_MS).unwrap();
+    log.close().unwrap();
+    let replica = Replica { home, last_stop: LastStop { clean: true, ..LastStop::default() } };
+    assert_eq!(replica.check().damage, []);
+}
