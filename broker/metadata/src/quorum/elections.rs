@@ -12,11 +12,11 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::sleep;
 
-use super::Transport;
 use super::format::records::Membership;
 use super::instance::Instance;
 use super::member::broker_id;
 use super::supervisor::Supervisor;
+use super::{Transport, Vote};
 
 /// A follower becomes a candidate after so many heartbeats without a leader.
 const ELECTION_TIMEOUT_HEARTBEATS: u32 = 10;
@@ -41,9 +41,9 @@ impl<T: Transport> Supervisor<T> {
         let heartbeat = self.member.config.heartbeat;
         let timeout = heartbeat * ELECTION_TIMEOUT_HEARTBEATS;
         loop {
-            if let Some(membership) = self.electorate(instance, timeout).await
+            if let Some((vote, membership)) = self.electorate(instance, timeout).await
                 && self.wins_pre_vote(instance, &membership).await
-                && self.electorate(instance, timeout).await.is_some()
+                && self.electorate(instance, timeout).await.is_some_and(|(now, _)| now == vote)
             {
                 // The pause starts once the vote is on disk, so that a slow disk does not use it up.
                 if instance.raft.trigger().elect().await.is_err()
@@ -58,16 +58,17 @@ impl<T: Transport> Supervisor<T> {
         }
     }
 
-    /// The membership, if this member is a voter and an election is due.
-    async fn electorate(&self, instance: &Instance, timeout: Duration) -> Option<Membership> {
+    /// The vote and the membership, if this member is a voter and an election is due.
+    async fn electorate(&self, instance: &Instance, timeout: Duration) -> Option<(Vote, Membership)> {
         if instance.had_contact_within(timeout) || instance.is_catching_up() {
             return None;
         }
-        let membership = instance.raft.with_raft_state(|state| {
+        let due = instance.raft.with_raft_state(|state| {
             let may_stand = matches!(state.server_state, ServerState::Follower | ServerState::Candidate);
-            may_stand.then(|| state.membership_state.effective().membership().into())
+            may_stand.then(|| (*state.vote_ref(), state.membership_state.effective().membership().into()))
         });
-        membership.await.ok()?
+        // openraft may have been busy writing a vote or entries, which count as contact.
+        due.await.ok()?.filter(|_| !instance.had_contact_within(timeout))
     }
 
     async fn wins_pre_vote(&self, instance: &Instance, membership: &Membership) -> bool {
