@@ -9,7 +9,7 @@ use wire::ids::Offset;
 
 use super::epochs::Epochs;
 use super::io::{self, DiskFile};
-use super::names::TRUNCATED;
+use super::names::{DELETED, Kind, TRUNCATED};
 use super::restore::read_offset;
 use super::walk::{Hole, MAGIC, MAGIC_AT};
 use super::window::Window;
@@ -94,11 +94,22 @@ pub(super) fn confirmed_start(folder: &Path, last_stop: LastStop, epochs: &Epoch
     confirmed
 }
 
-/// The start of the log, if a clean stop recorded in two files that it lies before the `first` segment.
-pub(super) fn lost_start(last_stop: LastStop, epochs: &Epochs, first: Offset) -> Option<Offset> {
+/// The start of the log, if two files record that it is before the `first` segment.
+pub(super) fn lost_start(
+    folder: &Path,
+    last_stop: LastStop,
+    epochs: &Epochs,
+    first: Offset,
+) -> Option<Offset> {
     let start = last_stop.offsets.start;
-    let is_checkpointed = last_stop.clean && last_stop.offsets.recovery_point >= first;
-    (is_checkpointed && start < first && epochs.starts().next() == Some(start)).then_some(start)
+    let is_recorded = last_stop.offsets.recovery_point >= first && epochs.starts().next() == Some(start);
+    // Kafka and release 0.1.0 delete segments before they update those files, and may have crashed in between.
+    let is_deleted = |name: &String| {
+        name.strip_suffix(DELETED).and_then(Kind::parse).is_some_and(|(base, _)| base < first)
+    };
+    let was_deleting =
+        || !last_stop.clean && io::list(folder).is_ok_and(|names| names.iter().any(is_deleted));
+    (is_recorded && start < first && !was_deleting()).then_some(start)
 }
 
 impl Log {

@@ -43,7 +43,7 @@ pub(crate) fn is_full(error: &FileError) -> bool {
 }
 
 /// Tolerates a lack of space, for a file that the log can do without for now.
-pub(super) fn unless_full(result: Result<(), FileError>) -> Result<(), FileError> {
+pub(crate) fn unless_full(result: Result<(), FileError>) -> Result<(), FileError> {
     result.or_else(|error| if is_full(&error) && error.operation != SYNC { Ok(()) } else { Err(error) })
 }
 

@@ -240,7 +240,9 @@ impl Opening<'_> {
     fn find_lost_segments(&mut self) -> Result<(), FileError> {
         let mut lost = self.listing.orphans(self.folder)?;
         let first = self.listing.segments.first().into_iter().chain(lost.first()).min().copied();
-        lost.extend(first.and_then(|first| evidence::lost_start(self.last_stop, &self.epochs, first)));
+        lost.extend(
+            first.and_then(|first| evidence::lost_start(self.folder, self.last_stop, &self.epochs, first)),
+        );
         for &base_offset in lost.iter().rev() {
             if let Some(offsets) = self.listing.lost_range(self.folder, base_offset)?
                 && offsets.end > self.last_stop.offsets.start

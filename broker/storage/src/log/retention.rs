@@ -71,6 +71,11 @@ impl Log {
         let all: Vec<_> = older.iter().chain([&active]).take(dispensable).collect();
         let reclaimed =
             Reclaimed { segments: all.len(), bytes: all.iter().map(|segment| segment.size_bytes()).sum() };
+        if dispensable > 0 {
+            // Recorded first, so that recovery can tell these segments from lost ones.
+            let first_kept = older.iter().chain([&active]).nth(dispensable);
+            self.save_start_offset(first_kept.map_or(end_offset, |segment| segment.base_offset))?;
+        }
         if dispensable > older.len() {
             if delete_first {
                 self.drop_segments(end_offset, now_ms)?;

@@ -130,7 +130,9 @@ impl PartitionCheck<'_> {
                 }
                 let orphan =
                     self.listing.orphans(self.folder)?.first().copied().filter(|it| start.max(*it) < first);
-                orphan.or(evidence::lost_start(self.last_stop, &self.epochs, first)).map(|start| start..first)
+                orphan
+                    .or(evidence::lost_start(self.folder, self.last_stop, &self.epochs, first))
+                    .map(|start| start..first)
             }
         };
         self.report.damage.extend(lost.map(|offsets| Damage::missing(self.folder, offsets).into()));

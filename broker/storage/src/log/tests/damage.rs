@@ -360,3 +360,27 @@ fn a_time_index_of_zeros_is_right_for_a_record_with_timestamp_zero() {
     let replica = Replica { home, last_stop: LastStop { clean: true, ..LastStop::default() } };
     assert_eq!(replica.check().damage, []);
 }
+
+#[test]
+fn after_a_crash_a_missing_first_segment_is_damage_unless_retention_deleted_it() {
+    let original = Original::new();
+    let crashed = || {
+        let replica = original.copy();
+        Replica { last_stop: LastStop { clean: false, ..replica.last_stop }, ..replica }
+    };
+    let replica = crashed();
+    for kind in Kind::SEGMENT {
+        io::remove(&kind.path(replica.home.path(), Offset(0))).unwrap();
+    }
+    assert_eq!(original.unreadable(&replica.open()).first(), Some(&0));
+
+    for (retention_bytes, delete_first) in [(1000, false), (0, false), (0, true)] {
+        let replica = crashed();
+        let mut log = replica.open();
+        log.configure(LogConfig { retention_bytes: Some(retention_bytes), ..config() });
+        assert!(log.reclaim(NOW_MS, delete_first).unwrap().segments > 0);
+        log.remove_deleted(NOW_MS).unwrap();
+        let reopened = replica.open().reader();
+        assert_eq!((reopened.start_offset(), reopened.damage()), (log.reader().start_offset(), vec![]));
+    }
+}
