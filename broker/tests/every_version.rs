@@ -6,7 +6,8 @@ mod one_node;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use broker::api::log_dirs::{LogDirsReportRequest, RestoreLogDirsRequest};
+use broker::api::log_dirs::{DropDamagedRequest, LogDirsReportRequest, RestoreLogDirsRequest};
+use broker::api::strays::StraysRequest;
 use broker::broker::Broker;
 use broker::server::Service as _;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -122,7 +123,7 @@ async fn every_version_is_answered() {
         AlterShareGroupOffsetsRequest DeleteShareGroupOffsetsRequest InitializeShareGroupStateRequest
         ReadShareGroupStateRequest WriteShareGroupStateRequest DeleteShareGroupStateRequest
         ReadShareGroupStateSummaryRequest AddRaftVoterRequest RemoveRaftVoterRequest
-        LogDirsReportRequest RestoreLogDirsRequest
+        LogDirsReportRequest RestoreLogDirsRequest DropDamagedRequest StraysRequest
     }
     assert_eq!(caller.failed, [""; 0]);
     let served: BTreeSet<i16> = Broker::APIS.iter().map(|api| api.key).collect();

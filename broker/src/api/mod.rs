@@ -33,7 +33,7 @@ mod offset_for_leader_epoch;
 mod produce;
 mod share;
 mod share_state;
-pub(crate) mod strays;
+pub mod strays;
 mod topics;
 mod transaction;
 

@@ -13,13 +13,13 @@ use wire::ids::{LeaderEpoch, ParseUuidError};
 use crate::broker::Broker;
 use crate::server::{RequestContext, opaque_message};
 
-/// A [`StrayCommand`].
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct StraysRequest(Bytes);
+/// A command on stray logs.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StraysRequest(Bytes);
 
 /// The strays that the command applied to, or an error message.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct StraysResponse(Bytes);
+pub struct StraysResponse(Bytes);
 
 opaque_message!(StraysRequest: 1, StraysResponse: 0);
 

@@ -8,7 +8,6 @@ use wire::ids::{DirectoryId, TopicIdPartition, TopicPartition};
 
 use super::ReplicaManager;
 use super::disposition::{Disposition, decide};
-use crate::replica::directories::Placed;
 use crate::replica::role::Event;
 
 impl ReplicaManager {
@@ -97,14 +96,7 @@ impl ReplicaManager {
         };
         let Some(problem) = problem else { return true };
         tracing::error!(partition = %name, problem, "replica is offline; see `plimsoll log-dirs`");
-        if assigned != Some(DirectoryId::LOST) {
-            // The receiver is gone only when the broker stops.
-            let _ = self.placed.send(Placed {
-                topic_id: id.topic_id,
-                partition: name.partition,
-                directory: DirectoryId::LOST,
-            });
-        }
+        self.report_offline(id, assigned);
         false
     }
 }

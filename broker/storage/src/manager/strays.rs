@@ -103,7 +103,7 @@ impl Strays {
     /// Closes a log and renames it `-stray`.
     pub(super) fn keep_open(&self, log: &PartitionLog) -> Result<(), FileError> {
         let (place, partition) = (log.place(), log.topic_partition());
-        unless_full(place.close().map(Log::close).transpose().map(drop))?;
+        io::unless_full(place.close().map(Log::close).transpose().map(drop))?;
         let from = place.directory.path.join(partition.to_string());
         self.keep(&place.directory, &from, partition, place.reader().offsets())
     }
@@ -130,15 +130,10 @@ impl Strays {
         );
         // Without its log start offset, adoption would bring back records that DeleteRecords removed.
         if offsets != Offsets::default() {
-            unless_full(checkpoint::write(&path, &[(partition.clone(), offsets)].into()))?;
+            io::unless_full(checkpoint::write(&path, &[(partition.clone(), offsets)].into()))?;
         }
         self.insert(Stray { offsets, ..Stray::read(directory, path, partition.clone())? });
         directory.outdate_checkpoints();
         Ok(())
     }
-}
-
-/// Ignores a lack of space, for files that a stray can do without.
-fn unless_full(result: Result<(), FileError>) -> Result<(), FileError> {
-    result.or_else(|error| if io::is_full(&error) { Ok(()) } else { Err(error) })
 }
