@@ -8,6 +8,7 @@ use std::time::Duration;
 /// Where brokers that have metrics serve them.
 pub(super) const PORT: u16 = 29_404;
 const TIMEOUT: Duration = Duration::from_secs(2);
+const CONTROLLER_STATE: &str = "plimsoll_controller_metadata_dir_state{state=\"";
 const STATE: &str = "log_directory_state{";
 
 /// Everything that a broker tells Prometheus.
@@ -23,6 +24,11 @@ pub(super) fn scrape(broker: IpAddr) -> io::Result<String> {
 /// The state that each log directory is in, such as `saturated`.
 pub(super) fn directory_states(metrics: &str) -> Vec<(PathBuf, String)> {
     metrics.lines().filter_map(state).collect()
+}
+
+/// The state of a controller's metadata directory, such as `repairing`.
+pub(super) fn controller_state(metrics: &str) -> Option<&str> {
+    metrics.lines().find_map(|line| line.strip_prefix(CONTROLLER_STATE)?.strip_suffix("\"} 1"))
 }
 
 /// Reads a line such as `plimsoll_log_directory_state{path="/a",state="online"} 1`.

@@ -11,8 +11,8 @@ use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 
 use super::disk::Disk;
-use super::properties;
 use super::wall_clock::WallClock;
+use super::{metrics, properties};
 use crate::backend::{Host, Link, Process};
 use crate::target::Target;
 use crate::wait::PATIENCE;
@@ -212,6 +212,12 @@ impl Node {
         if let Some(process) = &self.process {
             process.signal(signal);
         }
+    }
+
+    /// The state that the node's controller reports for its metadata directory, such as `online` or `repairing`.
+    #[must_use]
+    pub fn controller_state(&self) -> Option<String> {
+        metrics::controller_state(&metrics::scrape(self.address.ip()).ok()?).map(str::to_owned)
     }
 
     /// Everything that the node has printed.

@@ -79,6 +79,10 @@ impl Stage {
     /// Waits until every voter has the whole metadata log, and returns the active controller.
     pub(crate) fn quorum_in_sync(&self, cluster: &Cluster) -> anyhow::Result<i32> {
         self.until("every voter has caught up", || {
+            let mut states = cluster.nodes().iter().filter_map(|node| node.controller_state());
+            if let Some(state) = states.find(|state| state != "online") {
+                return Ok(Probe::NotYet(format!("a controller is {state}")));
+            }
             let quorum = cluster.operator().quorum()?;
             Ok(if quorum.lagging.is_empty() {
                 Probe::Ready(quorum.leader)

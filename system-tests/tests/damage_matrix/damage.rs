@@ -28,12 +28,13 @@ impl Damage {
     }
 
     /// The damaged contents, or `None` for a missing file. An empty file, or one without an older version, may stay as it is.
-    pub(crate) fn apply(self, intact: &[u8], older: Option<&[u8]>) -> Option<Vec<u8>> {
+    /// `older` has the earlier versions of the file, oldest first.
+    pub(crate) fn apply(self, intact: &[u8], older: &[&[u8]]) -> Option<Vec<u8>> {
         let mut bytes = intact.to_vec();
-        match (self, middle(intact)) {
+        match (self, middle(intact, older.last().copied())) {
             (Self::Missing, _) => return None,
             (Self::Empty, _) => bytes.clear(),
-            (Self::OlderCopy, _) => bytes = older.unwrap_or(intact).to_vec(),
+            (Self::OlderCopy, _) => bytes = older.first().unwrap_or(&intact).to_vec(),
             _ if intact.is_empty() => {}
             (Self::Truncated, at) => bytes.truncate(at),
             (Self::ZeroedBlock, at) => bytes.chunks_mut(BLOCK_BYTES).nth(at / BLOCK_BYTES).unwrap().fill(0),
@@ -43,10 +44,14 @@ impl Damage {
     }
 }
 
-/// The position of the median non-zero byte. The arithmetic middle of a preallocated file would be padding.
-fn middle(bytes: &[u8]) -> usize {
-    let blocks = bytes.chunks(BLOCK_BYTES).enumerate().filter(|(_, block)| **block != [0; BLOCK_BYTES]);
-    let positions = blocks.flat_map(|(index, block)| (index * BLOCK_BYTES..).zip(block));
-    let used: Vec<_> = positions.filter(|(_, byte)| **byte != 0).map(|(at, _)| at).collect();
+/// The median position of the bytes in use. A preallocated file is mostly padding and obsolete data, so in a file that is
+/// overwritten in place only the bytes that changed since the `previous` version count.
+fn middle(bytes: &[u8], previous: Option<&[u8]>) -> usize {
+    let zeros = vec![0; bytes.len()];
+    let base = previous.filter(|previous| previous.len() == bytes.len()).unwrap_or(&zeros);
+    let blocks = bytes.chunks(BLOCK_BYTES).zip(base.chunks(BLOCK_BYTES)).zip((0..).step_by(BLOCK_BYTES));
+    let changed = blocks.filter(|((block, base), _)| block != base && **block != [0; BLOCK_BYTES]);
+    let positions = changed.flat_map(|((block, _), start)| start..start + block.len());
+    let used: Vec<_> = positions.filter(|at| bytes[*at] != 0 && bytes[*at] != base[*at]).collect();
     used.get(used.len() / 2).copied().unwrap_or(0)
 }

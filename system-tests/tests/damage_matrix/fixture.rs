@@ -164,8 +164,9 @@ impl Fixture {
     pub(crate) fn damage(&self, path: &Path, damage: Damage) -> anyhow::Result<bool> {
         let intact = fs::read(path)?;
         let versions = self.history.iter().filter_map(|files| files.0.get(path));
-        let older = versions.map(Vec::as_slice).find(|older| !older.is_empty() && *older != intact);
-        match damage.apply(&intact, older) {
+        let older: Vec<_> =
+            versions.map(Vec::as_slice).filter(|older| !older.is_empty() && *older != intact).collect();
+        match damage.apply(&intact, &older) {
             Some(bytes) if bytes == intact => return Ok(false),
             Some(bytes) => fs::write(path, bytes)?,
             None => fs::remove_file(path)?,

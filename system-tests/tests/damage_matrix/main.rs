@@ -123,6 +123,8 @@ fn node_cells<'a>(nodes: u8, cells: impl Iterator<Item = &'a Cell>) -> anyhow::R
             reusable = Some(fixture);
         } else if !matches!(outcome, Outcome::Wrong(_)) {
             fixture.stop()?;
+            // Each repair leaves a copy of the damaged files for diagnosis.
+            fixture.node().metadata.remove("__cluster_metadata-0/damaged-*")?;
             reusable = Some(fixture);
         }
     }
@@ -148,7 +150,11 @@ fn node_cell(fixture: &mut Fixture, intact: &Files, cell: &Cell) -> anyhow::Resu
             bail!("the node does not start with the file restored: {}", tail(&output, 3));
         }
     }
-    let problems = restart::check(fixture, intact, &[path], logged)?;
+    let problems = restart::check(fixture, intact, std::slice::from_ref(&path), logged)?;
+    // A node may run without this file, but later cells need it.
+    if cell.kind.ends_with("meta.properties") && !path.exists() {
+        fs::write(&path, &intact.0[&path])?;
+    }
     let is_explicit = problems.values().all(|outcome| matches!(outcome, Outcome::Error(_)));
     Ok(match refusal {
         None if problems.is_empty() => Outcome::Served,

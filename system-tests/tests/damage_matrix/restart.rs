@@ -81,7 +81,8 @@ fn check_repair(fixture: &Fixture) -> anyhow::Result<Problems> {
     }
     let caught_up = wait::until(TIMEOUT, || {
         let quorum = fixture.cluster.operator().quorum()?;
-        Ok(Probe::holds(quorum.lagging.is_empty(), || format!("{quorum:?}")))
+        let state = fixture.node().controller_state().context("the controller reports no state")?;
+        Ok(Probe::holds(quorum.lagging.is_empty() && state == "online", || format!("{state}, {quorum:?}")))
     });
     caught_up.context("the voter is not repaired")?;
     Ok(problems)
