@@ -12,7 +12,7 @@ use storage::MetaProperties;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
-use wire::ids::BrokerId;
+use wire::ids::{BrokerId, DirectoryId};
 
 use super::{StartError, advertised, directories, settings};
 use crate::config::{BrokerConfig, NodeConfig, Properties};
@@ -99,9 +99,9 @@ impl RunningController {
         let addresses: Vec<_> =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
         let directory = settings::metadata_dir(config);
-        let found = MetaProperties::read(&directory)?;
-        let identity = found.as_ref().and_then(|found| found.directory_id).unwrap_or_default();
         let folder = quorum_folder(config);
+        let found = MetaProperties::read(&directory)?.or_else(|| rebuild_identity(config, cluster_id));
+        let identity = found.as_ref().and_then(|found| found.directory_id).unwrap_or_default();
         let mut options = start_options(config)?;
         if found.is_none() && !has_begun(&folder) {
             return Err(FoundersError::Unformatted { directory, cluster_id: cluster_id.to_owned() }.into());
@@ -171,6 +171,22 @@ impl RunningController {
         self.connections.wait().await;
         self.controller.stop().await;
     }
+}
+
+/// Rebuilds the missing `meta.properties` of an initial voter that has its metadata. Peers address a voter by
+/// its directory id.
+fn rebuild_identity(config: &BrokerConfig, cluster_id: &str) -> Option<MetaProperties> {
+    let (quorum, node_id) = (quorum_folder(config), BrokerId(config.node_id));
+    let voter = recorded_founders(&quorum).ok()??.remove(&node_id).filter(|_| has_begun(&quorum))?;
+    let directory_id = Some(DirectoryId(voter.directory));
+    let identity = MetaProperties { cluster_id: cluster_id.to_owned(), node_id, directory_id };
+    match identity.write(&settings::metadata_dir(config)) {
+        Ok(()) => tracing::warn!("rebuilt the missing meta.properties of the metadata directory"),
+        Err(error) => {
+            tracing::warn!(%error, "cannot rebuild the missing meta.properties of the metadata directory")
+        }
+    }
+    Some(identity)
 }
 
 /// Writes the directory's identity anew when someone deletes it: the next start needs it.

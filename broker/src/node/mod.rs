@@ -315,16 +315,16 @@ pub fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
 
 /// The cluster that the log directories were formatted for.
 fn cluster_id(config: &BrokerConfig) -> Result<Option<String>, MetaPropertiesError> {
-    let mut first_error = None;
+    let (mut cluster_id, mut first_error) = (None, None);
     for directory in directories(config) {
         match MetaProperties::read(&directory) {
-            Ok(Some(identity)) => return Ok(Some(identity.cluster_id)),
+            Ok(Some(identity)) => cluster_id = cluster_id.or(Some(identity.cluster_id)),
             Ok(None) => tracing::warn!(path = %directory.display(), "directory has no meta.properties"),
             // If another directory is readable, the storage decides what becomes of this one.
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    first_error.map_or(Ok(None), Err)
+    first_error.filter(|_| cluster_id.is_none()).map_or(Ok(cluster_id), Err)
 }
 
 /// Where clients are told to connect: what is configured, else where the listener is bound.

@@ -77,3 +77,17 @@ async fn a_stalled_leader_or_follower_is_replaced_and_returns() {
         stalled.until_state("online").await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_voter_rebuilds_its_missing_meta_properties() {
+    let [mut server] = servers(1);
+    server.format(&["--standalone"]).unwrap();
+    server.start().create("before").await;
+    server.kill();
+    let file = server.metadata().join("meta.properties");
+    let original = fs::read(&file).unwrap();
+    fs::remove_file(&file).unwrap();
+    server.start().create("after").await;
+    assert!(server.knows("before").await);
+    assert_eq!(fs::read(&file).unwrap(), original);
+}
