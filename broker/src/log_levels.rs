@@ -23,11 +23,12 @@ const LOGGERS: [&str; 5] = ["broker", "coordinator", "metadata", "storage", "wir
 pub enum LogLevelError {
     /// There is no such logger.
     #[error(
-        "`{0}` is no logger: root, broker, coordinator, metadata, storage and wire are, and modules in them"
+        "`{0}` is not a logger: use root, broker, coordinator, metadata, storage, wire, or a module in \
+         them"
     )]
     Logger(String),
     /// Nor such a level.
-    #[error("`{0}` is no level: OFF, ERROR, WARN, INFO, DEBUG and TRACE are")]
+    #[error("`{0}` is not a log level: use OFF, ERROR, WARN, INFO, DEBUG or TRACE")]
     Level(String),
 }
 

@@ -35,7 +35,7 @@ pub async fn create_missing(broker: &Broker, names: Vec<String>) {
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
     let response = match broker.controllers.call(request).await {
         Ok(response) => response,
-        Err(error) => return tracing::warn!(?names, %error, "cannot create topics that a client asked for"),
+        Err(error) => return tracing::warn!(?names, %error, "cannot auto-create topics"),
     };
     for topic in response.topics.iter().filter(|topic| topic.error_code != 0) {
         let reason = topic.error_message.as_deref().unwrap_or_default();

@@ -102,7 +102,7 @@ impl Builder {
         let mount = Mount::watched(volume, faults, &mountpoint).map_err(failed("mount"))?;
         let watched = Connection::of(&mountpoint)
             .and_then(|connection| Ok((Watchdog::start(&mountpoint, connection.clone())?, connection)));
-        let (watchdog, connection) = watched.map_err(failed("watch over the mount"))?;
+        let (watchdog, connection) = watched.map_err(failed("start the mount's watchdog"))?;
         Ok(QuotaDir { mount, connection, _watchdog: watchdog, _directory: directory })
     }
 }

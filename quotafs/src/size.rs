@@ -24,7 +24,8 @@ const UNITS: [(&str, u64); 11] = [
 
 /// What is no size.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no size: give a number of bytes, or a number with one of the units {units}, such as 512MiB", units = UNITS.map(|(name, _)| name).join(", "))]
+#[error("`{0}` is not a size: give a number of bytes, or a number with one of the units {units}, such as \
+         512MiB", units = UNITS.map(|(name, _)| name).join(", "))]
 pub struct SizeError(String);
 
 impl FromStr for Size {

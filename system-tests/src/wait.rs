@@ -33,7 +33,7 @@ pub fn pause(duration: Duration) {
 #[derive(Debug, thiserror::Error)]
 pub enum WaitError {
     /// It did not come true in time.
-    #[error("not so after {} s: {last}", patience.as_secs())]
+    #[error("timed out after {} s: {last}", patience.as_secs())]
     TimedOut {
         /// How long.
         patience: Duration,

@@ -10,12 +10,12 @@ use system_tests::target::{ApacheKafka, Cast};
 use system_tests::view::View;
 
 /// The broker ends when its last log directory is full.
-const ENDS: &str = "has ended by itself";
+const ENDS: &str = "exited unexpectedly";
 
 /// Scenarios, each with a piece of what it says of Apache Kafka.
 const REASONS: &[(&str, &str)] = &[
     // The space of a deleted topic stays in use.
-    ("one-directory-fills", "the space is back: not so"),
+    ("one-directory-fills", "the space is back: timed out"),
     ("ballast", "the ballast is there"),
     ("every-directory-fills", ENDS),
     ("every-broker-fills", ENDS),

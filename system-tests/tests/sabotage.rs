@@ -18,7 +18,7 @@ fn soak_a_broker_that_loses_records_is_caught() -> anyhow::Result<()> {
 
 #[test]
 fn soak_a_broker_that_reorders_records_is_caught() -> anyhow::Result<()> {
-    catches(Sabotage::Reorders, "one-directory-fills", "lies behind")
+    catches(Sabotage::Reorders, "one-directory-fills", "comes after")
 }
 
 #[test]
@@ -33,12 +33,12 @@ fn soak_a_broker_that_keeps_its_ballast_is_caught() -> anyhow::Result<()> {
 
 #[test]
 fn soak_a_broker_that_halts_is_caught() -> anyhow::Result<()> {
-    catches(Sabotage::Halts, "every-directory-fills", "has ended by itself")
+    catches(Sabotage::Halts, "every-directory-fills", "exited unexpectedly")
 }
 
 #[test]
 fn soak_a_broker_that_never_returns_is_caught() -> anyhow::Result<()> {
-    catches(Sabotage::NeverReturns, "quota-flaps", "flood is led again: not so")
+    catches(Sabotage::NeverReturns, "quota-flaps", "flood has a leader again: timed out")
 }
 
 fn catches(sabotage: Sabotage, name: &str, reason: &str) -> anyhow::Result<()> {

@@ -110,16 +110,16 @@ pub type Appended = Result<Offset, AppendError>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// Another broker leads the partition, or its directory cannot be written: the asker looks for the coordinator again.
-    #[error("the coordinator's partition is led elsewhere")]
+    #[error("this broker does not lead the coordinator's partition")]
     NotLeader,
     /// Too few replicas are in sync, or they were too slow: the asker tries again.
-    #[error("the coordinator's partition cannot take records for now")]
+    #[error("the coordinator's partition is not accepting writes")]
     Unavailable,
     /// The records make a batch above `max.message.bytes`: the asker must send less.
-    #[error("the records are larger than the coordinator's partition takes")]
+    #[error("the records exceed the batch size limit of the coordinator's partition")]
     TooLarge,
     /// The producer is in a newer epoch, or in another transaction: the end of this one is in the log already.
-    #[error("the producer has gone on")]
+    #[error("the producer is fenced by a newer epoch")]
     Fenced,
 }
 

@@ -41,8 +41,8 @@ impl Movement {
 /// A value that the config does not take.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is none of placement, balancing, reassignment, return and all. Each can end at a time, as in \
-     balancing@2030-01-31T18:00:00Z, and placement can mean one broker, as in placement:3"
+    "`{0}` is not one of placement, balancing, reassignment, return and all. Each can have an end time, as \
+     in balancing@2030-01-31T18:00:00Z, and placement can name one broker, as in placement:3"
 )]
 pub struct HoldError(String);
 

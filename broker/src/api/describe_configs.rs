@@ -110,7 +110,7 @@ impl View<'_> {
         }
         Err((
             ResponseError::InvalidRequest,
-            format!("broker {id} was asked about broker {name}: ask that one"),
+            format!("broker {id} cannot describe broker {name}: send the request to that broker"),
         ))
     }
 

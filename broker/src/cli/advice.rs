@@ -1,4 +1,4 @@
-//! What would free how much in a full log directory, and the commands for it: Kafka's own tools do all of it.
+//! Ways to free space in a full log directory, as commands for Kafka's tools.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
@@ -27,10 +27,10 @@ struct Refuge {
     usable_bytes: u64,
 }
 
-/// What is known of the cluster.
+/// A snapshot of the cluster's topics and directories.
 struct Survey {
     metadata: MetadataResponse,
-    /// Of each broker that answers.
+    /// The directories of each reachable broker.
     directories: BTreeMap<i32, Vec<DescribeLogDirsResult>>,
     retention: HashMap<String, String>,
 }
@@ -61,7 +61,7 @@ impl Survey {
         let described = client.call(DescribeLogDirsRequest::default()).await?;
         directories.insert(me, described.results);
         for broker in metadata.brokers.iter().filter(|broker| broker.node_id.0 != me) {
-            // One that does not answer is no refuge.
+            // An unreachable broker is not a move target.
             let Ok(other) = Client::connect((&*broker.host, broker.port as u16), "plimsoll-advice").await
             else {
                 continue;
@@ -80,7 +80,7 @@ impl Survey {
                 .with_configuration_keys(Some(vec![StrBytes::from_static_str("retention.ms")]))
         });
         let request = DescribeConfigsRequest::default().with_resources(resources.collect());
-        let configs = client.call(request).await.context("asking for the topics' retention")?;
+        let configs = client.call(request).await.context("describing the topics' retention")?;
         let retention = configs.results.into_iter().filter_map(|topic| {
             let value = topic.configs.first()?.value.clone()?;
             Some((topic.resource_name.to_string(), value.to_string()))
@@ -204,7 +204,7 @@ fn describe_moves(
     text.push('\n');
 }
 
-/// What Kafka's tool wants to be told: the replica takes its old place in the order of preference.
+/// The reassignment JSON for Kafka's tool. The new replica takes the old one's position.
 fn plan(topic: &str, partition: i32, from: i32, kept_by: &[i32], to: &Refuge) -> serde_json::Value {
     let replicas: Vec<_> = kept_by.iter().map(|id| if *id == from { to.broker } else { *id }).collect();
     let log_dirs: Vec<_> =

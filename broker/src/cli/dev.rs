@@ -17,14 +17,14 @@ use crate::node::{Node, StartError};
 /// Runs one node that is broker and controller in one, with nothing to set up.
 #[derive(Debug, Args)]
 pub(super) struct Dev {
-    /// Where to listen; port 0 takes a free one.
+    /// Listen address; port 0 picks a free port.
     #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT")]
     listen: String,
-    /// Keep the data here. Without it, everything is gone when the node stops.
+    /// Data directory. Without it, the data is deleted when the node stops.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Last resort when the metadata in --data-dir is lost or damaged: move it aside and start with empty metadata.
-    /// Afterwards `plimsoll rebuild-topics` registers the topics again.
+    /// Last resort when the metadata in --data-dir is lost or damaged: move it aside and start with empty
+    /// metadata. Afterwards `plimsoll rebuild-topics` registers the topics again.
     #[arg(long, requires = "data_dir")]
     force_new_quorum: bool,
 }
@@ -37,9 +37,12 @@ impl Dev {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let temporary = match self.data_dir {
             Some(_) => None,
-            None => {
-                Some(tempfile::Builder::new().prefix("plimsoll-").tempdir().context("no room for the data")?)
-            }
+            None => Some(
+                tempfile::Builder::new()
+                    .prefix("plimsoll-")
+                    .tempdir()
+                    .context("cannot create the data directory")?,
+            ),
         };
         let directory = match (&self.data_dir, &temporary) {
             (Some(directory), _) => directory.as_path(),
@@ -60,8 +63,8 @@ impl Dev {
     }
 }
 
-/// Refuses a directory whose metadata is lost, unless a new quorum is forced. Intact metadata is never replaced, since the
-/// flag is easily repeated from the shell's history.
+/// Refuses a directory whose metadata is lost, unless a new quorum is forced. Intact metadata is never
+/// replaced, since the flag is easily repeated from the shell's history.
 fn check_metadata(directory: &Path, is_forced: bool) -> anyhow::Result<()> {
     let (directories, metadata) = ([directory.to_owned()], directory.join(QUORUM_DIRECTORY));
     match lost_metadata(&directories, &metadata)? {
@@ -80,10 +83,10 @@ fn greet(node: &Node, kept: Option<&Path>) {
     println!(
         "Plimsoll is ready at {address}. In another terminal:  echo hello | kcat -b {address} -t greetings -P"
     );
-    // Whoever started the node may have read enough.
+    // The reader may have closed the pipe.
     let _ = match kept {
         Some(directory) => writeln!(stdout(), "Ctrl-C stops it. The data stays in {}.", directory.display()),
-        None => writeln!(stdout(), "Ctrl-C stops it, and the data is gone."),
+        None => writeln!(stdout(), "Ctrl-C stops it and deletes the data."),
     };
 }
 

@@ -14,7 +14,8 @@ const INFLATED_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Debug, Args)]
 pub(super) struct DumpLog {
-    /// Files (.log, .index, .timeindex, .txnindex, .snapshot), or partition directories for all their segments.
+    /// Files (.log, .index, .timeindex, .txnindex, .snapshot), or partition directories for all their
+    /// segments.
     #[arg(required_unless_present = "files", value_name = "PATH")]
     paths: Vec<PathBuf>,
     /// The same as a comma-separated list, as kafka-dump-log takes it.

@@ -27,26 +27,27 @@ pub(super) struct Format {
     /// The cluster's id: the same for all its nodes.
     #[arg(short = 't', long)]
     cluster_id: String,
-    /// Leave directories alone that are formatted already.
+    /// Skip directories that are already formatted.
     #[arg(short = 'g', long)]
     ignore_formatted: bool,
-    /// Last resort when no controller has the metadata any more: move the old quorum files aside and permit one new,
-    /// empty quorum beside the partition data. Afterwards `plimsoll rebuild-topics` registers the topics again.
+    /// Last resort when no controller has the metadata any more: move the old quorum files aside and permit
+    /// one new, empty quorum beside the partition data. Afterwards `plimsoll rebuild-topics` registers the
+    /// topics again.
     #[arg(long, conflicts_with = "no_initial_controllers")]
     force_new_quorum: bool,
     #[command(flatten)]
     quorum: Quorum,
 }
 
-/// How a controller comes into its quorum.
+/// The way in which a controller joins its quorum.
 #[derive(Debug, Default, Args)]
 #[group(multiple = false)]
 struct Quorum {
-    /// This controller founds the quorum alone; others can be added later.
+    /// Make this controller the only initial voter; others can be added later.
     #[arg(short, long)]
     standalone: bool,
-    /// These controllers found the quorum: the same list for all of them. DIRECTORY-ID is an id of `plimsoll
-    /// random-uuid`, another for each.
+    /// The initial voters: the same list on all of them. Each needs its own DIRECTORY-ID from `plimsoll
+    /// random-uuid`.
     #[arg(
         short = 'I',
         long,
@@ -55,7 +56,7 @@ struct Quorum {
         value_parser = initial_controller
     )]
     initial_controllers: Vec<(BrokerId, Voter)>,
-    /// This controller founds nothing: it waits until it is added to a quorum.
+    /// Start without initial voters, and wait to be added to an existing quorum.
     #[arg(short = 'N', long)]
     no_initial_controllers: bool,
 }
@@ -94,7 +95,7 @@ impl Format {
             if let Some(founders) = founders.clone().filter(|_| directory == metadata_dir(&config)) {
                 record(founders, &quorum, &mut identity, is_new)?;
             }
-            // It comes last: without it, the directory is formatted anew.
+            // It comes last: without it, the directory is formatted again.
             if is_new {
                 std::fs::create_dir_all(&directory)
                     .with_context(|| format!("cannot make {}", directory.display()))?;
@@ -105,7 +106,7 @@ impl Format {
         Ok(())
     }
 
-    /// What a directory was formatted for, if that is this node and the directory may be left as it is.
+    /// A directory's existing identity, if it belongs to this node and may be kept.
     fn identity(&self, directory: &Path, node_id: BrokerId) -> anyhow::Result<Option<MetaProperties>> {
         let Some(found) = MetaProperties::read(directory)? else { return Ok(None) };
         let shown = directory.display();
@@ -120,7 +121,7 @@ impl Format {
 }
 
 impl Quorum {
-    /// Who founds the quorum, where the flags say that. A directory that is not chosen yet is nil.
+    /// The initial voters from the flags. A directory id that is not chosen yet is nil.
     fn founders(
         &self,
         node_id: BrokerId,
@@ -137,9 +138,7 @@ impl Quorum {
             _ => return Ok(None),
         };
         if !node.voters.is_empty() {
-            bail!(
-                "{flag} is only allowed without controller.quorum.voters, which says who founds the quorum"
-            );
+            bail!("{flag} is only allowed without controller.quorum.voters, which sets the initial voters");
         }
         let Some(endpoint) = node.controller_listeners.first().filter(|_| node.is_controller) else {
             if self.standalone {
@@ -163,7 +162,8 @@ impl Quorum {
     }
 }
 
-/// Describes the loss, if `quorum` has no files although the cluster is not new. Apache Kafka's metadata is an error.
+/// Describes the loss, if `quorum` has no files although the cluster is not new. Apache Kafka's metadata is
+/// an error.
 pub(super) fn lost_metadata(directories: &[PathBuf], quorum: &Path) -> Result<Option<String>, FoundersError> {
     if has_begun(quorum) || forced_quorum(quorum).is_some() {
         return Ok(None);
@@ -176,7 +176,8 @@ pub(super) fn lost_metadata(directories: &[PathBuf], quorum: &Path) -> Result<Op
     }
 }
 
-/// Refuses to prepare a sole voter whose cluster is not new. One of several voters fetches the metadata instead.
+/// Refuses to prepare a sole voter whose cluster is not new. One of several voters fetches the metadata
+/// instead.
 fn check_bootstrap(directories: &[PathBuf], quorum: &Path, is_alone: bool) -> anyhow::Result<()> {
     match lost_metadata(directories, quorum)? {
         Some(loss) if is_alone => bail!(
@@ -200,7 +201,8 @@ fn check_stopped_controller(node: &NodeConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Carries out `--force-new-quorum`, unless the metadata is not lost but Apache Kafka's or in another directory.
+/// Carries out `--force-new-quorum`, unless the metadata is not lost but Apache Kafka's or in another
+/// directory.
 pub(super) fn force(directories: &[PathBuf], quorum: &Path) -> anyhow::Result<()> {
     match PriorState::find(directories, quorum) {
         Some(PriorState::KafkaMetadata(folder)) => return Err(FoundersError::Kafkas { folder }.into()),
@@ -235,14 +237,14 @@ fn check_directory_id(founders: &BTreeMap<BrokerId, Voter>, identity: &MetaPrope
     }
 }
 
-/// Records who founds the quorum, unless that is known already.
+/// Records the initial voters, unless they are already known.
 fn record(
     mut founders: BTreeMap<BrokerId, Voter>,
     folder: &Path,
     identity: &mut MetaProperties,
     is_new: bool,
 ) -> anyhow::Result<()> {
-    let place = || format!("cannot record who founds the quorum in {}", folder.display());
+    let place = || format!("cannot record the initial voters in {}", folder.display());
     if !is_new && (has_begun(folder) || recorded_founders(folder).with_context(place)?.is_some()) {
         return Ok(());
     }

@@ -17,17 +17,18 @@ const BROKER: i8 = 4;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
-/// Keeps the cluster from moving things by itself while someone repairs it. It is the config `movements.held` of all brokers.
+/// Keeps the cluster from moving things by itself while someone repairs it. It is the config `movements.held`
+/// of all brokers.
 #[derive(Debug, Args)]
 pub(super) struct Hold {
-    /// What is to rest: placement, balancing, reassignment, return, or all. placement:3 means onto broker 3 only. Without any,
-    /// what rests now is shown.
+    /// Operations to pause: placement, balancing, reassignment, return, or all. placement:3 pauses placement
+    /// on broker 3 only. Without any, list the current pauses.
     #[arg(value_name = "MOVEMENT")]
     movements: Vec<String>,
-    /// Let go by itself after this time, such as 90m or 2h.
+    /// Resume automatically after this time, such as 90m or 2h.
     #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration, requires = "movements")]
     duration: Option<Duration>,
-    /// Let everything go on.
+    /// Resume all operations.
     #[arg(long, conflicts_with = "movements")]
     release: bool,
     /// Any broker of the cluster.
@@ -37,7 +38,7 @@ pub(super) struct Hold {
 
 impl Hold {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let place = || format!("asking the broker at {}", self.broker);
+        let place = || format!("sending a request to the broker at {}", self.broker);
         let client = Client::connect(self.broker.as_str(), "plimsoll-hold").await.with_context(place)?;
         if self.release {
             set(&client, None).await.with_context(place)?;
@@ -50,9 +51,9 @@ impl Hold {
         }
         let value = if self.release { String::new() } else { current(&client).await.with_context(place)? };
         if Holds::parse(&value)?.any(SystemTime::now()) {
-            println!("held: {value}");
+            println!("paused: {value}");
         } else {
-            println!("nothing is held");
+            println!("nothing is paused");
         }
         Ok(())
     }
@@ -66,7 +67,7 @@ async fn set(client: &Client, value: Option<String>) -> anyhow::Result<()> {
     let resource = AlterConfigsResource::default().with_resource_type(BROKER).with_configs(vec![config]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     let answer = client.call(request).await?;
-    let answer = answer.responses.first().context("the broker's answer is empty")?;
+    let answer = answer.responses.first().context("the broker's response is empty")?;
     if let Some(error) = ResponseError::try_from_code(answer.error_code) {
         bail!("{}", answer.error_message.as_deref().map_or_else(|| error.to_string(), str::to_owned));
     }
@@ -80,7 +81,7 @@ async fn current(client: &Client) -> anyhow::Result<String> {
         .with_configuration_keys(Some(vec![key]));
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
     let answer = client.call(request).await?;
-    let answer = answer.results.first().context("the broker's answer is empty")?;
+    let answer = answer.results.first().context("the broker's response is empty")?;
     ensure!(answer.error_code == 0, "{}", answer.error_message.as_deref().unwrap_or("the broker refused"));
     Ok(answer.configs.first().and_then(|config| config.value.as_deref()).unwrap_or_default().to_owned())
 }

@@ -14,10 +14,10 @@ use crate::api::log_dirs::{
 /// Shows how the log directories of a running broker are, and puts deleted files back.
 #[derive(Debug, Args)]
 pub(super) struct LogDirs {
-    /// The broker that is asked.
+    /// The broker to query.
     #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT")]
     broker: String,
-    /// Put files back that were deleted or replaced while the broker had them open.
+    /// Restore files that were deleted or replaced while the broker had them open.
     #[arg(long)]
     restore: bool,
     /// Give up the damaged records of a partition that no replica can supply. This cannot be undone.
@@ -26,10 +26,10 @@ pub(super) struct LogDirs {
     /// Drop them even though a replica that may have them does not respond.
     #[arg(long, requires = "drop_damaged")]
     force: bool,
-    /// Say what would free space in the directories that are full or nearly so, and how to do it.
+    /// List ways to free space in full or nearly full directories, with their commands.
     #[arg(long, conflicts_with = "restore")]
     advise: bool,
-    /// Answer in JSON.
+    /// Print JSON.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -46,7 +46,7 @@ struct JsonReport {
 
 impl LogDirs {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let place = || format!("asking the broker at {}", self.broker);
+        let place = || format!("sending a request to the broker at {}", self.broker);
         let client = Client::connect(self.broker.as_str(), "plimsoll-log-dirs").await.with_context(place)?;
         if self.strays.is_requested() {
             return self.strays.run(&client).await;
@@ -118,7 +118,8 @@ fn described(report: &Report) -> String {
     }
     let is_detached = |directory: &Directory| directory.state == "detached" || !directory.detached.is_empty();
     if report.directories.iter().any(is_detached) || !report.missing_files.is_empty() {
-        text += "\nDo not stop the broker: it has the files open still. `plimsoll log-dirs --restore` puts them back.\n";
+        text += "\nDo not stop the broker: it still has the files open. `plimsoll log-dirs --restore` \
+                 restores them.\n";
     }
     text
 }
@@ -143,7 +144,7 @@ fn restored(restoration: &Restoration) -> String {
             for (first, last) in &log.lost_offsets {
                 let _ = writeln!(
                     text,
-                    "    lost here: offsets {first} to {last}, copied anew if another replica has them"
+                    "    lost here: offsets {first} to {last}, fetched again if another replica has them"
                 );
             }
             for path in &log.put_aside {

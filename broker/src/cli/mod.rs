@@ -27,28 +27,28 @@ use crate::node::Node;
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// Log from this level on: error, warn, info, debug or trace.
+    /// Minimum log level: error, warn, info, debug or trace.
     #[arg(long, global = true, env = "PLIMSOLL_LOG")]
     log_level: Option<tracing::Level>,
-    /// Log in JSON, one object a line.
+    /// Log in JSON, one object per line.
     #[arg(long, global = true)]
     log_json: bool,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a whole Kafka in this process, with nothing to set up.
+    /// Run a single-node cluster that needs no configuration.
     Dev(dev::Dev),
-    /// Run a node as its server.properties says.
+    /// Run a node from its server.properties.
     Server(server::Server),
     /// Prepare a node's log directories for a cluster.
     ///
     /// A controller without controller.quorum.voters needs --standalone, --initial-controllers or
     /// --no-initial-controllers.
     Format(format::Format),
-    /// Show the log directories of a running broker, and put deleted files back.
+    /// Show a running broker's log directories, and handle deleted files, damaged records and stray logs.
     LogDirs(log_dirs::LogDirs),
-    /// Keep the cluster from moving things by itself for a while, or show what it is kept from.
+    /// Pause or resume the cluster's automatic operations, or list the pauses.
     Hold(hold::Hold),
     /// Register topics again from the stray logs on all brokers, after the cluster metadata was lost.
     RebuildTopics(rebuild::RebuildTopics),
@@ -89,7 +89,7 @@ pub fn run() -> ExitCode {
             Ok(())
         }
     };
-    // What was logged comes before the last word.
+    // Flush the log before printing the final error.
     drop(log);
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -106,8 +106,8 @@ fn block_on(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(work)
 }
 
-/// Lets the process open as many files as it may. The 1,024 that most systems begin with are soon used up by logs and
-/// connections, and a log that cannot be opened takes its directory offline.
+/// Lets the process open as many files as it may. The 1,024 that most systems begin with are soon used up by
+/// logs and connections, and a log that cannot be opened takes its directory offline.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let maximum = getrlimit(Resource::Nofile).maximum;
@@ -116,8 +116,8 @@ fn raise_file_limit() {
     }
 }
 
-/// Runs a node until the process is asked to end, and others can do without it. Asked once more it stops even so, and asked
-/// again while it stops, the process ends at once.
+/// Runs a node until the process is asked to end, and others can do without it. Asked once more it stops
+/// anyway, and asked again while it stops, the process ends at once.
 async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow::Result<()> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let mut asked_to_end = async move || {
@@ -136,17 +136,17 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
     tell_systemd(NotifyState::Stopping);
     tokio::select! {
         () = node.until_dispensable() => {}
-        () = asked_to_end() => tracing::warn!("stopping at once, as it was asked again"),
+        () = asked_to_end() => tracing::warn!("received a second signal; shutting down without waiting"),
     }
     tokio::select! {
         () = node.stop() => Ok(()),
-        () = asked_to_end() => Err(anyhow::anyhow!("ended before everything was closed")),
+        () = asked_to_end() => Err(anyhow::anyhow!("exiting before shutdown completed")),
     }
 }
 
 /// Does nothing where systemd did not start the process.
 fn tell_systemd(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "systemd could not be told of the service's state");
+        tracing::warn!(%error, "cannot notify systemd");
     }
 }

@@ -10,9 +10,9 @@ use crate::{config, program_files};
 /// Runs a node as its server.properties says: Kafka's own file, names and defaults.
 #[derive(Debug, Args)]
 pub(super) struct Server {
-    /// The configuration.
+    /// The node's server.properties.
     properties: PathBuf,
-    /// Set a property over the file's, key=value; may be repeated.
+    /// Override a property of the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
 }

@@ -9,23 +9,24 @@ use Kind::{Int, OneOf, Text};
 keys! {
     /// Every key that groups can set. All take effect at once.
     GROUP:
-    /// How often a member of a share group reports.
+    /// Heartbeat interval in share groups.
     "share.heartbeat.interval.ms", Int(1), "5000", &[("group.share.heartbeat.interval.ms", 1)];
-    /// How long a member of a share group may be silent.
+    /// Session timeout in share groups.
     "share.session.timeout.ms", Int(1), "45000", &[("group.share.session.timeout.ms", 1)];
-    /// How often a record is given to members before it is given up.
+    /// Maximum delivery attempts for a record in a share group.
     "share.delivery.count.limit", Int(2), "5", &[("group.share.delivery.count.limit", 1)];
-    /// How long a member may take for a record before another gets it.
+    /// Duration of a share group member's lock on an acquired record.
     "share.record.lock.duration.ms", Int(1000), "30000", &[("group.share.record.lock.duration.ms", 1)];
-    /// Records of a partition that members may have at a time.
+    /// Maximum number of in-flight records per share partition.
     "share.partition.max.record.locks", Int(100), "2000", &[("group.share.partition.max.record.locks", 1)];
-    /// Where a share group begins: latest, earliest, or by_duration: and an ISO 8601 duration, such as by_duration:PT1H.
+    /// Start offset of a new share partition: latest, earliest, or by_duration: and an ISO 8601 duration,
+    /// such as by_duration:PT1H.
     "share.auto.offset.reset", Text, "latest", &[];
     /// Whether a share group gets records of transactions that are open or were aborted.
     "share.isolation.level", OneOf(&["read_committed", "read_uncommitted"]), "read_uncommitted", &[];
-    /// How often a member of a consumer group reports.
+    /// Heartbeat interval in groups of the consumer protocol.
     "consumer.heartbeat.interval.ms", Int(1), "5000", &[("group.consumer.heartbeat.interval.ms", 1)];
-    /// How long a member of a consumer group may be silent.
+    /// Session timeout in groups of the consumer protocol.
     "consumer.session.timeout.ms", Int(1), "45000", &[("group.consumer.session.timeout.ms", 1)];
 }
 

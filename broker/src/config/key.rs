@@ -1,4 +1,4 @@
-//! What is known of one configuration key, whatever level it belongs to.
+//! The definition of one configuration key, at any level.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +10,13 @@ pub type Properties = BTreeMap<String, String>;
 pub struct Key {
     /// Kafka's name for it.
     pub name: &'static str,
-    /// What its value may be.
+    /// The allowed values.
     pub kind: Kind,
-    /// What it is when nobody sets it.
+    /// The default value.
     pub default: Option<&'static str>,
     /// Whether it can be changed while the broker runs.
     pub update: Update,
-    /// What it does, for DescribeConfigs and for people.
+    /// The description, for DescribeConfigs and the manual.
     pub documentation: &'static str,
 }
 
@@ -62,7 +62,7 @@ pub struct ConfigError {
     pub key: String,
     /// The value that was refused.
     pub value: String,
-    /// What would be accepted.
+    /// The allowed values.
     pub allowed: String,
 }
 

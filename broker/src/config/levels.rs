@@ -32,16 +32,16 @@ pub struct Setting {
     pub source: Source,
 }
 
-/// A key's value in force, and every place that sets it, strongest first.
+/// A key's value in effect, and every place that sets it, strongest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The value in force.
+    /// The value in effect.
     pub value: Option<String>,
     /// Every place that sets it; never empty.
     pub settings: Vec<Setting>,
 }
 
-/// What is set for a broker at each level. Topics' own settings come on top of it.
+/// A broker's configs at each level. Topic configs override them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Levels {
     /// From `server.properties` and the command line.
@@ -53,7 +53,7 @@ pub struct Levels {
 }
 
 impl Levels {
-    /// The broker's configuration in force.
+    /// The broker's configuration in effect.
     ///
     /// # Errors
     /// When a value is not valid.
@@ -113,7 +113,7 @@ impl Levels {
         Entry { value, settings }
     }
 
-    /// All keys of a topic with their values in force, where the topic itself has what `own` finds.
+    /// All keys of a topic with their values in effect, where the topic itself has what `own` finds.
     pub fn topic<'a>(
         &'a self,
         own: impl Fn(&str) -> Option<&'a str> + 'a,

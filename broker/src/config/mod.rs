@@ -1,7 +1,7 @@
 //! Configuration by Kafka's names, types, defaults and levels.
 //!
-//! [`BROKER`], [`TOPIC`] and [`GROUP`] are the tables of all keys. A node starts from a file ([`load`]); what is changed while it
-//! runs comes through the metadata, and [`Levels`] says which level wins.
+//! [`BROKER`], [`TOPIC`] and [`GROUP`] are the tables of all keys. A node starts from a file ([`load`]); what
+//! is changed while it runs comes through the metadata, and [`Levels`] says which level wins.
 
 mod broker;
 mod file;

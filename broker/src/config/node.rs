@@ -1,4 +1,4 @@
-//! What a node is in its cluster: its roles, its listeners, and where the controllers are.
+//! A node's roles, listeners and controller addresses.
 
 use std::fmt;
 
@@ -70,14 +70,14 @@ impl NodeConfig {
         let (is_broker, is_controller) = (has_role("broker"), has_role("controller"));
         let controller_names = &config.controller_listener_names;
         if controller_names.is_empty() {
-            let allowed = "the listener that brokers reach their controller by is expected";
+            let allowed = "the name of the controller listener is expected";
             return Err(ConfigError::new("controller.listener.names", "", allowed));
         }
         let listeners = endpoints("listeners", &config.listeners)?;
         let (controller_listeners, listeners): (Vec<_>, Vec<_>) =
             listeners.into_iter().partition(|endpoint| controller_names.contains(&endpoint.listener));
         if is_controller && controller_listeners.is_empty() {
-            let allowed = format!("a controller listens on {} as well", controller_names.join(", "));
+            let allowed = format!("a controller must also listen on {}", controller_names.join(", "));
             return Err(ConfigError::new("listeners", &config.listeners.join(","), allowed));
         }
         if is_broker && listeners.is_empty() {
@@ -135,7 +135,7 @@ fn endpoints(key: &str, given: &[String]) -> Result<Vec<Endpoint>, ConfigError> 
         let refused = |allowed: &str| ConfigError::new(key, text, allowed);
         let endpoint = endpoint(text).ok_or_else(|| refused("NAME://host:port is expected"))?;
         if endpoints.iter().any(|other| other.listener == endpoint.listener) {
-            return Err(refused("each listener needs a name of its own"));
+            return Err(refused("listener names must be unique"));
         }
         endpoints.push(endpoint);
     }
@@ -164,7 +164,8 @@ fn check_plaintext(config: &BrokerConfig, listener: &str) -> Result<(), ConfigEr
     let map = &config.listener_security_protocol_map;
     let mut entries = map.iter().filter_map(|entry| entry.split_once(':'));
     let protocol = entries.rfind(|(name, _)| name.trim().eq_ignore_ascii_case(listener));
-    // Kafka takes PLAINTEXT for a controller listener that the map does not name, as long as the map is its default.
+    // Kafka takes PLAINTEXT for a controller listener that the map does not name, as long as the map is its
+    // default.
     let protocol = match protocol {
         Some((_, protocol)) => protocol,
         None if config.controller_listener_names.iter().any(|name| name == listener) => "PLAINTEXT",

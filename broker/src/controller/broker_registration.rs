@@ -20,7 +20,7 @@ pub(super) async fn handle(
         tracing::warn!(
             broker,
             cluster = &*request.cluster_id,
-            "a broker of another cluster wants to register"
+            "refusing the registration of a broker from another cluster"
         );
         return refused(ResponseError::InconsistentClusterId);
     }

@@ -23,7 +23,7 @@ pub(super) async fn handle(
         return DescribeClusterResponse::default()
             .with_error_code(ResponseError::MismatchedEndpointType.code())
             .with_error_message(Some(StrBytes::from_static_str(
-                "this is a controller: ask it for controllers",
+                "this is a controller: request the controller endpoint type",
             )));
     }
     let leader = node.member.leadership().borrow().leader.as_ref().map_or(BrokerId::NONE, |(id, _)| *id);

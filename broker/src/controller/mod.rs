@@ -188,10 +188,10 @@ async fn guard(folder: Folder) {
         let Ok(mended) = tokio::task::spawn_blocking(move || folder.mend()).await else { return };
         match &mended {
             Ok(mended) if !mended.is_empty() => {
-                tracing::warn!(?mended, "files of the controller were deleted, and are written anew");
+                tracing::warn!(?mended, "rewrote quorum files that were deleted");
             }
             Err(error) if !is_told => {
-                tracing::error!(%error, "files of the controller were deleted, and cannot be written anew yet: do not stop it");
+                tracing::error!(%error, "quorum files were deleted and cannot be rewritten yet: do not stop this controller");
             }
             _ => {}
         }

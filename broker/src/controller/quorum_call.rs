@@ -111,7 +111,7 @@ pub(super) async fn handle(
     QuorumCallRequest(mut call): QuorumCallRequest,
 ) -> Answer<QuorumCallResponse> {
     let Some(to) = Address::take(&mut call) else {
-        return Answer::Disconnect("a call of the quorum does not say whom it is for".to_owned());
+        return Answer::Disconnect("a quorum request has no destination replica key".to_owned());
     };
     let me = &node.addressee;
     let is_for_me = to.id == me.id || (to.id == BrokerId::NONE && is_status_request(&call));
@@ -122,7 +122,8 @@ pub(super) async fn handle(
                 cluster = %to.cluster_id.escape_ascii(),
                 controller = %to.id,
                 directory = %DirectoryId(to.directory),
-                "calls for another controller arrive here, and are refused; if this one has a new disk, remove that voter and add this one"
+                "refusing quorum requests for another controller; if this one has a new disk, remove the \
+                 old voter and add this one"
             );
         });
         return Answer::Now(QuorumCallResponse(Bytes::new()));

@@ -35,12 +35,12 @@ impl Rules for ConfigRules {
                 let found = *broker_key(key).ok_or_else(unknown)?;
                 let one_only = found.update == Update::PerBroker && id.is_none();
                 if found.update == Update::ReadOnly || one_only {
-                    let place = if one_only { "for each broker by itself" } else { "in server.properties" };
+                    let place = if one_only { "for individual brokers" } else { "in server.properties" };
                     return Err(format!("{key} can only be set {place}"));
                 }
                 if key == Holds::KEY {
                     if id.is_some() {
-                        return Err(format!("{key} can only be set for all brokers together"));
+                        return Err(format!("{key} can only be set cluster-wide"));
                     }
                     Holds::parse(value).map_err(|error| error.to_string())?;
                 }

@@ -28,7 +28,7 @@ const ROLL_CALL_MAX: Duration = Duration::from_secs(3);
 enum ChangeError {
     #[error("the request is for cluster {asked}, this is cluster {own}")]
     OtherCluster { asked: String, own: String },
-    #[error("a controller needs an id from 0 on, and a listener")]
+    #[error("a controller needs a non-negative id and a listener")]
     Incomplete,
     #[error(transparent)]
     Membership(#[from] MembershipError),

@@ -186,7 +186,7 @@ impl Coordinators {
         match self.peers.call(coordinator, request).await {
             Ok(response) => outcomes(&response),
             Err(error) => {
-                tracing::debug!(%coordinator, %error, "a transaction's coordinator did not answer");
+                tracing::debug!(%coordinator, %error, "no response from the transaction coordinator");
                 all(ResponseError::CoordinatorNotAvailable)
             }
         }

@@ -92,7 +92,7 @@ async fn append(replica: &Arc<Partition>, (batch, origin): (Bytes, Origin), epoc
     let acks = Acks::All(Instant::now() + PATIENCE);
     let appended = replica.append_in(epoch, batch, origin, acks).await;
     appended.map(|appended| appended.first_offset).map_err(|error| {
-        tracing::debug!(partition = %replica.name(), %error, "a coordinator's records were not written");
+        tracing::debug!(partition = %replica.name(), %error, "cannot append coordinator records");
         match error.response_error() {
             ResponseError::NotEnoughReplicas => AppendError::Unavailable,
             ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge => AppendError::TooLarge,

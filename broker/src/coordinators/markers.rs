@@ -58,7 +58,7 @@ async fn mark(ending: &Ending, epoch: LeaderEpoch, peers: &Peers, metadata: &wat
             match peers.call(leader, request).await {
                 Ok(response) => marked(&response),
                 Err(error) => {
-                    tracing::debug!(%leader, %error, "the end of a transaction did not reach a broker");
+                    tracing::debug!(%leader, %error, "cannot send transaction markers to a broker");
                     Vec::new()
                 }
             }

@@ -23,7 +23,7 @@ pub(super) enum PeerError {
     Connect(#[from] ConnectError),
     #[error(transparent)]
     Call(#[from] CallError),
-    #[error("the broker did not answer in time")]
+    #[error("the request to the broker timed out")]
     Timeout(#[from] tokio::time::error::Elapsed),
 }
 

@@ -43,7 +43,7 @@ impl ProducerIds {
         let request =
             AllocateProducerIdsRequest::default().with_broker_id(self.me.0.into()).with_broker_epoch(epoch.0);
         let refused = |reason: &dyn std::fmt::Display| {
-            tracing::warn!(%reason, "no producer ids from the controller");
+            tracing::warn!(%reason, "cannot allocate producer ids");
             ResponseError::CoordinatorLoadInProgress
         };
         let answer = self.controllers.call(request).await.map_err(|error| refused(&error))?;

@@ -42,7 +42,7 @@ pub(super) async fn cut_log(shard: Arc<Shard<ShareStates>>, replica: Arc<Partiti
         if let Some(start) = shard.with(|states, _| states.take_redundant())
             && let Err(error) = replica.set_start_offset(start).await
         {
-            tracing::debug!(partition = %replica.name(), %error, "the log of share states is not cut for now");
+            tracing::debug!(partition = %replica.name(), %error, "cannot advance the start offset of the share state log");
         }
         shard.errands.notified().await;
     }

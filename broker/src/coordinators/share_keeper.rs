@@ -215,7 +215,7 @@ impl ShareKeeper {
                     None => ResponseError::UnknownServerError,
                 },
                 Err(error) => {
-                    tracing::debug!(group = %key.group_id, %error, "a share coordinator did not answer");
+                    tracing::debug!(group = %key.group_id, %error, "no response from the share coordinator");
                     ResponseError::CoordinatorNotAvailable
                 }
             };

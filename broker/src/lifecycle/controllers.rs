@@ -29,7 +29,7 @@ pub enum ControllerError {
     #[error("no active controller is known")]
     Unknown,
     /// It did not answer in time.
-    #[error("the controller at {0} did not answer in time")]
+    #[error("the request to the controller at {0} timed out")]
     Timeout(Arc<str>),
     /// It cannot be reached.
     #[error("cannot connect to the controller at {address}: {source}")]
@@ -40,7 +40,7 @@ pub enum ControllerError {
         source: ConnectError,
     },
     /// The connection broke, or the controller is of a version that does not know the request.
-    #[error("the controller at {address} did not answer: {source}")]
+    #[error("no response from the controller at {address}: {source}")]
     Call {
         /// Where it is.
         address: Arc<str>,

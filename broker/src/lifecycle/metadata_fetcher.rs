@@ -50,11 +50,11 @@ enum FetchError {
     Controller(#[from] ControllerError),
     #[error("the connection to the controller failed: {0}")]
     Call(#[from] CallError),
-    #[error("the controller did not answer in time")]
+    #[error("the request to the controller timed out")]
     Timeout,
-    #[error("the controller answered with {0}")]
+    #[error("the controller responded with {0}")]
     Refused(ResponseError),
-    #[error("the controller answered without the metadata log")]
+    #[error("the controller's response lacks the metadata partition")]
     Empty,
     #[error(transparent)]
     Replay(#[from] ReplayError),
@@ -71,7 +71,7 @@ enum FetchError {
     )]
     OtherHistory,
     /// Go on with the controller that leads, as far as it is known.
-    #[error("this controller does not lead")]
+    #[error("this controller is not the quorum leader")]
     Moved(Option<Arc<str>>),
 }
 
@@ -115,7 +115,7 @@ impl MetadataFetcher {
                 FetchError::OtherHistory => tracing::error!(controller = %address, "{error}"),
                 FetchError::OlderEpoch => tracing::warn!(controller = %address, "{error}"),
                 error => {
-                    tracing::info!(controller = %address, %error, "no metadata log here; looking for its leader")
+                    tracing::info!(controller = %address, %error, "cannot fetch the metadata log; looking for the quorum leader")
                 }
             }
             if next.is_none() {

@@ -116,7 +116,7 @@ impl Lifecycle {
     pub async fn stop(mut self, patience: Duration) {
         self.stop.cancel();
         if tokio::time::timeout(patience, &mut self.registrar).await.is_err() {
-            tracing::warn!(?patience, "the controller has not let this broker go in time; leaving without");
+            tracing::warn!(?patience, "controlled shutdown timed out; shutting down anyway");
             self.registrar.abort();
         }
         self.fetcher.abort();

@@ -145,10 +145,7 @@ impl Registrar {
                     // Said once, not at every attempt.
                     let error = error.to_string();
                     if refused.as_ref() != Some(&error) {
-                        tracing::warn!(
-                            error,
-                            "the controller does not take this broker's report; trying again"
-                        );
+                        tracing::warn!(error, "registration or heartbeat failed; retrying");
                         refused = Some(error);
                     }
                     BACKOFF
@@ -167,7 +164,7 @@ impl Registrar {
             let next = standing.state.transition(event);
             let changed = next != standing.state;
             if changed {
-                tracing::info!(from = ?standing.state, to = ?next, "this broker's standing has changed");
+                tracing::info!(from = ?standing.state, to = ?next, "broker state changed");
             }
             standing.state = next;
             changed

@@ -22,7 +22,7 @@ pub(super) enum ReplayError {
     Records(#[from] RecordError),
     #[error("the record at metadata offset {offset} cannot be read: {source}")]
     Record { offset: Offset, source: SchemaError },
-    #[error("the controller's log parts from ours at {end}, though ours is committed up to {applied}")]
+    #[error("the controller's log diverges from ours at {end}, but ours is committed up to {applied}")]
     Diverged { end: Offset, applied: Offset },
 }
 

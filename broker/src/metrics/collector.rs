@@ -70,11 +70,11 @@ impl Collector for BrokerCollector {
         let partitions = Partitions::count(&self.broker);
         gauge("partitions", "Replicas on this broker", partitions.replicas)?;
         gauge("leaders", "Partitions that this broker leads", partitions.leaders)?;
-        let help = "Partitions that this broker leads with fewer replicas in sync than it has";
+        let help = "Partitions led by this broker whose ISR is smaller than their replica set";
         gauge("under_replicated_partitions", help, partitions.under_replicated)?;
-        gauge("offline_partitions", "Partitions of the cluster that nobody leads", partitions.offline)?;
+        gauge("offline_partitions", "Partitions in the cluster without a leader", partitions.offline)?;
         gauge("connections", "Open connections", count(self.admission.connections()))?;
-        let help = "Bytes of requests that are not yet answered";
+        let help = "Bytes of requests in flight";
         gauge("queued_request_bytes", help, count(self.admission.queued_bytes()))?;
         let strays = self.broker.logs.strays(|_| true);
         gauge("stray_logs", "Logs kept on disk that the metadata does not account for", count(strays.len()))?;
@@ -92,7 +92,7 @@ struct MovementLabel {
 }
 
 fn encode_holds(encoder: &mut DescriptorEncoder<'_>, holds: &Holds) -> fmt::Result {
-    let (help, now) = ("1 for a movement that the cluster has been told not to make", SystemTime::now());
+    let (help, now) = ("1 for a kind of movement that is paused", SystemTime::now());
     let mut family = encoder.encode_descriptor("movement_held", help, None, MetricType::Gauge)?;
     for movement in Movement::ALL {
         let label = MovementLabel { movement: movement.name() };
@@ -120,13 +120,19 @@ fn encode_directories(encoder: &mut DescriptorEncoder<'_>, directories: &[Direct
         ("log_directory_total_bytes", "Size of a log directory's filesystem", |directory| {
             directory.total_bytes
         }),
-        ("log_directory_usable_bytes", "What may still be written there", |directory| directory.usable_bytes),
-        ("log_directory_ballast_bytes", "Held back there for a full disk", |directory| {
+        (
+            "log_directory_usable_bytes",
+            "Free bytes available to the broker in a log directory",
+            |directory| directory.usable_bytes,
+        ),
+        ("log_directory_ballast_bytes", "Size of a log directory's ballast", |directory| {
             directory.ballast_bytes
         }),
-        ("log_directory_detached_logs", "Logs there whose files were deleted or replaced", |directory| {
-            directory.detached_logs as u64
-        }),
+        (
+            "log_directory_detached_logs",
+            "Logs in a directory whose files were deleted or replaced",
+            |directory| directory.detached_logs as u64,
+        ),
         ("log_directory_cordoned", "1 for a log directory that takes no new replicas", |directory| {
             directory.cordoned.unwrap_or_default().into()
         }),
@@ -141,10 +147,12 @@ fn encode_directories(encoder: &mut DescriptorEncoder<'_>, directories: &[Direct
         }
     }
     let counters: [Measure; 2] = [
-        ("log_directory_saturated", "How often a log directory became full", |directory| {
+        ("log_directory_saturated", "Times that a log directory became saturated", |directory| {
             directory.saturated_count
         }),
-        ("log_directory_relieved", "How often it came back from that", |directory| directory.relieved_count),
+        ("log_directory_relieved", "Times that a saturated log directory came back online", |directory| {
+            directory.relieved_count
+        }),
     ];
     for (name, help, value) in counters {
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;

@@ -61,7 +61,11 @@ fn answer(request: &Request<Incoming>, registry: &Registry, health: &Health) -> 
             Ok(()) => (StatusCode::OK, "text/plain", "ok\n".to_owned()),
             Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, "text/plain", format!("{reason}\n")),
         },
-        _ => (StatusCode::NOT_FOUND, "text/plain", "/metrics and /health are here\n".to_owned()),
+        _ => (
+            StatusCode::NOT_FOUND,
+            "text/plain",
+            "not found; the paths are /metrics and /health\n".to_owned(),
+        ),
     };
     let mut response = Response::new(Full::new(Bytes::from(body)));
     *response.status_mut() = status;

@@ -59,7 +59,7 @@ pub enum FoundersError {
         cluster_id: String,
     },
     /// What `format` recorded of the quorum cannot be read.
-    #[error("cannot read who founds the quorum in {}: {source}", folder.display())]
+    #[error("cannot read the initial voters in {}: {source}", folder.display())]
     Unreadable {
         /// The folder.
         folder: PathBuf,
@@ -199,7 +199,7 @@ async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
             matches!(MetaProperties::read(&directory), Ok(None)) && identity.write(&directory).is_ok()
         };
         if tokio::task::spawn_blocking(keep).await.is_ok_and(|written| written) {
-            tracing::warn!("the identity of the controller's directory was deleted, and is written anew");
+            tracing::warn!("rewrote the deleted meta.properties of the metadata directory");
         }
     }
 }
@@ -259,7 +259,7 @@ fn founders(
         own.port = address.port();
     }
     if !founders.contains_key(&BrokerId(config.node_id)) && is_new {
-        tracing::info!("this controller founds no quorum: it waits until it is added to one");
+        tracing::info!("this controller is not an initial voter: waiting to be added to the quorum");
     }
     Ok(founders)
 }

@@ -31,7 +31,7 @@ pub(super) async fn follow(broker: Arc<Broker>) {
                 let rate = u64::try_from(config.log_scrub_bytes_per_second).unwrap_or_default();
                 broker.logs.configure_scrubber(rate, super::settings::duration(config.log_scrub_interval_ms));
             }
-            Err(error) => tracing::warn!(%error, "a setting is not understood"),
+            Err(error) => tracing::warn!(%error, "invalid dynamic config"),
         }
         tokio::select! {
             changed = metadata.changed() => if changed.is_err() { return },

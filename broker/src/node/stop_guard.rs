@@ -36,8 +36,8 @@ impl Node {
                     count,
                     partitions,
                     ?patience,
-                    "not stopping yet: it would take partitions below min.insync.replicas whose other replicas are not in \
-                     sync. Ask once more to stop even so"
+                    "delaying shutdown: it would take partitions below min.insync.replicas. Send the \
+                     signal again to stop anyway"
                 );
                 told = Some(count);
             }

@@ -45,11 +45,7 @@ pub(super) async fn tell(
         match refused {
             None => batch.clear(),
             Some(error) => {
-                tracing::debug!(
-                    error,
-                    replicas = batch.len(),
-                    "cannot tell the controller the replicas' directories yet"
-                );
+                tracing::debug!(error, replicas = batch.len(), "AssignReplicasToDirs failed; retrying");
                 tokio::time::sleep(BACKOFF).await;
             }
         }

@@ -23,7 +23,7 @@ pub enum ReplicaError {
     #[error("the leader epoch is not known here yet")]
     UnknownEpoch,
     /// `acks=all` needs more replicas in sync; nothing was appended.
-    #[error("{in_sync} replicas are in sync, min.insync.replicas asks for {needed}")]
+    #[error("{in_sync} replicas are in sync, but min.insync.replicas is {needed}")]
     TooFewInSync {
         /// In sync now.
         in_sync: usize,
@@ -31,7 +31,7 @@ pub enum ReplicaError {
         needed: usize,
     },
     /// Appended, but not all in-sync replicas had it in time.
-    #[error("the in-sync replicas did not have the records in time")]
+    #[error("timed out waiting for the in-sync replicas")]
     NotCommitted,
     /// The replica's directory is full or offline.
     #[error(transparent)]

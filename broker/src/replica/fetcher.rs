@@ -51,13 +51,13 @@ const SWEEP: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
-    #[error("the leader has no listener that is named as inter.broker.listener.name")]
+    #[error("the leader has no listener named by inter.broker.listener.name")]
     NoListener,
     #[error(transparent)]
     Connect(#[from] ConnectError),
     #[error(transparent)]
     Call(#[from] CallError),
-    #[error("the leader did not answer in time")]
+    #[error("the fetch from the leader timed out")]
     Timeout,
     #[error("the leader refused: {0}")]
     Refused(ResponseError),
@@ -140,7 +140,7 @@ impl Fetcher {
                 Ok(()) => failures = 0,
                 Err(error) => {
                     if failures == 0 {
-                        tracing::info!(leader = %self.source, %error, "cannot copy from a leader; trying again");
+                        tracing::info!(leader = %self.source, %error, "cannot fetch from the leader; retrying");
                     }
                     self.client = None;
                     tokio::time::sleep(self.pause(failures)).await;

@@ -50,7 +50,7 @@ pub(super) async fn run(
             // It may have been done all the same: who has joined must hold what is committed, so the leader goes on as if
             // until it knows.
             Err(error) => {
-                tracing::debug!(%error, partitions = batch.len(), "cannot change the in-sync replicas yet");
+                tracing::debug!(%error, partitions = batch.len(), "AlterPartition failed; retrying");
                 tokio::time::sleep(BACKOFF).await;
             }
         }
@@ -112,10 +112,10 @@ fn settle(proposal: &Proposal, answer: Option<Answer>) {
     let Proposal { partition, change } = proposal;
     let Some(event) = response_event(change, answer.as_ref(), Instant::now()) else { return };
     if let Event::IsrChanged { isr, .. } = &event {
-        tracing::info!(partition = %partition.name(), ?isr, "the in-sync replicas have changed");
+        tracing::info!(partition = %partition.name(), ?isr, "ISR updated");
     } else {
         let error = answer.and_then(|answer| ResponseError::try_from_code(answer.error_code));
-        tracing::debug!(partition = %partition.name(), ?error, "the controller keeps the in-sync replicas");
+        tracing::debug!(partition = %partition.name(), ?error, "the controller rejected the ISR change");
     }
     partition.step(event);
 }

@@ -135,7 +135,7 @@ impl Partition {
             && self.leading(Leadership::epoch).is_none_or(|epoch| epoch < assignment.leader_epoch);
         // Followers with other records of earlier epochs find by it where theirs part from these.
         if begins && let Err(error) = self.log.begin_epoch(assignment.leader_epoch).await {
-            tracing::info!(partition = %self.name(), %error, "cannot lead the partition");
+            tracing::info!(partition = %self.name(), %error, "cannot become leader of the partition");
             return false;
         }
         let (end, high_watermark) = (self.log.end_offset(), self.log.high_watermark());
@@ -150,7 +150,7 @@ impl Partition {
             match self.log.configure(config.clone()).await {
                 Ok(()) => *self.configured.lock().unwrap_or_else(PoisonError::into_inner) = Some(config),
                 Err(error) => {
-                    tracing::debug!(partition = %self.name(), %error, "the log takes no settings now")
+                    tracing::debug!(partition = %self.name(), %error, "cannot apply the topic config to the log")
                 }
             }
         }
@@ -385,7 +385,7 @@ impl Partition {
         self.check_following(from)?;
         let own_end = self.log.end_offset_for_epoch(epoch).map_or(end, |(_, own_end)| own_end);
         let cut = end.min(own_end);
-        tracing::info!(partition = %self.name(), %epoch, %cut, "cutting the log back to what its leader has");
+        tracing::info!(partition = %self.name(), %epoch, %cut, "truncating to the leader's diverging offset");
         let high_watermark = self.log.high_watermark();
         if cut < high_watermark {
             tracing::error!(
@@ -406,7 +406,7 @@ impl Partition {
         let _arriving = self.appends.read().await;
         self.check_following(from)?;
         if leader_start > self.log.end_offset() || self.log.latest_epoch().is_none() {
-            tracing::info!(partition = %self.name(), %leader_start, "beginning the log anew where its leader's begins");
+            tracing::info!(partition = %self.name(), %leader_start, "truncating fully and starting at the leader's log start offset");
             self.log.restart_at(leader_start).await?;
         }
         Ok(())

@@ -42,9 +42,9 @@ enum ConnectionError {
     Forbidden { principal: Principal, api_key: i16 },
     #[error("{0}")]
     Unanswered(String),
-    #[error("a request of {length} bytes did not arrive in time")]
+    #[error("timed out reading a request of {length} bytes")]
     Stalled { length: usize },
-    #[error("a response was not taken in time")]
+    #[error("timed out writing a response")]
     Unread,
     #[error(transparent)]
     Send(#[from] SendError),

@@ -114,7 +114,7 @@ impl Listener {
                 }
             };
             let Some(place) = server.admission.admit(address.ip()) else {
-                tracing::warn!(listener = %self.name, peer = %address, "closed a connection: there are too many");
+                tracing::warn!(listener = %self.name, peer = %address, "closed a connection: connection limit reached");
                 continue;
             };
             let peer = Peer { address, listener: Arc::clone(&self.name), principal: Principal::anonymous() };

@@ -39,7 +39,7 @@ impl ServerMetrics {
         let time = Family::<ApiLabel, Histogram, fn() -> Histogram>::new_with_constructor(histogram);
         let received = Family::<ApiLabel, Counter>::default();
         let sent = Family::<ApiLabel, Counter>::default();
-        let help = "From a request's last byte read to its response's last byte written";
+        let help = "Time from reading a request's last byte to writing its response's last byte";
         registry.register_with_unit("request_time", help, Unit::Seconds, time.clone());
         registry.register_with_unit("request_received", "Bytes of requests", Unit::Bytes, received.clone());
         registry.register_with_unit("response_sent", "Bytes of responses", Unit::Bytes, sent.clone());

@@ -196,7 +196,7 @@ macro_rules! apis {
     ($service:ty, $permits:path $(, $left:path)?: $($request:ident $min:literal..=$max:literal => $module:path,)*) => {
         $(const _: () = {
             let known = <$request as kafka_protocol::protocol::Message>::VERSIONS;
-            assert!(known.min <= $min && $max <= known.max, "a version is to be served that cannot be read");
+            assert!(known.min <= $min && $max <= known.max, "an advertised API version cannot be decoded");
         };)*
 
         impl $crate::server::Service for $service {

@@ -76,7 +76,7 @@ impl RequestHeader {
             Err(_) => None,
             Ok(length) if length <= frame.remaining() => Some(
                 StrBytes::from_utf8(frame.split_to(length))
-                    .map_err(|_| malformed("the client id is no UTF-8"))?,
+                    .map_err(|_| malformed("the client id is not UTF-8"))?,
             ),
             Ok(_) => return Err(malformed("the client id ends outside the frame")),
         };

@@ -10,7 +10,7 @@ use super::{Failure, Target, show};
 use crate::control::Request;
 use crate::fault::{self, Effect, ErrorNumber, Event, Only, Operation, Rule, RuleStatus};
 
-/// How long one question for events waits.
+/// The long-poll time of one request for events.
 const WAIT_MS: u64 = 1000;
 
 #[derive(Debug, Args)]
@@ -23,27 +23,27 @@ pub(super) struct Fault {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Put a fault in force, in the place of one with the same name
+    /// Add a fault rule, replacing any with the same name
     Add(Box<Add>),
-    /// Put the faults of a file in force, in the place of all that are
+    /// Replace all fault rules with those of a file
     Load {
-        /// A TOML file with a [[fault]] for each
+        /// A TOML file with one [[fault]] table per rule
         file: PathBuf,
     },
-    /// Show the faults in force and their hits
+    /// List the fault rules and their hit counts
     List,
-    /// Take a fault back; whoever hangs on it goes on
+    /// Remove a fault rule; calls that hang on it resume
     Remove {
-        /// Its name
+        /// The rule's name
         name: String,
     },
-    /// Take all faults back
+    /// Remove all fault rules
     Clear,
 }
 
 #[derive(Debug, Args)]
 struct Add {
-    /// What to call it
+    /// A name for the rule
     name: String,
     /// The operations or groups of them, such as write,sync [default: all that can have the effect]
     #[arg(long, value_delimiter = ',', value_parser = Operation::named)]
@@ -51,7 +51,7 @@ struct Add {
     /// A glob over the paths in the mount, such as topic-*/**
     #[arg(long, default_value = "**", value_name = "GLOB")]
     at: String,
-    /// Let the operation take place before the fault
+    /// Inject the fault after the operation has taken effect
     #[arg(long)]
     after: bool,
     /// Further conditions, as in a file of faults, such as 'nth = 3, program = "java"'
@@ -67,10 +67,10 @@ struct EffectArguments {
     /// Fail with this error, such as EIO
     #[arg(long, value_name = "NAME")]
     errno: Option<ErrorNumber>,
-    /// Take so many milliseconds longer
+    /// Delay by this many milliseconds
     #[arg(long, value_name = "MILLISECONDS")]
     delay_ms: Option<u64>,
-    /// Do not come back until the fault is removed
+    /// Block until the rule is removed
     #[arg(long)]
     hang: bool,
     /// Any effect, as in a file of faults, such as lost or 'torn_bytes = 512'
@@ -78,7 +78,7 @@ struct EffectArguments {
     effect: Option<Effect>,
 }
 
-/// What a file of faults has between the braces.
+/// Parses the content of a fault file's `only` table.
 fn only(text: &str) -> Result<Only, String> {
     toml::from_str(&format!("only = {{ {text} }}"))
         .map(|Written { only, .. }| only.unwrap_or_default())
@@ -140,8 +140,8 @@ pub(super) fn events(target: &mut Target, follow: bool, json: bool) -> Result<()
         for event in events {
             let missed = event.number - after - 1;
             if missed > 0 {
-                // Whoever reads the events must not take them for all.
-                tracing::warn!("{missed} events came faster than they were read, and are gone");
+                // The reader must know that the list is incomplete.
+                tracing::warn!("{missed} events were dropped because they were not read fast enough");
             }
             after = event.number;
             if !is_read()? {

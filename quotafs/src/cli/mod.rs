@@ -26,7 +26,7 @@ use crate::volume::{Status, Verification};
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// Answer in JSON
+    /// Print JSON
     #[arg(long, global = true)]
     json: bool,
     /// The control socket [default: .NAME.quotafs beside the mount point]
@@ -40,37 +40,37 @@ enum Command {
     Mount(Box<mount::Mount>),
     /// Show or change the quota of a mount, or of a directory in it
     Quota(quota::Quota),
-    /// Show how full a mount is
+    /// Show a mount's space and inode usage
     Status {
         /// The mount point, or any path in it
         mountpoint: PathBuf,
     },
-    /// Compare what is charged with what is stored
+    /// Compare the accounted space with the backing directory
     Verify {
         /// The mount point, or any path in it
         mountpoint: PathBuf,
     },
-    /// Break things on purpose
+    /// Add, list or remove fault rules
     Fault(Box<fault::Fault>),
-    /// Show what the faults have done
+    /// Show the faults that were injected
     Events {
         /// The mount point, or any path in it
         mountpoint: PathBuf,
-        /// Go on as more happens
+        /// Keep printing new events
         #[arg(long, short)]
         follow: bool,
     },
-    /// Lose the power: what was not synced is gone, and all open files are dead
+    /// Simulate a power loss: discard unsynced changes and invalidate open files
     Crash {
         /// The mount point, or any path in it
         mountpoint: PathBuf,
-        /// Only say what would be lost
+        /// Only list what would be lost
         #[arg(long)]
         dry_run: bool,
-        /// Let some of the blocks survive that were not synced, as this seed decides
+        /// Keep a random subset of the unsynced blocks, chosen by this seed
         #[arg(long, value_name = "SEED")]
         some_blocks: Option<u64>,
-        /// Let everything survive, as if the disk had written all at once: only what is open is dead
+        /// Keep all unsynced changes, and only invalidate open files
         #[arg(long, conflicts_with = "some_blocks")]
         everything: bool,
     },
@@ -87,13 +87,13 @@ enum Command {
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    /// What was given makes no sense.
+    /// The arguments are invalid.
     #[error("{0}")]
     Usage(String),
-    /// It could not be done.
+    /// The operation failed.
     #[error(transparent)]
     Failed(#[from] anyhow::Error),
-    /// What was looked for is not as it should be; it has been said already.
+    /// A check found a problem, which has already been printed.
     #[error("")]
     Found,
 }

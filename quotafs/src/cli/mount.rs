@@ -23,35 +23,35 @@ use crate::{Mount as Mounted, Size};
 
 /// Inodes between two updates of the progress line.
 const PROGRESS_STEP: u64 = 1000;
-/// How often the three that can end a mount are asked.
+/// The interval at which the conditions that end a mount are polled.
 const TICK: Duration = Duration::from_millis(50);
 
 /// Serves until it is unmounted, or gets SIGTERM or SIGINT.
 #[derive(Debug, Args)]
 pub(super) struct Mount {
-    /// The directory whose files are shown; with what it holds already
+    /// The directory that stores the files; its existing content is included
     backing: PathBuf,
-    /// The empty directory where they are shown
+    /// The empty directory to mount on
     mountpoint: PathBuf,
     /// Bytes that can be allocated, such as 512MiB [default: what the backing filesystem has]
     #[arg(long, value_name = "SIZE")]
     quota: Option<Size>,
     #[command(flatten)]
     further: Further,
-    /// A file of faults, in force from the start
+    /// A file of faults, in effect from the start
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
-    /// What decides whatever faults leave to chance
+    /// The seed for probabilistic faults
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Keep a record of what is durable, for `quotafs crash`: each durable block that is overwritten is read
-    /// first, and kept in memory until it is synced
+    /// Track durability for `quotafs crash`: each durable block is read before it is overwritten, and kept in
+    /// memory until it is synced
     #[arg(long)]
     power_loss: bool,
     /// Return when it is mounted, and serve in the background
     #[arg(long)]
     daemon: bool,
-    /// What `--daemon` starts.
+    /// Set in the child process of `--daemon`.
     #[arg(long, hide = true)]
     detached: bool,
 }
@@ -211,7 +211,7 @@ fn until_stopped(
 fn refusal(mountpoint: &Path, error: &io::Error) -> String {
     let mountpoint = mountpoint.display();
     match error.raw_os_error() {
-        Some(libc::EBUSY) => format!("{mountpoint} is in use; --force unmounts it all the same"),
+        Some(libc::EBUSY) => format!("{mountpoint} is in use; --force unmounts it anyway"),
         _ => format!("cannot unmount {mountpoint}: {error}"),
     }
 }

@@ -18,7 +18,7 @@ pub(super) struct Quota {
     quota: Option<Size>,
     #[command(flatten)]
     further: Further,
-    /// Take the limits away that a directory has of its own
+    /// Remove a directory's own limits
     #[arg(long, conflicts_with_all = ["quota", "inodes", "reserve", "when_full", "at_the_edge"])]
     remove: bool,
 }
@@ -26,17 +26,17 @@ pub(super) struct Quota {
 /// Limits beside the quota of bytes.
 #[derive(Debug, Args)]
 pub(super) struct Further {
-    /// Files, directories, links and special files that can exist
+    /// Maximum number of files, directories, links and special files
     #[arg(long, value_name = "NUMBER")]
     inodes: Option<u64>,
     /// Bytes of the quota that only root can use
     #[arg(long, value_name = "SIZE")]
     reserve: Option<Size>,
-    /// The error that a full quota answers [default: enospc]
+    /// The error returned when the quota is full [default: enospc]
     #[arg(long)]
     when_full: Option<WhenFullArgument>,
-    /// What a write does that does not fit: write what fits, or fail as a whole [default: short]
-    #[arg(long)]
+    /// Handling of a write that does not fit: write the part that fits, or fail entirely [default: short]
+    #[arg(long = "partial-writes", alias = "at-the-edge", value_name = "MODE")]
     at_the_edge: Option<AtTheEdgeArgument>,
 }
 

@@ -12,7 +12,7 @@ use crate::fault::{Event, RuleStatus};
 use crate::quota::{AtTheEdge, Limits, WhenFull};
 use crate::volume::{Directory, Status, Verification};
 
-/// Print an answer.
+/// Print a response.
 pub(super) fn answer<T: Serialize + ?Sized>(
     json: bool,
     value: &T,
@@ -106,7 +106,7 @@ pub(super) fn limits(limits: &Option<Limits>) -> String {
         ["inodes", &or_none(limits.inodes)],
         ["reserved for root", &Size(limits.reserved_bytes).to_string()],
         ["when full", if limits.when_full == WhenFull::Enospc { "enospc" } else { "edquot" }],
-        ["at the edge", if limits.at_the_edge == AtTheEdge::Short { "short" } else { "whole" }],
+        ["partial writes", if limits.at_the_edge == AtTheEdge::Short { "short" } else { "whole" }],
     ];
     table(&rows.map(|row| row.map(str::to_owned)))
 }

@@ -12,7 +12,7 @@ use super::{Answer, Request, with_short_path};
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// Nobody listens: the process behind the mount is gone, or the socket is elsewhere.
-    #[error("nobody answers at {socket}: {source}")]
+    #[error("no response at {socket}: {source}")]
     Gone {
         /// The socket.
         socket: String,
@@ -23,7 +23,7 @@ pub enum ClientError {
     #[error("{0}")]
     Refused(String),
     /// The answer makes no sense: another version listens there.
-    #[error("cannot understand the answer: {0}")]
+    #[error("cannot understand the response: {0}")]
     Answer(#[from] serde_json::Error),
 }
 

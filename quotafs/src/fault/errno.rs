@@ -162,7 +162,7 @@ impl std::str::FromStr for ErrorNumber {
         let found = NAMES.iter().find(|(known, ..)| *known == name);
         found.map(|(_, number, _)| Self(Errno::from_raw_os_error(*number))).ok_or_else(|| {
             let names: Vec<_> = NAMES.iter().map(|(name, ..)| *name).collect();
-            format!("`{name}` is no error that a filesystem answers; there are {}", names.join(", "))
+            format!("`{name}` is not an error that a filesystem returns; there are {}", names.join(", "))
         })
     }
 }

@@ -66,7 +66,7 @@ impl Operation {
         group.ok_or_else(|| {
             let groups = GROUPS.iter().map(|(name, _)| (*name).to_owned());
             let names: Vec<_> = groups.chain(Self::ALL.iter().map(ToString::to_string)).collect();
-            format!("`{name}` is no operation; there are {}", names.join(", "))
+            format!("`{name}` is not an operation; there are {}", names.join(", "))
         })
     }
 

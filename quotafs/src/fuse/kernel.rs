@@ -60,7 +60,7 @@ impl Kernel {
                 let _ = done.send(());
             };
             if let Err(error) = std::thread::Builder::new().name("quotafs-forget".to_owned()).spawn(forget) {
-                return tracing::error!(%error, "no thread to make the kernel forget what it knows");
+                return tracing::error!(%error, "cannot start a thread to invalidate the kernel's cache");
             }
             running += 1;
             while running > 0 && ended.recv_timeout(FORGET_WAIT).is_ok() {
@@ -86,7 +86,7 @@ impl Kernel {
         let known = self.volume.known_inodes().into_iter().filter(|known| *known != id).collect();
         match self.volume.crash(survives) {
             Ok(_) => self.forget_these(known),
-            Err(error) => tracing::error!(%error, "the power was not lost"),
+            Err(error) => tracing::error!(%error, "the simulated power loss failed"),
         }
     }
 

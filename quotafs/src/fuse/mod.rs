@@ -134,7 +134,7 @@ impl Server {
     fn configure(config: &mut KernelConfig) {
         for capability in CAPABILITIES {
             if let Err(missing) = config.add_capabilities(capability) {
-                tracing::debug!(?missing, "the kernel is older than quotafs would like");
+                tracing::debug!(?missing, "the kernel lacks FUSE capabilities that quotafs uses");
             }
         }
         // Both answer with the nearest value that they take, which is then the kernel's own.

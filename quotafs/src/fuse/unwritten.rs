@@ -59,6 +59,6 @@ fn forget(kernel: Kernel, id: InodeId, rest: Range<u64>) {
 
 fn beside(work: impl FnOnce() + Send + 'static) {
     if let Err(error) = std::thread::Builder::new().name("quotafs-forget".to_owned()).spawn(work) {
-        tracing::error!(%error, "no thread to make the kernel forget what was not written");
+        tracing::error!(%error, "cannot start a thread to invalidate unwritten pages");
     }
 }

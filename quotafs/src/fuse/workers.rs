@@ -81,7 +81,7 @@ impl Workers {
         let shared = self.shared.clone();
         let serve = move || shared.serve();
         if let Err(error) = std::thread::Builder::new().name("quotafs-call".to_owned()).spawn(serve) {
-            tracing::error!(%error, "no thread for a call that waits: others wait for it");
+            tracing::error!(%error, "cannot start a worker thread: a blocking call delays others");
             let work = self.shared.waiting.lock().work.pop_back();
             work.into_iter().for_each(|work| work());
         }

@@ -46,7 +46,8 @@ pub struct Limits {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LimitsError {
     /// Less than one block, or more than a file offset can say.
-    #[error("a quota of {0} bytes cannot be: allowed are 4KiB to {max} bytes (8 EiB less one block). To fill a disk, set its quota to what is used", max = Limits::BYTES_MAX)]
+    #[error("a quota of {0} bytes is invalid: allowed are 4KiB to {max} bytes (8 EiB less one block). To \
+             fill a disk, set its quota to what is used", max = Limits::BYTES_MAX)]
     Bytes(u64),
     /// The root directory is an inode too.
     #[error("an inode quota of 0 cannot be: the root directory is an inode itself, so the least is 1")]

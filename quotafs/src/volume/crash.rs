@@ -17,7 +17,7 @@ pub enum CrashError {
     #[error("nobody knows what is durable: mount with --power-loss, or build with `.power_loss()`")]
     NoRecord,
     /// The backing filesystem failed while the durable state was put back.
-    #[error("cannot put the durable state back: {0}")]
+    #[error("cannot restore the durable state: {0}")]
     Restore(#[from] Errno),
     /// The backing directory could not be read again.
     #[error(transparent)]

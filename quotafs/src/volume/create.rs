@@ -196,6 +196,6 @@ impl Volume {
 fn unmake(directory: &OwnedFd, name: &OsStr, made: &New) {
     let flags = if matches!(made, New::Directory(_)) { AtFlags::REMOVEDIR } else { AtFlags::empty() };
     if let Err(errno) = unlinkat(directory, name, flags) {
-        tracing::warn!(%errno, name = %name.display(), "something that could not be made was left behind");
+        tracing::warn!(%errno, name = %name.display(), "cannot remove a partly created entry");
     }
 }

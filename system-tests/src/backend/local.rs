@@ -25,7 +25,7 @@ pub(super) trait Network: fmt::Debug + Send + Sync {
 
     /// See [`Host::link`].
     fn link(&self, _link: &Link) -> anyhow::Result<()> {
-        bail!("the loopback network cannot be cut: use network namespaces")
+        bail!("the loopback network cannot be partitioned: use network namespaces")
     }
 }
 

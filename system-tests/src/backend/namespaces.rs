@@ -29,7 +29,7 @@ pub struct Namespaces;
 impl Backend for Namespaces {
     fn hosts(&self, folder: &Path, nodes: &[u8]) -> anyhow::Result<Vec<Arc<dyn Host>>> {
         if !rustix::process::geteuid().is_root() {
-            return Err(Unable("network namespaces take root").into());
+            return Err(Unable("network namespaces need root").into());
         }
         let hub = Arc::new(Hub::enter().context("making a network namespace")?);
         let host = |node: &u8| -> anyhow::Result<Arc<dyn Host>> {

@@ -73,19 +73,19 @@ impl Volume for Folder {
     }
 
     fn resize(&self, _: u64) -> anyhow::Result<()> {
-        bail!("a plain folder has no size")
+        bail!("a plain directory has no size")
     }
 
     fn limit_files(&self, _: Option<u64>) -> anyhow::Result<()> {
-        bail!("a plain folder has no limits")
+        bail!("a plain directory has no limits")
     }
 
     fn set_faults(&self, _: Vec<Rule>) -> anyhow::Result<()> {
-        bail!("a plain folder cannot be broken")
+        bail!("a plain directory does not support faults")
     }
 
     fn lose_power(&self) -> anyhow::Result<()> {
-        bail!("a plain folder cannot lose its power")
+        bail!("a plain directory cannot lose its power")
     }
 }
 

@@ -80,8 +80,7 @@ fn longest_wait_s(
 /// Waits for a second's worth of further records.
 fn go_on(producers: &Producers) -> anyhow::Result<()> {
     let goal = producers.acknowledged() + u64::from(RECORDS_PER_SECOND);
-    let is_reached =
-        || Ok(Probe::holds(producers.acknowledged() >= goal, || "the producer stands still".into()));
+    let is_reached = || Ok(Probe::holds(producers.acknowledged() >= goal, || "the producer stalls".into()));
     Ok(wait::until(PATIENCE, is_reached)?)
 }
 

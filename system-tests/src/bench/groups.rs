@@ -130,7 +130,7 @@ impl Crew {
         let began = Instant::now();
         let is_settled = |group: &Group| group.members.iter().all(|member| member.partitions.len() == 1);
         while !crew.groups.iter().all(is_settled) {
-            ensure!(began.elapsed() < TIMEOUT, "the groups do not settle");
+            ensure!(began.elapsed() < TIMEOUT, "the groups did not become stable");
             for at in 0..crew.groups.len() {
                 crew.heartbeat(at)?;
             }

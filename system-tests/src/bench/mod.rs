@@ -216,7 +216,7 @@ impl Subject {
         operator.delete_topic(topic)?;
         Ok(wait::until(PATIENCE, || {
             let left = self.folders_of(topic)?;
-            Ok(Probe::holds(left == 0, || format!("{left} folders of a deleted topic are left")))
+            Ok(Probe::holds(left == 0, || format!("{left} directories of a deleted topic are left")))
         })?)
     }
 
@@ -271,5 +271,8 @@ fn processes(cluster: &Cluster) -> impl Iterator<Item = u32> {
 }
 
 fn cpu_s(cluster: &Cluster) -> anyhow::Result<f64> {
-    processes(cluster).map(usage::cpu_s).sum::<anyhow::Result<f64>>().context("asking what the brokers use")
+    processes(cluster)
+        .map(usage::cpu_s)
+        .sum::<anyhow::Result<f64>>()
+        .context("reading the brokers' resource usage")
 }

@@ -185,7 +185,7 @@ impl Connection {
     fn acknowledged(&mut self) -> anyhow::Result<()> {
         let response = self.answer::<ProduceRequest>(PRODUCE_VERSION)?;
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        let code = partitions.next().context("an answer without a partition")?.error_code;
+        let code = partitions.next().context("a response without a partition")?.error_code;
         ensure!(code == 0, "a batch was refused with code {code}");
         Ok(())
     }

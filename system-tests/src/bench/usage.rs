@@ -14,7 +14,7 @@ pub(super) fn cpu_s(process: u32) -> anyhow::Result<f64> {
     // The name, in parentheses, may hold blanks; user and system time are the 12th and 13th field after it.
     let fields = stat.rsplit_once(')').map(|(_, fields)| fields.split_whitespace().skip(11).take(2));
     let ticks = fields.into_iter().flatten().map(str::parse::<f64>).sum::<Result<f64, _>>();
-    Ok(ticks.with_context(|| format!("{path} is not as it should be"))? / TICKS_PER_SECOND)
+    Ok(ticks.with_context(|| format!("cannot parse {path}"))? / TICKS_PER_SECOND)
 }
 
 /// The memory that a process has resident, in MiB.
@@ -25,8 +25,7 @@ pub(super) fn resident_mib(process: u32) -> anyhow::Result<f64> {
         .lines()
         .find_map(|line| line.strip_prefix("VmRSS:"))
         .and_then(|line| line.split_whitespace().next());
-    let kib: f64 =
-        line.and_then(|kib| kib.parse().ok()).with_context(|| format!("{path} does not tell VmRSS"))?;
+    let kib: f64 = line.and_then(|kib| kib.parse().ok()).with_context(|| format!("{path} has no VmRSS"))?;
     Ok(kib / 1024.0)
 }
 

@@ -44,10 +44,9 @@ pub(super) struct Console {
 }
 
 /// The keys, as the bottom line explains them.
-pub(super) const KEYS: &str = "↑↓ directory   \
-f fill  e empty  s shrink  z squeeze  g grow   w slow  h hang  b break  m mend   \
-d delete flood  y its records  t its old ones  v move it away   \
-k kill  x stop  r start  u upgrade  p pause  c continue   q quit";
+pub(super) const KEYS: &str = "↑↓ directory   f fill  e empty  s shrink  z squeeze  g grow   w slow  h hang  b break  m repair   d \
+     delete flood  y its records  t its old ones  v move it away   k kill  x stop  r start  u upgrade  p \
+     pause  c continue   q quit";
 
 impl Console {
     /// Every directory, in the order of the rows.

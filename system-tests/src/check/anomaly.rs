@@ -20,7 +20,7 @@ pub enum Anomaly {
         acknowledged_at: Duration,
     },
     /// Elsewhere than acknowledged.
-    #[error("{record} was acknowledged at {}:{} and lies at {}:{}", acknowledged.0, acknowledged.1, found.0, found.1)]
+    #[error("{record} was acknowledged at {}:{} but is at {}:{}", acknowledged.0, acknowledged.1, found.0, found.1)]
     Misplaced {
         /// The record.
         record: RecordId,
@@ -80,7 +80,7 @@ pub enum Anomaly {
         places: Vec<(i32, i64)>,
     },
     /// An idempotent producer's records in another order than sent.
-    #[error("p{producer}#{} at {partition}:{} lies behind p{producer}#{} at {partition}:{}", sequences[1], offsets[1], sequences[0], offsets[0])]
+    #[error("p{producer}#{} at {partition}:{} comes after p{producer}#{} at {partition}:{}", sequences[1], offsets[1], sequences[0], offsets[0])]
     Reordered {
         /// The partition.
         partition: i32,

@@ -11,7 +11,7 @@ use crate::bench::{self, GroupPlan, Plan, Solo};
 use crate::cluster::{MIB, RunFolder};
 use crate::view::View;
 
-/// Measures brokers side by side. The data lies in $TMPDIR: name a tmpfs there, or the disk is measured too.
+/// Measures brokers side by side. The data is in $TMPDIR: name a tmpfs there, or the disk is measured too.
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
     /// The brokers to compare.
@@ -20,7 +20,7 @@ pub(super) struct Arguments {
     /// Nodes of each cluster; every partition is on all of them.
     #[arg(long, default_value_t = 1)]
     nodes: u8,
-    /// How often each broker is measured, by turns.
+    /// The number of interleaved rounds per broker.
     #[arg(long, default_value_t = 5)]
     rounds: u32,
     /// MiB that each client writes and reads in a round.
@@ -32,14 +32,15 @@ pub(super) struct Arguments {
     /// The size of a record.
     #[arg(long, default_value_t = 1000)]
     record_bytes: usize,
-    /// Measure so many consumer groups instead: each has five members, and together they commit 10,000 offsets a second.
+    /// Benchmark this many consumer groups instead: each has five members, and together they commit 10,000
+    /// offsets a second.
     #[arg(long, group = "solo", conflicts_with = "nodes")]
     groups: Option<usize>,
-    /// Measure instead how long a producer waits when its leader's disk fills, when it shuts down and when it is killed: on three
-    /// nodes with default timeouts.
+    /// Measure instead how long a producer waits when its leader's disk fills, when it shuts down and when it
+    /// is killed: on three nodes with default timeouts.
     #[arg(long, group = "solo", conflicts_with = "nodes")]
     failover: bool,
-    /// Measure instead what so many partitions cost three nodes: to make them, to have them idle, and to restart with them.
+    /// Benchmark creation, idle cost and restart of this many partitions on three nodes instead.
     #[arg(long, group = "solo", conflicts_with = "nodes", value_parser = clap::value_parser!(u32).range(1..))]
     partitions: Option<u32>,
     /// Write the figures into this file as JSON.

@@ -43,7 +43,7 @@ enum Command {
     Run(run::Arguments),
     /// List every scenario with what it shows.
     List,
-    /// Do random things to clusters under load until the time is over or something breaks.
+    /// Apply random faults to clusters under load until the time is up or a check fails.
     Soak(soak::Arguments),
     /// Start a cluster and leave it running until Ctrl-C.
     Up(up::Arguments),
@@ -51,15 +51,15 @@ enum Command {
     Chaos(up::ChaosArguments),
     /// Measure brokers side by side.
     Bench(bench::Arguments),
-    /// Make the page and the XML again from the record in a report's folder.
+    /// Regenerate the HTML and XML from the run.json in a report directory.
     Report {
-        /// The folder that `--report` named.
+        /// The directory that `--report` named.
         folder: PathBuf,
     },
-    /// Be the runner's hands on a host (see `run --hosts`).
+    /// Run as the runner's agent on a host (see `run --hosts`).
     #[command(hide = true)]
     Agent,
-    /// Be a broker with a fault (see `run --sabotage`).
+    /// Run as a faulty broker (see `run --sabotage`).
     #[command(hide = true)]
     Sabotage {
         sabotage: Sabotage,
@@ -69,7 +69,7 @@ enum Command {
     },
 }
 
-/// What a cluster is made of.
+/// The broker implementation of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum TargetName {
     Plimsoll,
@@ -84,17 +84,17 @@ enum BackendName {
     /// Processes on this machine's loopback network.
     #[default]
     Loopback,
-    /// Processes in network namespaces of their own; takes root.
+    /// Processes in their own network namespaces; needs root.
     Namespaces,
 }
 
 /// Where a cluster's nodes live.
 #[derive(Debug, Default, Args)]
 struct Machines {
-    /// Where the nodes live.
+    /// Where the nodes run.
     #[arg(long, value_enum, default_value_t)]
     backend: BackendName,
-    /// Have each node on a host of its own, which `ssh` reaches without a password; programs are copied there.
+    /// Run each node on its own host, which `ssh` reaches without a password. The programs are copied there.
     #[arg(long, value_delimiter = ',', value_name = "HOST,...", conflicts_with = "backend")]
     hosts: Vec<String>,
 }
@@ -156,7 +156,7 @@ fn interruptible() -> anyhow::Result<()> {
             std::thread::sleep(EXIT_TIMEOUT);
             std::process::exit(130);
         });
-        eprintln!("taking everything down; once more to leave at once");
+        eprintln!("tearing down; interrupt again to exit immediately");
         if signals.any(|_| first.elapsed() >= DUPLICATE_SIGNAL_WINDOW) {
             std::process::exit(130);
         }
@@ -172,7 +172,7 @@ fn list() {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("`{text}` is no duration such as 90s, 10m or 2h");
+    let wrong = || format!("`{text}` is not a duration such as 90s, 10m or 2h");
     let (number, unit) = text.split_at_checked(text.len().saturating_sub(1)).ok_or_else(wrong)?;
     let seconds = match unit {
         "s" => 1,

@@ -29,19 +29,19 @@ pub(super) struct Arguments {
     /// Break every broker on purpose, to see which scenario notices.
     #[arg(long, value_enum, conflicts_with = "hosts")]
     sabotage: Option<Sabotage>,
-    /// What a node is upgraded to, in place of the same program again.
+    /// The binary that nodes are upgraded to [default: the same one].
     #[arg(long, value_enum)]
     upgrade_to: Option<TargetName>,
     /// Start the nodes with this older plimsoll binary; upgrade scenarios replace it with the current one.
     #[arg(long, value_name = "BINARY", conflicts_with_all = ["upgrade_to", "target", "sabotage"])]
     upgrade_from: Option<PathBuf>,
-    /// Repeats the choices of another run.
+    /// The seed of a run to repeat.
     #[arg(long)]
     seed: Option<u64>,
-    /// How long a condition may take to come true, such as 30s.
-    #[arg(long, value_parser = super::duration)]
+    /// The timeout for each awaited condition, such as 30s.
+    #[arg(long = "timeout", alias = "patience", value_name = "DURATION", value_parser = super::duration)]
     patience: Option<Duration>,
-    /// Write run.json, report.html, junit.xml and the nodes' logs into this folder.
+    /// Write run.json, report.html, junit.xml and the nodes' logs into this directory.
     #[arg(long)]
     report: Option<PathBuf>,
 }

@@ -15,13 +15,13 @@ use crate::{report, soak, wait};
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
-    /// How long, such as 90s, 10m or 2h.
+    /// The duration, such as 90s, 10m or 2h.
     #[arg(long = "for", value_parser = super::duration, default_value = "10m")]
     duration: Duration,
-    /// Repeats the steps of another soak.
+    /// The seed of a soak to repeat.
     #[arg(long)]
     seed: Option<u64>,
-    /// Do the steps in this file once, in place of random ones.
+    /// Run the steps in this file once, instead of random ones.
     #[arg(long, conflicts_with_all = ["seed", "duration"])]
     steps: Option<PathBuf>,
     /// The brokers to run on.
@@ -30,7 +30,7 @@ pub(super) struct Arguments {
     /// Break every broker on purpose, to see that it is noticed.
     #[arg(long, value_enum)]
     sabotage: Option<Sabotage>,
-    /// Write the report, the nodes' logs and the steps of a failure into this folder.
+    /// Write the report, the nodes' logs and the steps of a failure into this directory.
     #[arg(long, default_value = "soak")]
     report: PathBuf,
 }
@@ -74,7 +74,7 @@ impl Arguments {
         report::write(&self.report, suite.record())?;
         println!(
             "{} in {} runs; the report is in {}",
-            if held { "held" } else { "FAILED" },
+            if held { "passed" } else { "FAILED" },
             suite.record().scenarios.len(),
             self.report.display()
         );
@@ -86,7 +86,7 @@ impl Arguments {
         let deadline = started + 2 * self.duration;
         let all = script.clone();
         script.steps = soak::shorten(script.steps, |steps| {
-            // What is not tried counts as needed.
+            // A step whose removal was not tried is kept.
             if Instant::now() >= deadline || wait::is_interrupted() {
                 return Ok(false);
             }
@@ -96,7 +96,7 @@ impl Arguments {
         })?;
         let path = self.report.join("steps.json");
         script.write(&path)?;
-        println!("these steps fail; do them again with `system-tests soak --steps {}`:", path.display());
+        println!("these steps fail; replay them with `system-tests soak --steps {}`:", path.display());
         script.steps.iter().for_each(|step| println!("  {step}"));
         Ok(())
     }

@@ -16,10 +16,10 @@ use crate::wait::{self, Probe};
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
-    /// How many nodes.
+    /// The number of nodes.
     #[arg(long, default_value_t = 3)]
     nodes: u8,
-    /// How many log directories each node has.
+    /// The number of log directories per node.
     #[arg(long, default_value_t = 2)]
     directories: usize,
     /// The size of each directory in MiB.
@@ -34,7 +34,7 @@ pub(super) struct Arguments {
 pub(super) struct ChaosArguments {
     #[command(flatten)]
     cluster: Arguments,
-    /// Where to save what was done, for `system-tests soak --steps`.
+    /// The file in which to save the steps, for `system-tests soak --steps`.
     #[arg(long, default_value = "steps.json")]
     steps: PathBuf,
 }
@@ -79,7 +79,7 @@ impl ChaosArguments {
     pub(super) fn run(&self) -> anyhow::Result<bool> {
         let (mut cluster, script, _folder) = self.cluster.start()?;
         chaos::run(&mut cluster, script, &self.steps)?;
-        println!("do it again with `system-tests soak --steps {}`", self.steps.display());
+        println!("replay it with `system-tests soak --steps {}`", self.steps.display());
         Ok(true)
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use crate::report::{RunRecord, ScenarioRecord, Verdict};
 
-/// A row for each scenario with a column for each target, then why those did not hold that did not.
+/// A row for each scenario with a column for each target, then the reasons for failures and skips.
 pub(super) fn table(run: &RunRecord) -> String {
     let mut text = format!("{:26}", "scenario");
     for target in run.targets() {
@@ -29,7 +29,7 @@ pub(super) fn table(run: &RunRecord) -> String {
 
 fn cell(scenario: &ScenarioRecord) -> String {
     let verdict = match scenario.verdict {
-        Verdict::Held => "held",
+        Verdict::Held => "passed",
         Verdict::Failed(_) => "FAILED",
         Verdict::Skipped(_) => return "skipped".into(),
     };

@@ -189,7 +189,7 @@ impl Cluster {
             }
             Ok(Probe::Ready(()))
         });
-        ready.context("not every node answers")
+        ready.context("not every node responds")
     }
 
     /// Starts every node that does not run, and waits until all answer.
@@ -206,7 +206,7 @@ impl Cluster {
     pub fn death(&self) -> Option<String> {
         let dead = self.nodes.iter().find(|node| node.has_died())?;
         Some(format!(
-            "node {} has ended by itself; its last words:\n{}",
+            "node {} exited unexpectedly; the end of its log:\n{}",
             dead.id,
             tail(&dead.log(), LAST_WORDS)
         ))

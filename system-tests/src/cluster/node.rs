@@ -136,7 +136,7 @@ impl Node {
             let patience_s = patience.as_secs();
             ensure!(
                 asked.elapsed() < patience,
-                "node {} did not end within {patience_s} s of SIGTERM",
+                "node {} did not exit within {patience_s} s of SIGTERM",
                 self.id
             );
             std::thread::sleep(END_INTERVAL);

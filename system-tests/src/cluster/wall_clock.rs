@@ -29,7 +29,7 @@ impl WallClock {
         let mut exists = Command::new("test");
         exists.arg("-e").arg(&library);
         if !host.run(exists)?.status.success() {
-            return Err(Unable("setting a node's clock takes libfaketime").into());
+            return Err(Unable("setting a node's clock needs libfaketime").into());
         }
         let file = host.write(FILE, &ahead(0))?;
         Ok(Self { host: Arc::clone(host), library, file, processes: Vec::new() })

@@ -25,7 +25,7 @@ pub enum CallError {
         source: io::Error,
     },
     /// Bytes that are no answer to the request: a fault of the broker.
-    #[error("{broker} gives an answer that cannot be read: {reason}")]
+    #[error("{broker} gives a response that cannot be read: {reason}")]
     Malformed {
         /// The broker that was asked.
         broker: SocketAddr,
@@ -128,7 +128,7 @@ fn read_frame(stream: &mut TcpStream) -> io::Result<Bytes> {
     stream.read_exact(&mut length)?;
     let length = u32::from_be_bytes(length) as usize;
     if length > ANSWER_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("an answer of {length} bytes")));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a response of {length} bytes")));
     }
     let mut answer = vec![0; length];
     stream.read_exact(&mut answer)?;

@@ -34,5 +34,5 @@ pub fn write(folder: &Path, run: &RunRecord) -> anyhow::Result<()> {
 pub fn read(folder: &Path) -> anyhow::Result<RunRecord> {
     let path = folder.join(RECORD);
     let text = fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
-    serde_json::from_str(&text).with_context(|| format!("{} is no record of a run", path.display()))
+    serde_json::from_str(&text).with_context(|| format!("{} is not a run record", path.display()))
 }

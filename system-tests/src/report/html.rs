@@ -41,7 +41,7 @@ pub(super) fn page(run: &RunRecord) -> String {
 
 fn verdict(run: &RunRecord) -> String {
     let held = run.scenarios.iter().filter(|scenario| scenario.verdict == Verdict::Held).count();
-    format!("{held} of {} runs held.", run.scenarios.len())
+    format!("{held} of {} runs passed.", run.scenarios.len())
 }
 
 /// A row for each scenario, a column for each target.
@@ -66,7 +66,7 @@ fn table(run: &RunRecord) -> Markup {
 fn badge(scenario: &ScenarioRecord) -> Markup {
     html! {
         @match scenario.verdict {
-            Verdict::Held => span.held { "✓ held" },
+            Verdict::Held => span.held { "✓ passed" },
             Verdict::Failed(_) => span.broken { "✗ failed" },
             Verdict::Skipped(_) => span.quiet { "– skipped" },
         }

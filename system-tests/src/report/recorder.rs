@@ -182,7 +182,7 @@ impl Recorder {
     pub fn load(&self, written: &Written) {
         let (topic, wait_s) = (&written.load.topic, written.longest_wait().as_secs_f64());
         if wait_s > 0.0 {
-            self.view.say(&format!("  no record that {topic} took waited longer than {wait_s:.2} s"));
+            self.view.say(&format!("  longest wait for an acknowledgement in {topic}: {wait_s:.2} s"));
         }
         let mut buckets: Vec<Vec<f64>> = Vec::new();
         for sent in written.sent.iter().filter(|sent| matches!(sent.outcome, Outcome::Acknowledged { .. })) {

@@ -39,7 +39,7 @@ impl Orders {
     /// # Errors
     /// When they are not in time.
     pub fn go_on(&self, stage: &Stage, more: u64) -> anyhow::Result<()> {
-        stage.progress("the producers go on", &self.producers, more)
+        stage.progress("the producers continue", &self.producers, more)
     }
 
     /// Stops, and checks all that the producers and the group saw.

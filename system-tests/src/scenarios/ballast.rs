@@ -10,7 +10,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "ballast",
-    shows: "A directory has its ballast while it is healthy, gives it up while it is full, has it again afterwards; and a broker that cannot write it does not start, and says why.",
+    shows: "A directory has its ballast while online, releases it while saturated, and writes it again \
+            afterwards. A broker that cannot write it refuses to start and says why.",
     tier: Tier::Default,
     play,
 };
@@ -27,9 +28,9 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.create(&cluster, &NewTopic::new("flood", vec![vec![1]]))?;
     let flood = stage.load(&cluster, &Load::new("flood", 1))?;
     stage.partitions("the directory is full", &cluster, "flood", |partition| !partition.is_led())?;
-    ballast_is(stage, &cluster, "the ballast is given up", 0)?;
+    ballast_is(stage, &cluster, "the ballast is released", 0)?;
     stage.step("the disk grows", || disk(&cluster)?.resize(256 * MIB))?;
-    stage.partitions("flood is led again", &cluster, "flood", PartitionView::is_whole)?;
+    stage.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
     ballast_is(stage, &cluster, "the ballast is there again", 1)?;
     stage.give_up(flood);
 
@@ -46,7 +47,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         let node = cluster.node(1)?;
         Ok(match node.ended() {
             None => Probe::NotYet("it runs".into()),
-            Some(status) if status.success() => Probe::NotYet("it ended as if nothing were wrong".into()),
+            Some(status) if status.success() => Probe::NotYet("it exited successfully".into()),
             Some(_) => Probe::holds(crate::cluster::tail(&node.log(), 10).contains(&path), || node.log()),
         })
     })

@@ -6,7 +6,8 @@ use crate::scenario::{ORDERS, Orders, Scenario, Stage, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "clocks-set-back",
-    shows: "Clocks that are set back by an hour, one node's and then everybody's, change neither who leads nor what is read, also not over a restart.",
+    shows: "Setting clocks back by an hour, on one node and then on all, changes neither the leaders nor \
+            the records, also across a restart.",
     tier: Tier::Long,
     play,
 };
@@ -27,7 +28,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     {
         set(stage, &cluster, nodes, ahead_s)?;
         orders.go_on(stage, 600)?;
-        stage.partitions("everybody leads what they led", &cluster, ORDERS, |partition| {
+        stage.partitions("the leaders are unchanged", &cluster, ORDERS, |partition| {
             partition.is_whole() && partition.leader == partition.replicas.first().copied()
         })?;
     }

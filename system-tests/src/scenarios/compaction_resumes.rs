@@ -7,7 +7,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "compaction-resumes",
-    shows: "Compaction halts while the directory is full and goes on afterwards, and the last record of every key outlives it.",
+    shows: "Compaction pauses while the directory is full and resumes afterwards, keeping the last record \
+            of every key.",
     tier: Tier::Long,
     play,
 };
@@ -28,7 +29,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.step("something else fills the disk", || disk.fill())?;
     stage.partitions("accounts has no leader", &cluster, "accounts", |partition| !partition.is_led())?;
     stage.step("give the space back", || disk.unfill())?;
-    stage.partitions("accounts is led again", &cluster, "accounts", PartitionView::is_whole)?;
+    stage.partitions("accounts has a leader again", &cluster, "accounts", PartitionView::is_whole)?;
     stage.progress("compaction makes room again", &accounts, MORE_THAN_FITS)?;
     stage.verify(&cluster, accounts.stop(), Vec::new()).map(drop)
 }

@@ -7,7 +7,8 @@ use crate::workload::{Group, Load};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "coordinators-fill",
-    shows: "When the only copy of a group's offsets and of the transactions' state is on a full disk, both wait, and go on from where they were.",
+    shows: "When the only copy of a group's offsets and of the transactions' state is on a full disk, both \
+            wait, and continue from where they were.",
     tier: Tier::Long,
     play,
 };
@@ -29,7 +30,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         stage.step("fill the disk", || disk.fill())?;
         stage.partitions("nothing is led", &cluster, "ledger", |partition| !partition.is_led())?;
         stage.step("give the space back", || disk.unfill())?;
-        stage.partitions("ledger is led again", &cluster, "ledger", PartitionView::is_whole)?;
+        stage.partitions("ledger has a leader again", &cluster, "ledger", PartitionView::is_whole)?;
         stage.progress("transactions go through", &ledger, 200)?;
     }
     let written = ledger.stop();

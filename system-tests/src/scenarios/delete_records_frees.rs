@@ -8,7 +8,7 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "delete-records-frees",
-    shows: "DeleteRecords frees a full directory, and the topic's producers go on by themselves.",
+    shows: "DeleteRecords frees a full directory, and the topic's producers continue by themselves.",
     tier: Tier::Long,
     play,
 };
@@ -26,7 +26,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         (0..2).try_for_each(|partition| operator.delete_records("flood", partition, ALL))?;
         Ok(Probe::Ready(()))
     })?;
-    stage.partitions("flood is led again", &cluster, "flood", PartitionView::is_whole)?;
-    stage.progress("its producer goes on", &flood, 500)?;
+    stage.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
+    stage.progress("its producer continues", &flood, 500)?;
     stage.verify(&cluster, flood.stop(), Vec::new()).map(drop)
 }

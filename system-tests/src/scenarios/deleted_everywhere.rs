@@ -8,7 +8,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "deleted-everywhere",
-    shows: "When all files of all nodes are deleted under load, those of the controllers included, each node puts its own back; nothing is lost, also after a restart.",
+    shows: "When all files of all nodes are deleted under load, the quorum's included, each node restores \
+            its own. Nothing is lost, also after a restart.",
     tier: Tier::Long,
     play,
 };
@@ -27,7 +28,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         stage.step(&format!("restore the files of node {id}"), || cluster.node(id)?.restore_files())?;
     }
     stage.partitions("all replicas are in sync", &cluster, "orders", PartitionView::is_whole)?;
-    stage.progress("the producers go on", &orders, 200)?;
+    stage.progress("the producers continue", &orders, 200)?;
     let orders = orders.stop();
     stage.step("stop all nodes and start them", || {
         cluster.stop(PATIENCE)?;

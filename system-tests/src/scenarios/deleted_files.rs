@@ -9,7 +9,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "deleted-files",
-    shows: "When all files of a log directory are deleted under load, its partitions are led elsewhere, and the running broker puts the files back: no record is lost, also where there is no other replica.",
+    shows: "When all files of a log directory are deleted under load, leadership moves and the running \
+            broker restores the files. No record is lost, even without another replica.",
     tier: Tier::Default,
     play,
 };
@@ -28,12 +29,12 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.partitions("node 1 leads nothing and is out of sync", &cluster, "orders", |partition| {
         partition.is_led() && partition.leader != Some(1) && !partition.in_sync.contains(&1)
     })?;
-    stage.progress("the producers of the replicated topic go on", &orders, 300)?;
+    stage.progress("the producers of the replicated topic continue", &orders, 300)?;
 
     stage.step("restore them on the running broker", || cluster.node(1)?.restore_files())?;
     stage.partitions("node 1 is in sync again", &cluster, "orders", PartitionView::is_whole)?;
-    stage.partitions("the other topic is led again", &cluster, "notes", PartitionView::is_whole)?;
-    stage.progress("its producer goes on", &notes, 100)?;
+    stage.partitions("the other topic has a leader again", &cluster, "notes", PartitionView::is_whole)?;
+    stage.progress("its producer continues", &notes, 100)?;
     let (orders, notes) = (orders.stop(), notes.stop());
     stage.verify(&cluster, orders, Vec::new())?;
     stage.verify(&cluster, notes, Vec::new()).map(drop)

@@ -10,7 +10,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "error-is-not-full",
-    shows: "A disk that answers with I/O errors is never taken for a full one: it stays away until the broker is started again, and then nothing is lost.",
+    shows: "A disk that returns I/O errors is never treated as full: it stays offline until the broker \
+            restarts, and nothing is lost.",
     tier: Tier::Default,
     play,
 };
@@ -35,8 +36,8 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         let led = led()?;
         Ok(crate::wait::Probe::holds(led == 1, || format!("{led} have one")))
     })?;
-    stage.step("the disk is mended", || disk.mend())?;
-    stage.progress("the other partition goes on", &orders, 400)?;
+    stage.step("the disk is repaired", || disk.mend())?;
+    stage.progress("the other partition continues", &orders, 400)?;
     ensure!(led()? == 1, "the directory came back without a restart");
 
     stage.step("start the broker again", || {
@@ -44,7 +45,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         cluster.node(1)?.start()?;
         cluster.wait_until_ready()
     })?;
-    stage.partitions("both are led again", &cluster, "orders", PartitionView::is_whole)?;
+    stage.partitions("both have leaders again", &cluster, "orders", PartitionView::is_whole)?;
     stage.progress("both take records", &orders, 200)?;
     stage.verify(&cluster, orders.stop(), Vec::new()).map(drop)
 }

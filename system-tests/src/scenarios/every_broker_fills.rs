@@ -28,7 +28,12 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.step("configure calm", || Ok(operator.configure_topic("calm", &[("retention.ms", "3600000")])?))?;
     stage.step("delete flood", || Ok(operator.delete_topic("flood")?))?;
     stage.space_is_back(&cluster, 16 * MIB)?;
-    stage.partitions("calm is whole again", &cluster, "calm", crate::operator::PartitionView::is_whole)?;
+    stage.partitions(
+        "calm is fully replicated again",
+        &cluster,
+        "calm",
+        crate::operator::PartitionView::is_whole,
+    )?;
     let calm = stage.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("calm", 3) })?;
     stage.progress("calm takes records", &calm, 200)?;
     stage.verify(&cluster, calm.stop(), Vec::new()).map(drop)

@@ -9,7 +9,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "every-directory-fills",
-    shows: "A broker with no directory left stays up, still says what is in them, and comes back when a topic is deleted.",
+    shows: "A broker whose directories are all full stays up, still describes them, and recovers when a \
+            topic is deleted.",
     tier: Tier::Default,
     play,
 };
@@ -19,11 +20,11 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 4]))?;
     let flood = stage.load(&cluster, &Load::new("flood", 4))?;
     stage.partitions("no partition has a leader", &cluster, "flood", |partition| !partition.is_led())?;
-    stage.step("the broker tells the size of every replica", || {
+    stage.step("the broker reports the size of every replica", || {
         let directories = cluster.operator().log_dirs(1)?;
         let replicas =
             directories.iter().flat_map(|dir| &dir.replicas).filter(|(_, bytes)| **bytes > MIB).count();
-        ensure!(replicas == 4, "it tells of {replicas}: {directories:?}");
+        ensure!(replicas == 4, "it reports {replicas}: {directories:?}");
         Ok(())
     })?;
 

@@ -9,7 +9,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "files-used-up",
-    shows: "A disk without inodes is a full disk: the broker stays up, deletion relieves it, and it comes back by itself.",
+    shows: "A disk without free inodes is a full disk: the broker stays up, deletion frees it, and it \
+            comes back online.",
     tier: Tier::Default,
     play,
 };
@@ -29,7 +30,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.partitions("no file can be made any more", &cluster, "flood", |partition| !partition.is_led())?;
     stage.give_up(flood);
     stage.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
-    stage.partitions("the other topic is led again", &cluster, "kept", PartitionView::is_whole)?;
+    stage.partitions("the other topic has a leader again", &cluster, "kept", PartitionView::is_whole)?;
     stage.progress("it takes records", &kept, 100)?;
     stage.verify(&cluster, kept.stop(), Vec::new()).map(drop)
 }

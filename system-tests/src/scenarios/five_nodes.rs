@@ -30,7 +30,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.partitions("node 5 leads alone", &cluster, ORDERS, |partition| partition.in_sync == [5])?;
     orders.go_on(stage, 300)?;
 
-    stage.step("there is space again, and the dead are started", || {
+    stage.step("there is space again, and the killed nodes are started", || {
         cluster.nodes().iter().flat_map(|node| node.disks()).try_for_each(|disk| disk.resize(512 * MIB))?;
         cluster.revive()
     })?;

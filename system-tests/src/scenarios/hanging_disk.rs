@@ -7,7 +7,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "hanging-disk",
-    shows: "A directory whose disk hangs holds up its own partitions and nobody else, and goes on where it was once the disk answers.",
+    shows: "A directory whose disk hangs blocks only its own partitions, which resume when the disk \
+            responds.",
     tier: Tier::Long,
     play,
 };
@@ -26,9 +27,9 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     let disk = cluster.disk(1, hanging)?;
     stage.step("its disk hangs", || disk.hang())?;
     // More than all threads that a broker has for requests.
-    stage.progress("the other directory goes on", &calm, 1_000)?;
+    stage.progress("the other directory continues", &calm, 1_000)?;
     stage.step("the disk answers", || disk.mend())?;
-    stage.progress("the partition that was stuck goes on", &stuck, 200)?;
+    stage.progress("the partition that was stuck continues", &stuck, 200)?;
     stage.partitions("it is led", &cluster, "stuck", PartitionView::is_whole)?;
     stage.verify(&cluster, calm.stop(), Vec::new())?;
     stage.verify(&cluster, stuck.stop(), Vec::new()).map(drop)

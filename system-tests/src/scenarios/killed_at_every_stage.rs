@@ -8,7 +8,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "killed-at-every-stage",
-    shows: "A broker that is killed while its disk fills, when it is full, while it starts full, while it is relieved and while it returns loses nothing.",
+    shows: "A broker loses nothing when it is killed while its disk fills, while it is full, during \
+            start-up, while space is reclaimed, or as it comes back online.",
     tier: Tier::Long,
     play,
 };
@@ -25,7 +26,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.partitions("the disk is full", &cluster, "flood", |partition| !partition.is_led())?;
     kill(stage, &mut cluster, "kill the broker and start it, full")?;
 
-    stage.step("start it once more, and kill it when it has said its first word", || {
+    stage.step("start it once more, and kill it after its first log line", || {
         let node = cluster.node(1)?;
         node.kill();
         let before = node.log().len();
@@ -41,9 +42,9 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     kill(stage, &mut cluster, "kill the broker at once and start it")?;
     stage.space_is_back(&cluster, 48 * MIB)?;
-    stage.partitions("the other topic is led again", &cluster, "orders", PartitionView::is_whole)?;
+    stage.partitions("the other topic has a leader again", &cluster, "orders", PartitionView::is_whole)?;
     kill(stage, &mut cluster, "kill the broker, which has just returned, and start it")?;
-    stage.partitions("it is led again", &cluster, "orders", PartitionView::is_whole)?;
+    stage.partitions("it has a leader again", &cluster, "orders", PartitionView::is_whole)?;
     stage.progress("it takes records", &orders, 100)?;
     stage.verify(&cluster, orders.stop(), Vec::new()).map(drop)
 }

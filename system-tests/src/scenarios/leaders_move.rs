@@ -9,7 +9,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "leaders-move",
-    shows: "When one of three nodes is full its partitions are led elsewhere, clients lose nothing, and the node rejoins by itself once its disk has grown.",
+    shows: "When one of three nodes is full, leadership moves, clients lose nothing, and the node rejoins \
+            once its disk has grown.",
     tier: Tier::Default,
     play,
 };

@@ -9,7 +9,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "lying-disk",
-    shows: "A replica whose disk dropped what it had acknowledged finds out when it is started again, fetches it anew, and can then serve every record alone.",
+    shows: "A replica whose disk dropped what it had acknowledged finds out when it is started again, \
+            fetches it again, and can then serve every record alone.",
     tier: Tier::Long,
     play,
 };
@@ -28,7 +29,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         cluster.disk(1, 0)?.set_faults([lies])
     })?;
     stage.progress("records are written", &orders, 300)?;
-    stage.step("node 1 is killed, its disk replaced by an honest one, and started", || {
+    stage.step("node 1 is killed, its disk fault removed, and started", || {
         cluster.node(1)?.kill();
         cluster.disk(1, 0)?.mend()?;
         cluster.node(1)?.start()?;

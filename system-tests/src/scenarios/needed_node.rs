@@ -12,7 +12,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "needed-node",
-    shows: "A node that is asked to stop stays until min.insync.replicas are there without it: producers do not notice.",
+    shows: "A node delays its shutdown until min.insync.replicas is met without it, so producers see no \
+            error.",
     tier: Tier::Long,
     play,
 };
@@ -32,12 +33,12 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         Ok(())
     })?;
     wait::pause(Duration::from_secs(3));
-    stage.progress("the producers go on", &orders, 200)?;
+    stage.progress("the producers continue", &orders, 200)?;
     stage.step("start node 3", || cluster.node(3)?.start())?;
     stage.until("node 2 stops", || {
         Ok(Probe::holds(!cluster.node(2)?.is_running(), || "it runs".to_owned()))
     })?;
-    stage.progress("the producers go on", &orders, 200)?;
+    stage.progress("the producers continue", &orders, 200)?;
     let orders = orders.stop();
     stage.step("start node 2", || cluster.node(2)?.start())?;
     stage.partitions("all replicas are in sync", &cluster, "orders", PartitionView::is_whole)?;

@@ -7,7 +7,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "network-splits",
-    shows: "With one node cut off and another full, clients wait rather than lose a record, and go on as soon as the network is whole.",
+    shows: "With one node partitioned and another full, clients wait rather than lose a record, and resume \
+            when the partition heals.",
     tier: Tier::Long,
     play,
 };
@@ -24,11 +25,11 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.partitions("the others lead its partitions", &cluster, "orders", |partition| {
         partition.is_led() && !partition.in_sync.contains(&1)
     })?;
-    stage.progress("the producers go on", &orders, 300)?;
+    stage.progress("the producers continue", &orders, 300)?;
     stage.step("fill node 2", || cluster.disk(2, 0)?.fill())?;
     stage.partitions("node 3 is left alone", &cluster, "orders", |partition| partition.in_sync == [3])?;
-    stage.step("the network is whole", || cluster.split(&[]))?;
-    stage.progress("the producers go on", &orders, 300)?;
+    stage.step("the network partition heals", || cluster.split(&[]))?;
+    stage.progress("the producers continue", &orders, 300)?;
     stage.step("node 2 has space again", || cluster.disk(2, 0)?.unfill())?;
     stage.partitions("every replica is in sync", &cluster, "orders", PartitionView::is_whole)?;
     stage.verify(&cluster, orders.stop(), Vec::new()).map(drop)

@@ -35,6 +35,6 @@ fn kill(stage: &Stage, cluster: &mut Cluster, nodes: &[i32]) -> anyhow::Result<(
 }
 
 fn start(stage: &Stage, cluster: &mut Cluster) -> anyhow::Result<()> {
-    stage.step("start what is dead", || cluster.revive())?;
+    stage.step("start the killed nodes", || cluster.revive())?;
     stage.partitions("every replica is in sync", cluster, ORDERS, PartitionView::is_whole)
 }

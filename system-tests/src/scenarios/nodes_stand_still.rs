@@ -8,7 +8,8 @@ use crate::scenario::{ORDERS, Orders, Scenario, Stage, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "nodes-stand-still",
-    shows: "Each node in turn stands still (SIGSTOP) until the others lead in its place, and takes itself for a leader when it goes on: no record is lost or doubled.",
+    shows: "Each node in turn is paused (SIGSTOP) until others take over, and resumes as a stale leader: \
+            no record is lost or duplicated.",
     tier: Tier::Long,
     play,
 };

@@ -8,7 +8,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "one-directory-fills",
-    shows: "When one directory is full, the broker and its other directory go on; deleting a topic brings the full one back without a restart.",
+    shows: "When one directory is full, the broker and its other directory continue; deleting a topic \
+            brings the full one back without a restart.",
     tier: Tier::Default,
     play,
 };

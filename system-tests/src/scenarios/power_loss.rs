@@ -27,7 +27,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.partitions("node 1 leads nothing", &cluster, "orders", |partition| {
         partition.is_led() && partition.leader != Some(1)
     })?;
-    stage.progress("the producers go on", &orders, 200)?;
+    stage.progress("the producers continue", &orders, 200)?;
 
     stage.step("every node loses its power", || {
         cluster.nodes_mut().iter_mut().for_each(crate::cluster::Node::kill);
@@ -39,7 +39,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         cluster.nodes_mut().iter_mut().try_for_each(crate::cluster::Node::start)?;
         cluster.wait_until_ready()
     })?;
-    stage.progress("the producers go on", &orders, 200)?;
+    stage.progress("the producers continue", &orders, 200)?;
     stage.step("node 1 has space again", || cluster.disk(1, 0)?.resize(256 * MIB))?;
     stage.partitions("every replica is in sync", &cluster, "orders", PartitionView::is_whole)?;
     stage.verify(&cluster, orders.stop(), Vec::new()).map(drop)

@@ -26,9 +26,9 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     for round in 1..=4 {
         stage.partitions("the disk is full", &cluster, "flood", |partition| !partition.is_led())?;
         stage.step("it grows", || disk.resize(disk.usage()?.size_bytes + (32 + round) * MIB))?;
-        stage.partitions("flood is led again", &cluster, "flood", PartitionView::is_whole)?;
+        stage.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
     }
-    stage.step("it grows for good", || disk.resize(1024 * MIB))?;
-    stage.progress("the producer goes on", &flood, 500)?;
+    stage.step("it grows permanently", || disk.resize(1024 * MIB))?;
+    stage.progress("the producer continues", &flood, 500)?;
     stage.verify(&cluster, flood.stop(), Vec::new()).map(drop)
 }

@@ -10,7 +10,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "replaced-files",
-    shows: "Single segments, checkpoints and the configuration are deleted, and a folder is replaced by an older copy: the only replica loses nothing, also after a restart.",
+    shows: "Single segments, checkpoints and the configuration are deleted, and a directory is replaced by \
+            an older copy: the only replica loses nothing, also after a restart.",
     tier: Tier::Long,
     play,
 };
@@ -32,7 +33,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.step("copy a folder", || disk(&cluster)?.shell("cp -r notes-0 backup"))?;
     stage.progress("the copy gets old", &notes, 200)?;
     stage.step(
-        "put the old copy in the folder's place, delete a segment elsewhere, and the configuration",
+        "put the old copy in the directory's place, delete a segment elsewhere, and the configuration",
         || {
             disk(&cluster)?
                 .shell("rm -rf notes-0 && mv backup notes-0 && rm notes-1/00000000000000000000.log")?;
@@ -41,14 +42,14 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     )?;
     stage.partitions("nothing is written any more", &cluster, "notes", |partition| !partition.is_led())?;
     stage.step("restore them on the running broker", || cluster.node(1)?.restore_files())?;
-    stage.partitions("the topic is led again", &cluster, "notes", PartitionView::is_whole)?;
-    stage.progress("the producer goes on", &notes, 200)?;
+    stage.partitions("the topic has a leader again", &cluster, "notes", PartitionView::is_whole)?;
+    stage.progress("the producer continues", &notes, 200)?;
     let notes = notes.stop();
     stage.step("restart the broker", || {
         cluster.node(1)?.stop(PATIENCE)?;
         cluster.node(1)?.start()?;
         cluster.wait_until_ready()
     })?;
-    stage.partitions("the topic is led again", &cluster, "notes", PartitionView::is_whole)?;
+    stage.partitions("the topic has a leader again", &cluster, "notes", PartitionView::is_whole)?;
     stage.verify(&cluster, notes, Vec::new()).map(drop)
 }

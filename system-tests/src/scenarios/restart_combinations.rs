@@ -60,7 +60,7 @@ fn places(cluster: &Cluster) -> anyhow::Result<BTreeMap<i32, usize>> {
         );
     }
     let is_used = |directory| places.values().any(|place| *place == directory);
-    anyhow::ensure!(places.len() == 3 && is_used(0) && is_used(1), "the partitions lie in {places:?}");
+    anyhow::ensure!(places.len() == 3 && is_used(0) && is_used(1), "the partitions are in {places:?}");
     Ok(places)
 }
 

@@ -8,7 +8,8 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "restart-while-full",
-    shows: "A broker whose disk is full can be killed, stopped and started again, and is then relieved by deleting a topic.",
+    shows: "A broker whose disk is full can be killed, stopped and started again, and recovers when a \
+            topic is deleted.",
     tier: Tier::Default,
     play,
 };
@@ -37,6 +38,6 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.give_up(flood);
     stage.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     stage.space_is_back(&cluster, 24 * MIB)?;
-    stage.partitions("the other topic is led again", &cluster, "kept", PartitionView::is_whole)?;
+    stage.partitions("the other topic has a leader again", &cluster, "kept", PartitionView::is_whole)?;
     stage.verify(&cluster, kept, Vec::new()).map(drop)
 }

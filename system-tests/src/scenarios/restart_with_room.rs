@@ -25,6 +25,6 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         cluster.wait_until_ready()
     })?;
     stage.partitions("flood is led", &cluster, "flood", PartitionView::is_whole)?;
-    stage.progress("its producer goes on", &flood, 500)?;
+    stage.progress("its producer continues", &flood, 500)?;
     stage.verify(&cluster, flood.stop(), Vec::new()).map(drop)
 }

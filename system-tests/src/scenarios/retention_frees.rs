@@ -7,7 +7,7 @@ use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "retention-frees",
-    shows: "A shorter retention frees a full directory, and its producers go on by themselves.",
+    shows: "A shorter retention frees a full directory, and its producers continue by themselves.",
     tier: Tier::Default,
     play,
 };
@@ -20,7 +20,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.step("keep only 4 MiB of each partition", || {
         Ok(cluster.operator().configure_topic("flood", &[("retention.bytes", "4194304")])?)
     })?;
-    stage.partitions("flood is led again", &cluster, "flood", PartitionView::is_whole)?;
-    stage.progress("its producer goes on, past the size of the disk", &flood, 5_000)?;
+    stage.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
+    stage.progress("its producer continues, past the size of the disk", &flood, 5_000)?;
     stage.verify(&cluster, flood.stop(), Vec::new()).map(drop)
 }

@@ -24,7 +24,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.partitions("node 1 is out of sync", &cluster, "orders", |partition| {
         partition.is_led() && !partition.in_sync.contains(&1)
     })?;
-    stage.progress("the producers go on", &orders, 500)?;
+    stage.progress("the producers continue", &orders, 500)?;
     stage.step("the disk is fast again", || disk.mend())?;
     stage.partitions("node 1 has caught up", &cluster, "orders", PartitionView::is_whole)?;
     stage.verify(&cluster, orders.stop(), Vec::new()).map(drop)

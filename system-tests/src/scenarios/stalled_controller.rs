@@ -24,7 +24,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.partitions("the other nodes take over", &cluster, ORDERS, |partition| {
         partition.is_led() && !partition.in_sync.contains(&node)
     })?;
-    stage.progress("the producers go on", &orders, 300)?;
+    stage.progress("the producers continue", &orders, 300)?;
     stage.create(&cluster, &NewTopic::new("meanwhile", vec![vec![node % 3 + 1]]))?;
     stage.step("the disks respond", || cluster.node(node)?.disks().try_for_each(|disk| disk.mend()))?;
     stage.quorum_in_sync(&cluster)?;

@@ -24,7 +24,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.partitions("the other nodes take over", &cluster, ORDERS, |partition| {
         partition.is_led() && !partition.in_sync.contains(&node)
     })?;
-    stage.progress("the producers go on", &orders, 300)?;
+    stage.progress("the producers continue", &orders, 300)?;
     stage.step("the disk responds", || cluster.disk(node, 0)?.mend())?;
     stage.directory_state(&mut cluster, node, "online")?;
     stage.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;

@@ -9,7 +9,8 @@ use crate::workload::{Group, Load};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "transactions-survive",
-    shows: "While one node is full and another is killed, transactions stay whole, aborted ones are never read, and a consumer group misses nothing.",
+    shows: "While one node is full and another is killed, transactions stay atomic, aborted ones are never \
+            read, and a consumer group misses nothing.",
     tier: Tier::Default,
     play,
 };

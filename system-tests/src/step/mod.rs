@@ -212,7 +212,7 @@ impl fmt::Display for Step {
             Self::Fill(place) => write!(f, "fill {place}"),
             Self::Unfill(place) => write!(f, "empty {place} again"),
             Self::Shrink(place) => write!(f, "shrink {place} to what is in it"),
-            Self::Squeeze(place) => write!(f, "squeeze {place} by and by"),
+            Self::Squeeze(place) => write!(f, "shrink {place} gradually"),
             Self::Resize(place, bytes) => write!(f, "give {place} {} MiB", bytes >> 20),
             Self::Slow(place) => write!(f, "make {place} slow"),
             Self::Hang(place) => write!(f, "let {place} hang"),
@@ -227,7 +227,7 @@ impl fmt::Display for Step {
             Self::Start(node) => write!(f, "start node {node}"),
             Self::Upgrade(node) => write!(f, "upgrade node {node}"),
             Self::Pause(node) => write!(f, "pause node {node}"),
-            Self::Continue(node) => write!(f, "let node {node} go on"),
+            Self::Continue(node) => write!(f, "let node {node} continue"),
             Self::Cut(node) => write!(f, "cut node {node} off"),
             Self::Rejoin => f.write_str("mend the network"),
         }

@@ -39,7 +39,7 @@ impl Plimsoll {
             .ancestors()
             .skip(1)
             .find(|folder| !folder.ends_with("deps"))
-            .context("the running executable lies in no folder")?;
+            .context("the running executable is in no directory")?;
         let program = folder.join(PROGRAM);
         let manifest = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/Cargo.toml"));
         // nextest has built the whole workspace before it runs a test, often several at once.

@@ -30,7 +30,7 @@ impl ClassicGroup {
         for (member_id, member) in &mut self.members {
             std::mem::take(&mut member.phase).refuse(member_id, ResponseError::RebalanceInProgress);
         }
-        tracing::info!(group = %self.id, "the coordinator divides the group's partitions from now on");
+        tracing::info!(group = %self.id, "upgraded group from classic to consumer protocol");
         Some(ConsumerGroup::upgraded(self.id.clone(), state, turn))
     }
 
@@ -87,7 +87,7 @@ impl ConsumerGroup {
         }
         group.leader = group.members.keys().next().cloned();
         group.protocol = group.choose_protocol();
-        tracing::info!(group = %self.id, "the members divide the group's partitions from now on");
+        tracing::info!(group = %self.id, "downgraded group from consumer to classic protocol");
         let mut records = consumer::changes(&self.id, &self.state, &GroupState::default());
         records.extend(consumer::tombstones(&self.id));
         records.push(group.record());

@@ -222,8 +222,7 @@ impl Groups {
         }
         self.step(&group_id, now, |group, turn| match group.as_consumer(turn) {
             Some(group) => group.heartbeat(heartbeat, turn),
-            None => heartbeat
-                .refuse(ResponseError::GroupIdNotFound, "the group's members speak the classic protocol"),
+            None => heartbeat.refuse(ResponseError::GroupIdNotFound, "the group uses the classic protocol"),
         });
     }
 
@@ -303,8 +302,8 @@ impl Machine for Groups {
     fn replay(&mut self, record: Record, at: Offset, producer: Option<ProducerId>, now: Millis) {
         match GroupRecord::decode(&record.key, record.value.as_deref()) {
             Ok(Some(record)) => self.replay_record(record, at, producer, now),
-            Ok(None) => tracing::debug!(%at, "a group's record of an unknown type is passed over"),
-            Err(error) => tracing::error!(%at, %error, "a group's record cannot be read, and is passed over"),
+            Ok(None) => tracing::debug!(%at, "skipping a group record of unknown type"),
+            Err(error) => tracing::error!(%at, %error, "skipping an unreadable group record"),
         }
     }
 

@@ -25,7 +25,9 @@ impl Groups {
         }
         self.step(&group_id, now, |group, turn| match group.as_share() {
             Some(group) => group.heartbeat(heartbeat, turn),
-            None => heartbeat.refuse(&Refusal(ResponseError::GroupIdNotFound, "the group is no share group")),
+            None => {
+                heartbeat.refuse(&Refusal(ResponseError::GroupIdNotFound, "the group is not a share group"))
+            }
         });
     }
 

@@ -298,9 +298,9 @@ impl Machine for ShareStates {
                     slot.changes += 1;
                 }
             }
-            Ok(None) => tracing::debug!(%at, "a share state's record of an unknown type is passed over"),
+            Ok(None) => tracing::debug!(%at, "skipping a share state record of unknown type"),
             Err(error) => {
-                tracing::error!(%at, %error, "a share state's record cannot be read, and is passed over")
+                tracing::error!(%at, %error, "skipping an unreadable share state record")
             }
         }
     }

@@ -259,9 +259,9 @@ impl Machine for Transactions {
     fn replay(&mut self, record: Record, at: Offset, _producer: Option<ProducerId>, _now: Millis) {
         match TransactionRecord::decode(&record.key, record.value.as_deref()) {
             Ok(Some(record)) => self.replay_record(record),
-            Ok(None) => tracing::debug!(%at, "a transaction's record of an unknown type is passed over"),
+            Ok(None) => tracing::debug!(%at, "skipping a transaction record of unknown type"),
             Err(error) => {
-                tracing::error!(%at, %error, "a transaction's record cannot be read, and is passed over")
+                tracing::error!(%at, %error, "skipping an unreadable transaction record")
             }
         }
     }

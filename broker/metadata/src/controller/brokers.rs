@@ -38,7 +38,7 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
         // A directory is locked by the process that uses it: whoever has it shows that the last one is dead.
         let took_over = directories.iter().any(|directory| broker.directories.contains(directory));
         if draft.sessions.is_alive(id, draft.now) && !broker.in_controlled_shutdown && !took_over {
-            let message = format!("another broker {id} is alive");
+            let message = format!("another broker with id {id} has an active session");
             return Err(Refusal::new(ResponseError::DuplicateBrokerRegistration, message));
         }
     }
@@ -104,7 +104,7 @@ fn check_features(draft: &Draft<'_>, request: &BrokerRegistrationRequest) -> Res
 fn check_directories(draft: &Draft<'_>, id: BrokerId, directories: &[DirectoryId]) -> Result<(), Refusal> {
     let refused = |message: String| Err(Refusal::new(ResponseError::InvalidRegistration, message));
     if directories.is_empty() {
-        return refused("a broker needs a log directory that works".to_owned());
+        return refused("a broker needs at least one usable log directory".to_owned());
     }
     let mut seen = HashSet::new();
     for directory in directories {
@@ -210,7 +210,7 @@ impl Draft<'_> {
     /// Ends the session of each broker that has been silent for too long.
     pub fn fence_expired(&mut self) {
         for broker in self.sessions.expired(self.now) {
-            tracing::info!(%broker, "a broker has fallen silent");
+            tracing::info!(%broker, "fencing broker: heartbeat session expired");
             self.end_session(broker);
         }
     }

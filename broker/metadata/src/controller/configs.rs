@@ -112,7 +112,7 @@ fn change(draft: &mut Draft<'_>, resource: &ConfigResource, config: &AlterableCo
         other => {
             return Err(Refusal::new(
                 ResponseError::InvalidRequest,
-                format!("there is no operation {other}"),
+                format!("unknown config operation {other}"),
             ));
         }
     };

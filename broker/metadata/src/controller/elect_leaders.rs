@@ -74,7 +74,7 @@ fn elect(draft: &mut Draft<'_>, topic: &str, index: i32, election: Election) -> 
     if is_settled {
         return Err(Refusal::new(
             ResponseError::ElectionNotNeeded,
-            "the partition has such a leader already",
+            "no election is needed for the partition",
         ));
     }
     draft.change_partition(id, index, election, |_| {});
@@ -82,7 +82,7 @@ fn elect(draft: &mut Draft<'_>, topic: &str, index: i32, election: Election) -> 
     match election {
         Election::Preferred if leader != partition.replicas.first().copied() => Err(Refusal::new(
             ResponseError::PreferredLeaderNotAvailable,
-            "the first replica is not alive and in sync",
+            "the preferred replica is not active and in sync",
         )),
         Election::Unclean if leader.is_none() => {
             Err(Refusal::new(ResponseError::EligibleLeadersNotAvailable, "no replica is alive"))

@@ -16,13 +16,13 @@ impl Draft<'_> {
     /// cordoned (KIP-1066) are left out. Those that are down follow only where too few are up, as during a rolling restart.
     pub(super) fn place(&self, count: i32, replicas: usize) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         if self.is_held(Movement::Placement) {
-            let message = format!("{} keeps the controller from placing replicas now", Holds::KEY);
+            let message = format!("replica placement is paused by {}", Holds::KEY);
             return Err(Refusal::new(ResponseError::PolicyViolation, message));
         }
         let (up, down) = (self.stripe(BrokerImage::is_active), self.stripe(|broker| !broker.is_active()));
         let available = if up.is_empty() { 0 } else { up.len() + down.len() };
         if replicas == 0 || available < replicas {
-            let message = format!("{replicas} replicas need as many brokers; {available} can take them now");
+            let message = format!("replication factor {replicas} exceeds the {available} available brokers");
             return Err(Refusal::new(ResponseError::InvalidReplicationFactor, message));
         }
         // Topics begin at different brokers; where, follows from the log, as all decisions do.

@@ -63,7 +63,7 @@ fn reassign(
     let settled: Vec<BrokerId> = partition.replicas.iter().copied().filter(settled).collect();
     let Some(wanted) = wanted else { return cancel(draft, id, index, &partition, settled) };
     if draft.is_held(Movement::Reassignment) {
-        let message = format!("{} keeps partitions from being reassigned now", Holds::KEY);
+        let message = format!("reassignment is paused by {}", Holds::KEY);
         return Err(Refusal::new(ResponseError::PolicyViolation, message));
     }
     draft.check_assignment(&wanted)?;

@@ -79,8 +79,10 @@ fn create(draft: &mut Draft<'_>, topic: CreatableTopic) -> Result<CreatableTopic
 
 pub(super) fn check_name(draft: &Draft<'_>, name: &str) -> Result<(), Refusal> {
     if !TopicName::is_valid(name) {
-        let message =
-            format!("`{name}` is no topic name: up to {NAME_BYTES_MAX} of a-z, A-Z, 0-9, `.`, `_` and `-`");
+        let message = format!(
+            "`{name}` is not a valid topic name: use up to {NAME_BYTES_MAX} of a-z, A-Z, 0-9, `.`, \
+                     `_` and `-`"
+        );
         return Err(Refusal::new(ResponseError::InvalidTopicException, message));
     }
     if draft.image().topic(name).is_some() {
@@ -113,7 +115,7 @@ fn placed(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>
 fn assigned(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, Refusal> {
     let refused = |message: &str| Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
-        let message = "numbers of partitions and replicas cannot come with an assignment";
+        let message = "the partition count and replication factor cannot be combined with an assignment";
         return Err(Refusal::new(ResponseError::InvalidRequest, message));
     }
     let mut assignments: Vec<_> = topic.assignments.iter().collect();

@@ -100,7 +100,7 @@ pub enum StartError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Another controller leads, or none. Whether the proposal is committed later is unknown.
-    #[error("this controller does not lead")]
+    #[error("this controller is not the quorum leader")]
     NotLeading,
     /// The log had gone on since the records were decided on.
     #[error("the metadata has changed meanwhile")]

@@ -33,7 +33,7 @@ pub struct VoterState {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
     /// Only the leader can change them: ask it.
-    #[error("this controller does not lead")]
+    #[error("this controller is not the quorum leader")]
     NotLeading,
     /// It is there already.
     #[error("controller {0} is a voter already")]
@@ -42,7 +42,7 @@ pub enum MembershipError {
     #[error("there is no such voter {0}")]
     Unknown(BrokerId),
     /// A quorum needs someone.
-    #[error("the last voter cannot leave")]
+    #[error("the last voter cannot be removed")]
     Last,
     /// The quorum would have counted on a controller that is not there: start it, and try again.
     #[error(
@@ -57,11 +57,12 @@ pub enum MembershipError {
     },
     /// The quorum would have stood still: start the others, or remove those first that are gone.
     #[error(
-        "without controller {0} no majority of the voters would answer: start those that are down, or remove them first"
+        "without controller {0} no majority of the voters would be reachable: start those that are down, \
+         or remove them first"
     )]
     Needed(BrokerId),
     /// Another change is not finished: try again.
-    #[error("the voters are being changed")]
+    #[error("another voter change is in progress")]
     Busy,
 }
 

@@ -116,7 +116,7 @@ async fn check(broker: &Broker, asked: &Asked, partitions: &[Shared]) {
         if let Some(open) = broker.shares.find(&asked.member.group_id, *partition).await
             && let Err(error) = open.check(&broker.shares).await
         {
-            tracing::debug!(group = %asked.member.group_id, %error, "where a share group stands is not known");
+            tracing::debug!(group = %asked.member.group_id, %error, "cannot read the share partition's state");
         }
     });
     join_all(checks).await;

@@ -28,7 +28,7 @@ pub(super) struct RebuildTopics {
     /// Print the plan and register nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Go on although a broker is unreachable or a partition has no log; such a partition starts empty.
+    /// Continue although a broker is unreachable or a partition has no log; such a partition starts empty.
     #[arg(long)]
     allow_missing: bool,
 }

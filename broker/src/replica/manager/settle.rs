@@ -133,7 +133,7 @@ impl ReplicaManager {
                     Ok(log) => log,
                     Err(CreateError::Unopenable(_)) => return self.report_offline(&id, assigned),
                     Err(error) => {
-                        tracing::warn!(partition = %name, %error, "no log for the replica; trying again when a directory is back");
+                        tracing::warn!(partition = %name, %error, "cannot create the replica's log; retrying when a directory comes online");
                         // No directory comes back where none is away: the process has too many files open.
                         if matches!(&error, CreateError::Unavailable(why) if why.state == State::Online) {
                             tokio::time::sleep(AGAIN).await;
@@ -199,7 +199,7 @@ impl ReplicaManager {
             if name == "min.insync.replicas" {
                 min_isr = value.parse().unwrap_or(min_isr);
             } else if let Err(error) = config.set(name, &value) {
-                tracing::warn!(topic, %error, "a topic's setting is not understood; the default stays");
+                tracing::warn!(topic, %error, "invalid topic config; using the default");
             }
         }
         (config, min_isr)

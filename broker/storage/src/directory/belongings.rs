@@ -57,9 +57,9 @@ impl LogDirectory {
         let folder = Identity::of(folder, &self.path)?;
         Ok(match Identity::named(&self.path)? {
             Some(named) if named == folder => None,
-            Some(named) if named.device == folder.device => Some("another folder has its name".to_owned()),
+            Some(named) if named.device == folder.device => Some("another directory has its name".to_owned()),
             Some(_) => Some("its filesystem is not mounted there any more".to_owned()),
-            None => Some("its folder was deleted or moved".to_owned()),
+            None => Some("its directory was deleted or moved".to_owned()),
         })
     }
 

@@ -16,7 +16,7 @@ pub(crate) type Checkpointed = BTreeMap<TopicPartition, Offsets>;
 pub(crate) fn read(directory: &Path) -> Result<Checkpointed, FileError> {
     read_with(
         directory,
-        |path, reason| tracing::warn!(path = %path.display(), reason, "the checkpoint is not used"),
+        |path, reason| tracing::warn!(path = %path.display(), reason, "ignoring the checkpoint"),
     )
 }
 

@@ -43,7 +43,7 @@ impl LogDirectory {
         DirectoryUnavailable {
             path: self.path.clone(),
             state: self.state(),
-            reason: reason.unwrap_or_else(|| "it has just come back, try again".into()),
+            reason: reason.unwrap_or_else(|| "it has just come back online; retry".into()),
         }
     }
 
@@ -153,12 +153,13 @@ impl LogDirectory {
             State::Saturated => tracing::error!(
                 %path, reason,
                 return_bytes = self.return_bytes(),
-                "log directory is full: it takes no records until there is space. Delete topics or shorten their retention, \
-                 or enlarge the filesystem; it comes back by itself once return_bytes are free"
+                "log directory is full (saturated): it accepts no records until there is space. `plimsoll \
+                 log-dirs --advise` lists ways to free some; it comes back online once return_bytes are \
+                 free"
             ),
             State::Offline => tracing::error!(
                 %path, reason,
-                "log directory is offline: its disk failed. Mend or replace it, then restart the broker"
+                "log directory is offline: its disk failed. Repair or replace it, then restart the broker"
             ),
         }
     }

@@ -103,7 +103,7 @@ impl Queue {
         while let Some(job) = self.next() {
             // Whoever waits for an answer gets none. The thread goes on: there are few.
             if self.activity.track(|| std::panic::catch_unwind(AssertUnwindSafe(job))).is_err() {
-                tracing::error!("an operation on a log directory ended with an internal error");
+                tracing::error!("an operation on a log directory panicked");
             }
         }
     }

@@ -73,7 +73,7 @@ impl DirectoryStatus {
         if self.stalled {
             return Some(DirectoryUnavailable::stalled(&self.path));
         }
-        let reason = self.reason.clone().unwrap_or_else(|| "it has just come back, try again".into());
+        let reason = self.reason.clone().unwrap_or_else(|| "it has just come back online; retry".into());
         let unavailable = DirectoryUnavailable { path: self.path.clone(), state: self.state, reason };
         (self.state != State::Online).then_some(unavailable)
     }

@@ -90,7 +90,7 @@ pub enum AppendError {
     #[error("invalid batch: {0}")]
     Invalid(&'static str),
     /// Records without a key, for a compacted topic: their places in the batch.
-    #[error("a compacted topic takes no records without a key")]
+    #[error("a compacted topic does not accept records without a key")]
     Keyless(Vec<i32>),
     /// The records cannot be read, where they must be.
     #[error("invalid batch: {0}")]

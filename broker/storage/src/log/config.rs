@@ -95,7 +95,7 @@ impl Default for LogConfig {
 
 /// A value that a property cannot have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{value}` is no value for {name}: {allowed}")]
+#[error("`{value}` is not valid for {name}: {allowed}")]
 pub struct ConfigError {
     /// The property.
     pub name: String,
@@ -138,7 +138,7 @@ impl LogConfig {
             }
             "retention.ms" => {
                 let limit = at_least(value, -1_i64);
-                let limit = limit.ok_or_else(|| refused("a time in ms, or -1 for ever, is expected"))?;
+                let limit = limit.ok_or_else(|| refused("a time in ms, or -1 for no limit, is expected"))?;
                 self.retention_ms = (limit >= 0).then_some(limit);
             }
             "retention.bytes" => {

@@ -177,13 +177,13 @@ impl Log {
 
     /// Takes no more writes: what is on disk is not known.
     fn poison(&mut self, error: &FileError) {
-        tracing::error!(%error, folder = %self.folder.display(), "the log takes no writes until it is opened again");
+        tracing::error!(%error, folder = %self.folder.display(), "the log refuses writes until it is recovered");
         self.poisoned = Some(error.source.raw_os_error().unwrap_or(rustix::io::Errno::IO.raw_os_error()));
     }
 
     /// Takes no more writes until it is [reopened](Self::reopen): something with it ended half-way.
     pub fn distrust(&mut self) {
-        tracing::error!(folder = %self.folder.display(), "an internal error: the log is opened again before its next use");
+        tracing::error!(folder = %self.folder.display(), "internal error: the log will be recovered before its next use");
         self.poisoned = Some(rustix::io::Errno::IO.raw_os_error());
     }
 

@@ -177,7 +177,7 @@ impl Log {
         if end_offset < start_offset {
             tracing::warn!(
                 folder = %log.folder.display(), %end_offset, %start_offset,
-                "the log ends before its start: it goes on, empty, at the start"
+                "the log end offset is below the log start offset; truncating fully"
             );
             log.restart_at(start_offset, now_ms)?;
         }

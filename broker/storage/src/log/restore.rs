@@ -277,7 +277,7 @@ fn move_pieces(
         copy.sync()?;
         if piece.is_empty() || copy.read_at(position, piece.len())? != piece {
             let reason =
-                std::io::Error::new(std::io::ErrorKind::InvalidData, "it does not read as it was written");
+                std::io::Error::new(std::io::ErrorKind::InvalidData, "the restored file failed verification");
             return Err(FileError::of("restore", copy.path())(reason));
         }
         segment.note_moved(position + piece.len() as u64);

@@ -83,7 +83,7 @@ impl Log {
                 self.epochs_changed = true;
                 if let Err(error) = self.save_producers(end_offset).and_then(|()| self.save_epochs()) {
                     // It is tried again at the next roll. Only a crash before it costs producers their sequences.
-                    tracing::warn!(%error, "the producers' snapshot or the epochs are not written");
+                    tracing::warn!(%error, "cannot write the producer snapshot or the leader epoch checkpoint");
                 }
                 return Ok(reclaimed);
             }

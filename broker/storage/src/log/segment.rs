@@ -142,7 +142,7 @@ impl Segment {
             && first.as_ref().is_none_or(|found| !self.is_entry_of(entry, &found.header))
         {
             // The index is not this log's: without it the way is longer, but right.
-            tracing::warn!(path = %self.log.path().display(), position = entry.position, "the offset index is wrong here");
+            tracing::warn!(path = %self.log.path().display(), position = entry.position, "the offset index has a corrupt entry");
             scan = self.scan(0)?;
             first = scan.next().transpose()?;
         }

@@ -17,7 +17,7 @@ pub(super) fn check(
     now_ms: i64,
 ) -> Result<Vec<Batch>, AppendError> {
     if legacy::is_legacy(&batches) {
-        return Err(AppendError::Invalid("magic 2 is expected: older formats are not taken"));
+        return Err(AppendError::Invalid("magic 2 is expected: older formats are not accepted"));
     }
     let size_bytes = batches.len();
     let mut iterator = Batches::new(batches);
@@ -30,10 +30,10 @@ pub(super) fn check(
         checked.push(check_content(batch, config, now_ms)?);
     }
     if !iterator.rest().is_empty() || checked.is_empty() {
-        return Err(AppendError::Invalid("the records are no whole batches"));
+        return Err(AppendError::Invalid("the records are not complete batches"));
     }
     if origin == Origin::Client && checked.len() > 1 {
-        return Err(AppendError::Invalid("a request has one batch for each partition"));
+        return Err(AppendError::Invalid("a request must have exactly one batch for each partition"));
     }
     if size_bytes as u64 > config.segment_bytes {
         return Err(AppendError::MoreThanSegment { size_bytes, max_bytes: config.segment_bytes });
@@ -49,7 +49,7 @@ fn check_size(batch: &Batch, config: &LogConfig) -> Result<(), AppendError> {
 fn check_header(batch: &Batch, origin: Origin) -> Result<(), AppendError> {
     let header = &batch.header;
     if header.record_count <= 0 || header.last_offset_delta != header.record_count - 1 {
-        return Err(AppendError::Invalid("the count of records is not that of the offsets"));
+        return Err(AppendError::Invalid("the record count does not match the offset range"));
     }
     if header.attributes.compression().is_none() {
         return Err(AppendError::Invalid("the compression is unknown"));
@@ -61,7 +61,7 @@ fn check_header(batch: &Batch, origin: Origin) -> Result<(), AppendError> {
         return Err(AppendError::Invalid("the base offset is not 0"));
     }
     if header.attributes.is_control() {
-        return Err(AppendError::Invalid("clients write no control records"));
+        return Err(AppendError::Invalid("clients may not write control records"));
     }
     if header.producer_id != ProducerId::NONE && header.base_sequence <= NO_SEQUENCE {
         return Err(AppendError::Invalid("an idempotent producer's batch has no sequence"));

@@ -38,7 +38,7 @@ pub enum CreateError {
     #[error("{0}")]
     Unopenable(Arc<str>),
     /// Another task is making it now.
-    #[error("the log is being made")]
+    #[error("the log is being created")]
     InProgress,
     /// The manager has stopped.
     #[error("the log directories are closed")]

@@ -77,7 +77,7 @@ impl Guard {
     fn look(&self, touched: &Touched, memory: &mut Memory) {
         match self.directory.displacement() {
             // The disk fails: whoever uses it next draws the consequence.
-            Err(error) => return tracing::debug!(%error, "cannot look after a log directory"),
+            Err(error) => return tracing::debug!(%error, "cannot check the files of a log directory"),
             Ok(Some(reason)) => return self.directory.note_path(Some(&reason)),
             Ok(None) => self.directory.note_path(None),
         }
@@ -117,14 +117,14 @@ impl Guard {
         match self.directory.mend() {
             Ok(mended) if !mended.is_empty() => {
                 let files = mended.join(", ");
-                tracing::warn!(%path, files, "files of the log directory were deleted, and are written anew");
+                tracing::warn!(%path, files, "rewrote deleted files of the log directory");
             }
             Ok(_) => {}
             Err(error) => tracing::error!(%path, %error, "files of the log directory were deleted"),
         }
         let has_checkpoints = checkpoint::exist(&self.directory.path);
         if memory.has_checkpoints && !has_checkpoints {
-            tracing::warn!(%path, "the checkpoints were deleted, and are written anew");
+            tracing::warn!(%path, "rewriting deleted checkpoints");
             self.directory.outdate_checkpoints();
         }
         memory.has_checkpoints = has_checkpoints;
@@ -152,7 +152,7 @@ impl Guard {
             memory.given_up.remove(log.topic_partition());
         } else if memory.given_up.get(log.topic_partition()) != Some(&missing.others) {
             let files = missing.others.len();
-            tracing::warn!(partition = %log.topic_partition(), files, "a log's indexes or checkpoints were deleted, and are written anew");
+            tracing::warn!(partition = %log.topic_partition(), files, "rebuilding a log's deleted indexes or checkpoints");
             let mended = self.directory.attempt(Access::Administer, || writer.mend(&missing));
             if mended.is_err() || writer.missing().is_ok_and(|left| !left.others.is_empty()) {
                 memory.given_up.insert(log.topic_partition().clone(), missing.others);

@@ -109,7 +109,7 @@ impl Keeper {
         let threads = std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
         for thread in threads {
             if thread.join().is_err() {
-                tracing::error!("the keeper of a log directory panicked");
+                tracing::error!("the maintenance worker of a log directory panicked");
             }
         }
     }
@@ -207,7 +207,7 @@ impl Work {
         while self.letters.wait(&mut rounds.deleted) {
             // Nothing else relieves a full directory: a fault in one round must not end all later ones.
             if std::panic::catch_unwind(AssertUnwindSafe(|| self.round(&mut rounds))).is_err() {
-                tracing::error!(path = %self.directory.path.display(), "a log directory's upkeep met an internal error");
+                tracing::error!(path = %self.directory.path.display(), "log directory maintenance panicked");
             }
         }
     }
@@ -274,7 +274,7 @@ impl Work {
             });
             if let Some(reclaimed) = reclaimed.filter(|reclaimed| reclaimed.segments > 0) {
                 let (partition, bytes) = (log.topic_partition(), reclaimed.bytes);
-                tracing::info!(%partition, segments = reclaimed.segments, bytes, "retention has deleted segments");
+                tracing::info!(%partition, segments = reclaimed.segments, bytes, "retention deleted segments");
             }
         }
     }

@@ -58,7 +58,7 @@ pub(super) fn load(directory: &Arc<LogDirectory>, defaults: &LogConfig, threads:
     let loaded = open_all(found, loaded, defaults, threads);
     let (path, opened) = (directory.path.display(), count - loaded.unopened.len());
     let elapsed_ms = started.elapsed().as_millis();
-    tracing::info!(%path, opened, count, is_clean, elapsed_ms, "the log directory's logs are open");
+    tracing::info!(%path, opened, count, is_clean, elapsed_ms, "loaded the log directory's logs");
     loaded
 }
 

@@ -37,7 +37,7 @@ pub enum RelocateError {
     #[error(transparent)]
     Unavailable(#[from] DirectoryUnavailable),
     /// It is on its way already.
-    #[error("the log of {0} is on its way to another directory")]
+    #[error("the log of {0} is already moving to another directory")]
     InProgress(TopicPartition),
     /// The manager has stopped.
     #[error("the log directories are closed")]
@@ -52,7 +52,7 @@ pub enum RelocateError {
 enum Halt {
     #[error(transparent)]
     Log(#[from] PartitionError),
-    #[error("the copy is one of another topic")]
+    #[error("the future log belongs to another topic")]
     OtherTopic,
     #[error("the target already has a directory with the partition's name")]
     NameTaken,
@@ -199,7 +199,7 @@ impl Relocation {
                 self.statuses.send_modify(|_| {});
             }
             Err(error) => {
-                tracing::warn!(%partition, %to, %error, "the log stays where it was");
+                tracing::warn!(%partition, %to, %error, "the move failed; the log stays in its directory");
                 // What cannot be removed now is told from the log itself at the next start.
                 let _ = self.target.attempt(Access::Administer, || {
                     // Until the copy has the log's name, a directory of that name is not this move's.

@@ -39,7 +39,7 @@ impl LogManager {
                 Err(_) => None,
             };
             restored.push(result.unwrap_or_else(|| {
-                let failed = std::io::Error::other("the thread that does it failed");
+                let failed = std::io::Error::other("the restore thread failed");
                 let error = crate::FileError::of("restore", &directory.path)(failed).into();
                 RestoredDirectory { path: directory.path.clone(), error: Some(error), logs: Vec::new() }
             }));

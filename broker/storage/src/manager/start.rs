@@ -112,7 +112,7 @@ impl LogManager {
         // What lies where the copy would go is removed first.
         if !copy.directory.path.join(partition.to_string()).exists() {
             let Err(error) = self.resume(copy) else { return };
-            tracing::warn!(%path, %error, "a log's move to this directory was interrupted, and can be asked for again");
+            tracing::warn!(%path, %error, "cannot resume a log's move to this directory; request it again");
         }
         if let Some(keeper) = self.keeper(&copy.directory) {
             keeper.remove(copy.folder.clone(), Duration::ZERO);
@@ -128,7 +128,7 @@ fn give_up(double: &PartitionLog, used: &PartitionLog, keeper: &Keeper, logs: &L
     if double.topic_id() == used.topic_id()
         && place.reader().common_end(used.place().reader()) == place.reader().end_offset()
     {
-        tracing::warn!(%path, "this log has moved to another directory, and is removed here");
+        tracing::warn!(%path, "deleting a log that has moved to another directory");
         drop(place.close());
         keeper.remove(folder, Duration::ZERO);
     } else {

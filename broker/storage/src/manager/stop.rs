@@ -43,7 +43,7 @@ impl LogManager {
             }
         };
         if tokio::time::timeout(PATIENCE, closed).await.is_err() {
-            tracing::warn!("a log directory hangs; it is recovered at the next start");
+            tracing::warn!("timed out closing a log directory; it is recovered at the next start");
         }
     }
 }
@@ -88,6 +88,6 @@ fn close(directory: &Arc<LogDirectory>, all: &Logs, epoch: Option<BrokerEpoch>) 
     let marked = written
         .and_then(|()| directory.attempt(Access::Administer, || clean_stop::mark(&directory.path, epoch)));
     if let Err(error) = marked {
-        tracing::warn!(%error, "the log directory could not be marked as closed, and is recovered at the next start");
+        tracing::warn!(%error, "cannot write the clean shutdown marker; the directory is recovered at the next start");
     }
 }

@@ -61,7 +61,7 @@ impl Partition {
             // The log itself is looked after; this is about what follows for others. The rest of the queue must not wait for it.
             let work = AssertUnwindSafe(|| task(self, log.as_mut()));
             if std::panic::catch_unwind(work).is_err() {
-                tracing::error!(path = %self.directory.path.display(), "what follows an operation on a log met an internal error");
+                tracing::error!(path = %self.directory.path.display(), "the callback of a log operation panicked");
             }
         }
         drop(log);

@@ -24,16 +24,16 @@ pub enum Compression {
 #[derive(Debug, thiserror::Error)]
 pub enum CompressionError {
     /// The attributes name a codec that does not exist.
-    #[error("the batch names a codec that does not exist")]
+    #[error("the batch has an unknown compression codec")]
     Unknown,
     /// The content would take more memory than allowed.
-    #[error("the records inflate to more than {max_bytes} bytes")]
+    #[error("the records decompress to more than {max_bytes} bytes")]
     TooLarge {
         /// What is allowed.
         max_bytes: usize,
     },
     /// The codec cannot read the content.
-    #[error("the records cannot be inflated: {0}")]
+    #[error("the records cannot be decompressed: {0}")]
     Damaged(#[source] io::Error),
 }
 

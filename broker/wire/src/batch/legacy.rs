@@ -30,7 +30,7 @@ pub enum LegacyError {
     #[error("a message is malformed")]
     Malformed,
     /// The content is not what was written.
-    #[error("a message does not have the CRC that it names")]
+    #[error("a message fails its CRC check")]
     Crc,
     /// The compressed content is damaged, or too large.
     #[error(transparent)]

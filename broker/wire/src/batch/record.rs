@@ -34,7 +34,7 @@ pub enum RecordError {
         index: usize,
     },
     /// The header counts other records than there are.
-    #[error("the header counts {0} records, and there are others")]
+    #[error("the header's count of {0} records does not match the batch")]
     Count(i32),
 }
 

@@ -153,7 +153,7 @@ impl ClassicGroup {
     ) {
         let Some(mut member) = self.members.remove(former_id) else { return };
         let member_id = new_member_id(&join.client.id);
-        tracing::info!(group = %self.id, former = %former_id, member = %member_id, "static member is back");
+        tracing::info!(group = %self.id, former = %former_id, member = %member_id, "static member rejoined");
         std::mem::take(&mut member.phase).refuse(former_id, ResponseError::FencedInstanceId);
         member.adopt(&join.request);
         member.client = join.client;

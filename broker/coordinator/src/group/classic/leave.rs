@@ -46,7 +46,7 @@ impl ClassicGroup {
     pub(super) fn remove_unsynced(&mut self, turn: &mut Turn<'_>) {
         let unsynced = self.members.iter().filter(|(_, member)| matches!(member.phase, Phase::Joined));
         for member_id in unsynced.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
-            tracing::info!(group = %self.id, member = %member_id, "member removed: it has not fetched its assignment");
+            tracing::info!(group = %self.id, member = %member_id, "member removed: no SyncGroup within the rebalance timeout");
             self.remove(&member_id, turn);
         }
     }

@@ -142,7 +142,7 @@ impl ClassicGroup {
         let is_due = |member: &Member| member.deadline().is_some_and(|deadline| deadline <= turn.now);
         let due = self.members.iter().filter(|(_, member)| is_due(member)).map(|(id, _)| id.clone());
         for member_id in due.collect::<Vec<_>>() {
-            tracing::info!(group = %self.id, member = %member_id, "member removed: its session has timed out");
+            tracing::info!(group = %self.id, member = %member_id, "member removed: session expired");
             self.remove(&member_id, turn);
         }
         if self.awaits_sync() && self.sync_by <= turn.now {

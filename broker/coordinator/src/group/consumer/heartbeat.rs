@@ -145,7 +145,7 @@ impl GroupState {
         } else {
             Err(Refusal(
                 ResponseError::FencedMemberEpoch,
-                "the member must give up its partitions and join anew",
+                "the member is fenced: it must revoke its partitions and rejoin",
             ))
         }
     }
@@ -193,7 +193,7 @@ impl GroupState {
         {
             let matches = Matches::find(pattern, topics, now).ok_or(Refusal(
                 ResponseError::InvalidRegularExpression,
-                "the expression is no valid RE2 pattern",
+                "the expression is not a valid RE2 pattern",
             ))?;
             self.patterns.insert(pattern.clone(), matches);
         }

@@ -192,7 +192,7 @@ impl ConsumerGroup {
             said.request.member_epoch == 0 && !self.state.members.contains_key(&said.request.member_id);
         if is_new && self.state.members.len() >= turn.config.consumer_group_size_max {
             let refusal =
-                Refusal(ResponseError::GroupMaxSizeReached, "the group has as many members as it may have");
+                Refusal(ResponseError::GroupMaxSizeReached, "the group has reached its maximum size");
             return said.listener.send(refused(&refusal));
         }
         self.alive(&said.request.member_id, turn);
@@ -226,7 +226,7 @@ impl ConsumerGroup {
         }
         let mut next = self.state.clone();
         for member_id in &expired {
-            tracing::info!(group = %self.id, member = %member_id, "member removed: it was silent for too long");
+            tracing::info!(group = %self.id, member = %member_id, "member removed: session or rebalance timeout expired");
             next.remove(member_id);
         }
         if self.topics_version != topics.version() {

@@ -151,7 +151,7 @@ impl ShareGroup {
         {
             return heartbeat.refuse(&Refusal(
                 ResponseError::GroupMaxSizeReached,
-                "the group has as many members as it may have",
+                "the group has reached its maximum size",
             ));
         }
         let is_settled = member.is_some_and(|member| {
@@ -217,7 +217,7 @@ impl ShareGroup {
     fn take_in(&mut self, expired: &[StrBytes], turn: &mut Turn<'_>) {
         let mut next = self.state.clone();
         for member_id in expired {
-            tracing::info!(group = %self.id, member = %member_id, "member removed: it was silent for too long");
+            tracing::info!(group = %self.id, member = %member_id, "member removed: session or rebalance timeout expired");
             next.remove(member_id);
         }
         let (epoch, fresh) = std::mem::take(&mut self.fresh);
@@ -256,7 +256,7 @@ impl ShareGroup {
         match (outcome, kind, reply) {
             (Err(error), _, Some(reply)) => reply.send(Err(error)),
             (Err(error), ..) => {
-                tracing::debug!(group = %self.id, %error, "the group's deliveries cannot be seen to for now");
+                tracing::debug!(group = %self.id, %error, "the share coordinator is not available");
                 self.quiet_until = turn.now + RETRY_MS;
             }
             (Ok(()), ErrandKind::Forget { .. }, _) => {

@@ -72,7 +72,7 @@ impl ShareGroupState {
                 return Ok(());
             }
             (Some(known), epoch) if epoch == known.epoch || epoch == known.former_epoch => known.clone(),
-            _ => return Err(Refusal(ResponseError::FencedMemberEpoch, "the member must join anew")),
+            _ => return Err(Refusal(ResponseError::FencedMemberEpoch, "the member must join again")),
         };
         member.client = Client { id: owned_text(&client.id), host: owned_text(&client.host) };
         if let Some(rack_id) = &request.rack_id {

@@ -88,7 +88,7 @@ pub enum CompactionError {
     #[error(transparent)]
     Inconsistent(Damage),
     /// It was told to.
-    #[error("the compaction was stopped")]
+    #[error("compaction was aborted")]
     Stopped,
 }
 

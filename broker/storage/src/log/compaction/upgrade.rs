@@ -31,7 +31,7 @@ pub(in crate::log) fn upgrade(
         if !is_old(&file)? {
             break;
         }
-        tracing::info!(path = %file.path().display(), "a segment is in a format from before Kafka 0.11, and is written anew");
+        tracing::info!(path = %file.path().display(), "converting a segment from a message format older than Kafka 0.11");
         let mut output = Output::create(folder, base_offset, config)?;
         for_each_batch(&file, |batch| Ok(output.add(batch, None)?))?;
         output.finish()?;

@@ -97,7 +97,7 @@ impl Producer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerError {
     /// A batch before this one is missing.
-    #[error("producer {id} sends sequence {found}, {expected} is expected")]
+    #[error("producer {id} sent sequence {found}, but {expected} is expected")]
     OutOfOrderSequence {
         /// Whose batch it is.
         id: ProducerId,
@@ -107,7 +107,7 @@ pub enum ProducerError {
         found: i32,
     },
     /// The producer has a younger life.
-    #[error("producer {id} has gone on in epoch {current}, the batch is of epoch {found}")]
+    #[error("producer {id} is fenced: the current epoch is {current}, the batch has {found}")]
     OldEpoch {
         /// Whose batch it is.
         id: ProducerId,
