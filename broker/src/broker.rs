@@ -1,4 +1,4 @@
-//! What every API handler gets: the parts of one running broker.
+//! The context of the broker's request handlers: the parts of one running broker.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub struct Broker {
     pub node_id: BrokerId,
     /// The cluster that the log directories belong to.
     pub cluster_id: String,
-    /// What the node was started with.
+    /// The static configuration.
     pub config: BrokerConfig,
     /// Its roles and listeners.
     pub node: NodeConfig,
@@ -38,11 +38,11 @@ pub struct Broker {
     pub replicas: Arc<ReplicaManager>,
     /// The groups and transactions that this broker keeps.
     pub coordinators: Arc<Coordinators>,
-    /// What share groups read here.
+    /// The share partitions that this broker leads.
     pub shares: Arc<Shares>,
-    /// What consumers fetch.
+    /// The consumers' fetch sessions.
     pub fetch_sessions: Sessions,
-    /// What other brokers fetch.
+    /// The followers' fetch sessions.
     pub follower_sessions: FollowerSessions,
 }
 
@@ -53,7 +53,7 @@ impl Broker {
         Arc::clone(&self.metadata.borrow().image)
     }
 
-    /// What is set for this broker now, at every level.
+    /// This broker's current configs at every level.
     #[must_use]
     pub fn levels(&self, image: &MetadataImage) -> Levels {
         Levels {

@@ -39,12 +39,12 @@ struct Log {
 
 static LOG: OnceLock<Log> = OnceLock::new();
 
-/// Lines that wait to be written. More are left out, for whoever reads them may have stopped, as a terminal does at Ctrl-S:
-/// a node that waited for that would stand still.
+/// The maximum number of queued lines. More are dropped, because a reader that stops, as a terminal does at
+/// Ctrl-S, must not block the node.
 const LINES_MAX: usize = 16_384;
 
-/// Begins to log to standard error, from `level` on: for people where that is a terminal, else as JSON lines if `json`.
-/// What still waits to be written is written when the guard is dropped.
+/// Begins to log to standard error, from `level` on: for people where that is a terminal, else as JSON lines
+/// if `json`. What still waits to be written is written when the guard is dropped.
 pub fn start(level: Level, json: bool) -> WorkerGuard {
     let levels = BTreeMap::from([(ROOT.to_owned(), LevelFilter::from_level(level))]);
     let (filter, handle) = reload::Layer::new(targets(&levels));
@@ -64,7 +64,7 @@ pub fn start(level: Level, json: bool) -> WorkerGuard {
     guard
 }
 
-/// Every logger with its level in force.
+/// Every logger with its level in effect.
 #[must_use]
 pub fn current() -> Vec<(String, String)> {
     let Some(log) = LOG.get() else { return Vec::new() };

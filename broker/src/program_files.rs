@@ -1,4 +1,5 @@
-//! The files that this process was started from: someone may delete them while it runs, and the next start would fail.
+//! The files that this process was started from: someone may delete them while it runs, and the next start
+//! would fail.
 
 use std::fs::File;
 use std::io;
@@ -6,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// How often they are looked for.
+/// The interval between checks.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -51,7 +52,7 @@ fn deleted() -> impl Iterator<Item = &'static ProgramFile> {
     FILES.get().into_iter().flatten().filter(is_gone)
 }
 
-/// Writes those anew that were deleted, and says what became of each.
+/// Writes those again that were deleted, and says what became of each.
 pub fn restore() -> Vec<(PathBuf, io::Result<()>)> {
     deleted().map(|file| (file.path.clone(), file.restore())).collect()
 }

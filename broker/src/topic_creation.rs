@@ -9,7 +9,8 @@ use metadata::{MetadataImage, TopicImage};
 
 use crate::broker::Broker;
 
-/// A client that asked is kept waiting for so long, so that its first answer has the topic with its leaders.
+/// A client that asked is kept waiting for so long, so that its first response has the topic with its
+/// leaders.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The topic of the groups' offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -23,8 +24,8 @@ pub(crate) fn is_internal(topic: &str) -> bool {
     [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC].contains(&topic)
 }
 
-/// Asks the controller for topics that are not there, and waits until they have leaders. What goes wrong is logged: the
-/// client will find the topic missing and ask again.
+/// Asks the controller for topics that are not there, and waits until they have leaders. What goes wrong is
+/// logged: the client will find the topic missing and ask again.
 pub async fn create_missing(broker: &Broker, names: Vec<String>) {
     let topics: Vec<_> =
         names.iter().filter(|name| may_create(broker, name)).map(|name| topic(broker, name)).collect();
@@ -49,7 +50,8 @@ pub async fn create_missing(broker: &Broker, names: Vec<String>) {
     let _ = tokio::time::timeout(PATIENCE, metadata.wait_for(|metadata| created(&metadata.image))).await;
 }
 
-/// An empty topic must not take the name of stray logs: its clients would not notice that records are missing.
+/// An empty topic must not take the name of stray logs: its clients would not notice that records are
+/// missing.
 fn may_create(broker: &Broker, name: &str) -> bool {
     let has_strays = !broker.logs.strays(|stray| stray.partition.topic.as_str() == name).is_empty();
     if has_strays {

@@ -1,4 +1,5 @@
-//! Thousands of clients that are silent, slow, half gone or hostile take little memory, and a good one notices nothing.
+//! Thousands of clients that are silent, slow, half gone or hostile take little memory, and a good one
+//! notices nothing.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -51,7 +52,7 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         let id = rustix::process::Pid::from_child(&self.process);
-        // In good order, so that its folder goes too.
+        // In good order, so that its directory goes too.
         rustix::process::kill_process(id, rustix::process::Signal::TERM).unwrap();
         self.process.wait().unwrap();
     }

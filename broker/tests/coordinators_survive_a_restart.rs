@@ -1,5 +1,5 @@
-//! What a coordinator has acknowledged is there after a restart: offsets, also those that a transaction committed, and
-//! who a transactional producer was.
+//! What a coordinator has acknowledged is there after a restart: offsets, also those that a transaction
+//! committed, and who a transactional producer was.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 

@@ -14,7 +14,7 @@ async fn in_sync(cluster: &Cluster, replicas: usize) {
     .await;
 }
 
-/// The replica steps out, the others go on, and it is back once its files are, without a restart.
+/// The replica steps out, the others continue, and it is back once its files are, without a restart.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_files_leaves_the_isr_until_they_are_restored() {
     let mut cluster = Cluster::start(3).await;

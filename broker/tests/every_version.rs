@@ -1,4 +1,4 @@
-//! Every version of every API that a node advertises gets an answer that can be read.
+//! Every version of every API that a node advertises gets a response that can be read.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod one_node;
@@ -35,8 +35,8 @@ fn topic() -> TopicName {
 }
 
 impl Caller {
-    /// Sends what `request` makes for each served version, over a connection of its own: one that is closed instead of
-    /// answered is noted.
+    /// Sends what `request` makes for each served version, over a connection of its own: one that is closed
+    /// instead of answered is noted.
     async fn each<R: Request>(&mut self, request: impl Fn(i16) -> R) {
         let api = Broker::APIS.iter().find(|api| api.key == R::KEY).unwrap();
         for version in api.versions.min..=api.versions.max {

@@ -8,8 +8,8 @@ use kafka_protocol::messages::DescribeClusterRequest;
 
 const MIB: usize = 1 << 20;
 
-/// Leadership moves to a replica with space, no acknowledged record is lost, and the full replica takes part again by
-/// itself once it has space.
+/// Leadership moves to a replica with space, no acknowledged record is lost, and the full replica takes part
+/// again by itself once it has space.
 #[tokio::test(flavor = "multi_thread")]
 async fn another_replica_leads_until_there_is_space_again() {
     let mut cluster = Cluster::start(3).await;
@@ -37,8 +37,8 @@ async fn another_replica_leads_until_there_is_space_again() {
     cluster.stop().await;
 }
 
-/// Without another replica, the producer is told whose disk is full and what to do. Deleting a topic does it, with no
-/// restart, also of the broker that is the only controller.
+/// Without another replica, the producer is told whose disk is full and what to do. Deleting a topic does it,
+/// with no restart, also of the broker that is the only controller.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_broker_says_what_to_do_and_goes_on_after_it() {
     let mut cluster = Cluster::start(1).await;
@@ -74,7 +74,8 @@ async fn a_lone_broker_says_what_to_do_and_goes_on_after_it() {
     cluster.stop().await;
 }
 
-/// With every disk full, the controller's too, any broker still takes a deletion, and all come back by themselves.
+/// With every disk full, the controller's too, any broker still takes a deletion, and all come back by
+/// themselves.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_without_any_space_is_relieved_through_any_broker() {
     let cluster = Cluster::start(3).await;

@@ -1,4 +1,5 @@
-//! Copies of a partition on several brokers: who may be read, how copying is held back, and what a dead broker costs.
+//! Copies of a partition on several brokers: who may be read, how copying is held back, and what a dead
+//! broker costs.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod cluster;
@@ -47,7 +48,8 @@ async fn a_consumer_reads_from_the_replica_in_its_rack() {
     cluster.stop().await;
 }
 
-/// A replica that lags and is throttled is left behind until the throttle is taken away; others do not notice.
+/// A replica that lags and is throttled is left behind until the throttle is taken away; others do not
+/// notice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_throttled_replica_catches_up_once_it_may() {
     let mut cluster = Cluster::start(3).await;
@@ -68,7 +70,8 @@ async fn a_throttled_replica_catches_up_once_it_may() {
     cluster.stop().await;
 }
 
-/// The sessions of brokers last for an hour here: the controller finds out by itself that nobody listens any more.
+/// The sessions of brokers last for an hour here: the controller finds out by itself that nobody listens any
+/// more.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_broker_is_replaced_before_its_session_ends() {
     let hour = || vec![("broker.session.timeout.ms", "3600000".to_owned())];

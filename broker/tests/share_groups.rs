@@ -1,5 +1,5 @@
-//! Members of a share group on a running node: what one finishes, releases, rejects or leaves behind, and what is known of it after a
-//! restart.
+//! Members of a share group on a running node: what one finishes, releases, rejects or leaves behind, and
+//! what is known of it after a restart.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
@@ -92,7 +92,8 @@ impl Member {
         Self { client, id, topic_id, session_epoch: 0 }
     }
 
-    /// Says what became of records, and takes up to `max` others: the offset of each, and how often it was delivered.
+    /// Says what became of records, and takes up to `max` others: the offset of each, and how often it was
+    /// delivered.
     async fn fetch(&mut self, max: i32, said: &[(i64, i8)]) -> Vec<(i64, i16)> {
         let batch = |(offset, kind): &(i64, i8)| {
             AcknowledgementBatch::default()

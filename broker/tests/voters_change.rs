@@ -68,7 +68,8 @@ async fn remove(cluster: &Cluster, id: i32) -> Option<ResponseError> {
     error
 }
 
-/// With a second voter that does not answer, the only controller could never decide again, not even to remove it.
+/// With a second voter that does not answer, the only controller could never decide again, not even to remove
+/// it.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_controller_that_is_named_and_runs_is_added() {
     let cluster = Cluster::start(2).await;

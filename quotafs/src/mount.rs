@@ -18,8 +18,8 @@ use crate::volume::{CrashError, Volume};
 /// The filesystem's type in `/proc/mounts` is `fuse.` and this.
 pub(crate) const SUBTYPE: &str = "quotafs";
 
-/// Threads that take requests from the kernel: half of the processors, for whoever waits for an answer needs the
-/// others. The kernel wakes them by turns, so more of them make each request slower. What waits has other threads.
+/// The number of session threads: half of the CPUs, because the callers need the others. The kernel wakes
+/// them in turn, so more make each request slower. Blocking calls run on other threads.
 fn threads() -> usize {
     std::thread::available_parallelism().map_or(2, |processors| (processors.get() / 2).clamp(2, 8))
 }
@@ -35,14 +35,13 @@ pub struct Mount {
 }
 
 impl Mount {
-    /// Mount a volume on an empty directory. `ended` hears when it is no longer mounted, however that
-    /// came about.
+    /// Mount a volume on an empty directory. `ended` is notified when it is unmounted for any reason.
     pub fn new(volume: Volume, faults: Faults, path: &Path, ended: Sender<()>) -> io::Result<Self> {
         Self::start(volume, faults, path, ended, has_fusermount())
     }
 
-    /// The same for a mount that the caller watches over. The helper that unmounts for a process that is gone would only
-    /// be in the way: it leaves those waiting who use the mount.
+    /// The same for a mount that the caller watches over. The helper that unmounts for a process that is gone
+    /// would only be in the way: it leaves those waiting who use the mount.
     pub(crate) fn watched(volume: Volume, faults: Faults, path: &Path) -> io::Result<Self> {
         Self::start(volume, faults, path, channel().0, false)
     }
@@ -97,8 +96,8 @@ impl Mount {
         &self.kernel
     }
 
-    /// Unmount. If it is in use, also by a call that hangs on a fault, it stays mounted as it is (`EBUSY`), unless
-    /// `force` takes it away from its users; then such calls go on first.
+    /// Unmount. If it is in use, also by a call that hangs on a fault, it stays mounted as it is (`EBUSY`),
+    /// unless `force` takes it away from its users; then such calls continue first.
     pub fn unmount(&mut self, force: bool) -> io::Result<()> {
         if !force {
             detach(&self.path, false)?;

@@ -29,14 +29,14 @@ pub enum Error {
     /// The system refused.
     #[error("cannot {operation}: {source}")]
     Io {
-        /// What was being done.
+        /// The operation.
         operation: &'static str,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// What a [`QuotaDir`] shall be.
+/// The options of a [`QuotaDir`].
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Builder {
@@ -47,13 +47,13 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// The folder to make it in; without it, the one for temporary files.
+    /// The directory to make it in; without it, the one for temporary files.
     pub fn parent(mut self, folder: impl Into<PathBuf>) -> Self {
         self.parent = Some(folder.into());
         self
     }
 
-    /// Bytes that can be allocated; without it, as many as the folder for temporary files has.
+    /// Bytes that can be allocated; without it, as many as the directory for temporary files has.
     pub fn quota(mut self, bytes: u64) -> Self {
         self.limits.bytes = Some(bytes);
         self
@@ -71,7 +71,7 @@ impl Builder {
         self
     }
 
-    /// What decides whatever faults leave to chance; the same calls then meet the same faults.
+    /// Set the seed for probabilistic faults. The same calls then get the same faults.
     pub fn seed(mut self, seed: u64) -> Self {
         self.seed = seed;
         self
@@ -84,8 +84,8 @@ impl Builder {
         self
     }
 
-    /// Mount it. A fork of this process watches over the mount, so files that are mapped into memory now stay in
-    /// use until the directory is dropped.
+    /// Mount it. A fork of this process watches over the mount, so files that are mapped into memory now stay
+    /// in use until the directory is dropped.
     pub fn build(self) -> Result<QuotaDir, Error> {
         self.limits.check()?;
         let failed = |operation| move |source| Error::Io { operation, source };
@@ -107,8 +107,8 @@ impl Builder {
     }
 }
 
-/// A mounted temporary directory with a quota; unmounted and removed on drop. Files that are still open in it then fail
-/// every call.
+/// A mounted temporary directory with a quota; unmounted and removed on drop. Files that are still open in it
+/// then fail every call.
 #[derive(Debug)]
 pub struct QuotaDir {
     // Fields are dropped in this order: what is below a mount cannot be removed.
@@ -139,7 +139,7 @@ impl QuotaDir {
         Ok(self.volume().set_directory_limits(path.as_ref(), limits)?)
     }
 
-    /// How full it is now.
+    /// The current usage.
     pub fn status(&self) -> Result<Status, Error> {
         self.volume()
             .status()
@@ -156,7 +156,7 @@ impl QuotaDir {
         Ok(self.mount.crash(survives)?)
     }
 
-    /// What goes wrong in it on purpose.
+    /// The fault rules.
     pub fn faults(&self) -> &Faults {
         self.mount.faults()
     }
@@ -169,8 +169,9 @@ impl QuotaDir {
 
 impl Drop for QuotaDir {
     fn drop(&mut self) {
-        // Somebody may still have files open, such as threads that nobody has stopped because a test has panicked. As long
-        // as the kernel waited for an answer about one of them, this process could not end.
+        // Somebody may still have files open, such as threads that nobody has stopped because a test has
+        // panicked. As long as the kernel waited for a response about one of them, this process could not
+        // end.
         self.connection.end();
     }
 }

@@ -22,7 +22,7 @@ const UNITS: [(&str, u64); 11] = [
     ("KB", 1_000),
 ];
 
-/// What is no size.
+/// An invalid size.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a size: give a number of bytes, or a number with one of the units {units}, such as \
          512MiB", units = UNITS.map(|(name, _)| name).join(", "))]

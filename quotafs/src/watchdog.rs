@@ -1,8 +1,9 @@
 //! A process that ends a mount when the one that serves it dies.
 //!
-//! A thread that is inside a call on a mount of its own process waits for an answer that will not come once the
-//! process is killed. While it waits, it keeps the process and all its descriptors, `/dev/fuse` among them, so
-//! the kernel does not see that nobody serves the mount. Only somebody else can abort the connection.
+//! A thread that is inside a call on a mount of its own process waits for a response that will not come once
+//! the process is killed. While it waits, it keeps the process and all its descriptors, `/dev/fuse` among
+//! them, so the kernel does not see that nobody serves the mount. Only somebody else can abort the
+//! connection.
 
 use std::ffi::CString;
 use std::io;
@@ -33,8 +34,8 @@ impl Connection {
         Ok(Self { mountpoint: CString::new(path.as_os_str().as_bytes())?, abort })
     }
 
-    /// Fail every call on the mount from now on, those that wait too, and unmount it. `false` if that is left to
-    /// `fusermount3`, since only root may.
+    /// Fail every call on the mount from now on, those that wait too, and unmount it. `false` if that is left
+    /// to `fusermount3`, since only root may.
     pub(crate) fn end(&self) -> bool {
         if unmount(&self.mountpoint, UnmountFlags::FORCE | UnmountFlags::DETACH) != Err(Errno::PERM) {
             return true;
@@ -59,8 +60,8 @@ impl Watchdog {
     pub(crate) fn start(path: &Path, connection: Connection) -> io::Result<Self> {
         let mut command = command(path, connection);
         let ((started, start), (held, hold)) = (channel(), channel::<()>());
-        // The pipe closes when the process dies, for it is in the descriptor table of this thread alone, which
-        // makes no call on the mount.
+        // The pipe closes when the process dies, for it is in the descriptor table of this thread alone,
+        // which makes no call on the mount.
         std::thread::Builder::new().name("quotafs-watch".to_owned()).spawn(move || {
             let mut process = close_descriptors(libc::CLOSE_RANGE_UNSHARE).and_then(|()| command.spawn());
             let _pipe = process.as_mut().ok().and_then(|process| process.stdin.take());
@@ -83,7 +84,7 @@ impl Drop for Watchdog {
 fn command(path: &Path, connection: Connection) -> Command {
     let mut command = Command::new("fusermount3");
     command.arg("-uqz").arg("--").arg(path).current_dir("/");
-    // What is sent to the process group of the mount's process must not end this one too.
+    // A signal to the mount's process group must not kill the watchdog.
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     let watch = move || {
         // With the other descriptors goes the one by which `spawn` waits for this process.
@@ -102,8 +103,8 @@ fn command(path: &Path, connection: Connection) -> Command {
 
 /// Close all descriptors but standard input, output and error.
 fn close_descriptors(flags: libc::c_uint) -> io::Result<()> {
-    // SAFETY: nothing uses them any more: the caller is either a new process, or a thread that gets a table of
-    // its own by this.
+    // SAFETY: nothing uses them any more: the caller is either a new process, or a thread that gets a table
+    // of its own by this.
     match unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, flags) } {
         0 => Ok(()),
         _ => Err(io::Error::last_os_error()),

@@ -60,7 +60,7 @@ fsync = 0.1
 sendfile = 3.0
 ";
 
-/// Run fsx on `file`, with a folder beside the disk for what it writes down.
+/// Run fsx on `file`, with a directory beside the disk for what it writes down.
 #[track_caller]
 fn fsx_passes(configuration: &str, file: &Path, seed: u32) {
     let folder = tempfile::tempdir().unwrap();

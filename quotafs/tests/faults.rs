@@ -32,7 +32,7 @@ fn file(disk: &QuotaDir, name: &str, data: &[u8]) -> PathBuf {
     path
 }
 
-/// Writes a pattern with a rule in force, and reads what the disk has after it is gone.
+/// Writes a pattern with a rule in effect, and reads what the disk has after it is gone.
 fn written_under(effect: Effect) -> (usize, Vec<u8>) {
     let disk = disk();
     let path = file(&disk, "file", &[1; 2048]);

@@ -326,7 +326,8 @@ impl Pair {
             prop_assert_eq!(ours.run(step), model.run(step), "step {}: {:?}", index, step);
             let (space, of_model) = (ours.space(), model.space());
             if of_model[4] < space[4] && space[..4] == of_model[..4] && ours.has_deleted_file() {
-                // The directory of a deleted file that is open was removed: a tmpfs keeps its inode, and is full sooner.
+                // The directory of a deleted file that is open was removed: a tmpfs keeps its inode, and is
+                // full sooner.
                 break;
             }
             let shown = ..self.comparable;

@@ -39,7 +39,7 @@ fn write(disk: &QuotaDir, writer: u64) -> u64 {
 #[test]
 fn the_quota_is_never_exceeded_and_nothing_is_lost() {
     let disk = QuotaDir::builder().quota(256 * KIB).build().unwrap();
-    // The limit only rises, so that no reading of it can be below what was in force when a byte was charged.
+    // The limit only rises, so that no reading of it can be below what was in effect when a byte was charged.
     let (limit, done) = (AtomicU64::new(256 * KIB), AtomicBool::new(false));
     let lengths: Vec<u64> = std::thread::scope(|threads| {
         threads.spawn(|| {

@@ -9,9 +9,9 @@ use crate::step::{Script, Step, Steps, flood, flooding};
 use crate::wait;
 use crate::workload::{Group, Load};
 
-/// How many steps are done to one cluster.
+/// The number of steps per cluster.
 const STEPS: usize = 15;
-/// How long a step is left to work before the next: no condition says when a fault has done its worst.
+/// The pause after each step. No condition shows when a fault has had its full effect.
 const DWELL: Duration = Duration::from_secs(2);
 
 /// The steps of `seed`.
@@ -72,7 +72,8 @@ pub fn play(stage: &Stage, script: &Script) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Leaves out steps of a failing sequence as long as it still fails: ever smaller pieces, until no single step can go.
+/// Leaves out steps of a failing sequence as long as it still fails: ever smaller pieces, until no single
+/// step can go.
 ///
 /// # Errors
 /// Those of `fails`, which does a sequence and says whether it fails.

@@ -1,4 +1,4 @@
-//! What a person sees while a scenario runs: bars in a terminal, plain lines anywhere else.
+//! Progress output: bars in a terminal, plain lines elsewhere.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;

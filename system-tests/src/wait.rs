@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// How long a condition may take before a scenario gives up on it: far more than any takes, also on a busy machine.
+/// The default timeout for a condition, generous even for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(90);
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
@@ -21,7 +21,8 @@ pub fn is_interrupted() -> bool {
     INTERRUPTED.load(Ordering::Relaxed)
 }
 
-/// Leaves a fault to work, where no condition says when it has done its worst; shorter if the run is interrupted.
+/// Leaves a fault to work, where no condition says when it has done its worst; shorter if the run is
+/// interrupted.
 pub fn pause(duration: Duration) {
     let until = Instant::now() + duration;
     while let Some(left) = until.checked_duration_since(Instant::now()).filter(|_| !is_interrupted()) {
@@ -35,9 +36,9 @@ pub enum WaitError {
     /// It did not come true in time.
     #[error("timed out after {} s: {last}", patience.as_secs())]
     TimedOut {
-        /// How long.
+        /// The timeout.
         patience: Duration,
-        /// What the last probe found instead.
+        /// The result of the last probe.
         last: String,
     },
     /// It cannot come true any more.
@@ -48,7 +49,7 @@ pub enum WaitError {
     Interrupted,
 }
 
-/// What one look at a condition found.
+/// The result of checking a condition once.
 #[derive(Debug)]
 pub enum Probe<T> {
     /// It holds.
@@ -67,7 +68,8 @@ impl Probe<()> {
     }
 }
 
-/// Probes until a condition holds. An error of a probe counts as "not yet": clusters under water refuse many a request.
+/// Probes until a condition holds. An error of a probe counts as "not yet": clusters under water refuse many
+/// a request.
 ///
 /// # Errors
 /// When it does not within `patience` or cannot at all, or the run is interrupted.

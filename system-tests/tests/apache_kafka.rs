@@ -1,5 +1,5 @@
-//! What the disk-full scenarios are there for is missing in Apache Kafka: each fails there, for the reason that it is
-//! there to show. Needs Java, and Apache Kafka's jars or Maven.
+//! What the disk-full scenarios are there for is missing in Apache Kafka: each fails there, for the reason
+//! that it is there to show. Needs Java, and Apache Kafka's jars or Maven.
 
 use std::time::Duration;
 

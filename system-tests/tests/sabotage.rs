@@ -1,4 +1,5 @@
-//! A broker that is broken on purpose is caught by the scenario that is there for it, and for the reason that it names.
+//! A broker that is broken on purpose is caught by the scenario that is there for it, and for the reason that
+//! it names.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! `run --hosts`: the runner copies itself to machines and plays a scenario there. A script in place of `ssh` runs the commands
-//! here, with a home folder of its own; each "machine" is another loopback address.
+//! `run --hosts`: the runner copies itself to machines and runs a scenario there. A script in place of `ssh`
+//! runs the commands here, with a home directory of its own; each "machine" is another loopback address.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -1,10 +1,11 @@
-//! When each of many things next needs a look.
+//! Keyed timers, ordered by deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::journal::Millis;
 
-/// One alarm for each key. A deadline that moves back need not be told: the alarm rings early, and is set again.
+/// One alarm for each key. A deadline that moves back need not be told: the alarm rings early, and is set
+/// again.
 #[derive(Debug)]
 pub(crate) struct Alarms<K> {
     by_time: BTreeSet<(Millis, K)>,

@@ -1,4 +1,4 @@
-//! What a state machine wants written, and what follows once the log has it.
+//! The records that a state machine wants appended, and the actions that follow their commit.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
@@ -9,7 +9,7 @@ use wire::ids::{Offset, ProducerEpoch, ProducerId};
 /// Milliseconds since 1970. The caller's clock must never go back: sessions and records are both timed by it.
 pub type Millis = i64;
 
-/// Where an answer goes. Dropped without one, it tells the asker that this coordinator is gone.
+/// Where a response goes. Dropped without one, it tells the asker that this coordinator is gone.
 #[derive(Debug)]
 pub struct Reply<T>(oneshot::Sender<T>);
 
@@ -32,36 +32,36 @@ impl<T> Reply<T> {
 pub struct Producer {
     /// `producer.id`
     pub id: ProducerId,
-    /// Which of its lives.
+    /// The producer epoch.
     pub epoch: ProducerEpoch,
 }
 
 /// A record as the log has it. Without a value it takes its key out of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// What it is about.
+    /// The record key.
     pub key: Vec<u8>,
-    /// What is so now.
+    /// The record value.
     pub value: Option<Vec<u8>>,
 }
 
-/// What one batch is to hold.
+/// The content of one batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
     /// Records, appended together or not at all, as part of the producer's transaction where there is one.
     Records(Option<Producer>, Vec<Record>),
     /// The end of the producer's transaction.
     Marker {
-        /// Whose, in the epoch that ends it.
+        /// The producer, with the epoch that ends the transaction.
         producer: Producer,
-        /// What it says.
+        /// The commit or abort marker.
         marker: Marker,
         /// Whether the transaction itself was of the epoch before (KIP-890).
         is_of_next_epoch: bool,
     },
 }
 
-/// What is to be appended as one batch, and the step that waits for it.
+/// One batch to append, and the action that waits for it.
 #[derive(Debug)]
 pub struct Entry<T> {
     /// The batch.
@@ -72,13 +72,13 @@ pub struct Entry<T> {
 
 /// The state machine of a coordinator's partition, as the broker runs it while it leads that partition.
 ///
-/// The log is replayed into it once. From then on [`Self::take_entries`] says what is to be appended, in order, and
-/// [`Self::appended`] is told of each outcome in the same order.
+/// The log is replayed into it once. From then on [`Self::take_entries`] says what is to be appended, in
+/// order, and [`Self::appended`] is told of each outcome in the same order.
 pub trait Machine: Send + 'static {
-    /// What waits for an append.
+    /// The action that waits for an append.
     type Then: Send;
 
-    /// Applies a record that lies in the log at `at`, written by `producer` where it is part of a transaction.
+    /// Applies a record that is in the log at `at`, written by `producer` where it is part of a transaction.
     fn replay(&mut self, record: Record, at: Offset, producer: Option<ProducerId>, now: Millis);
 
     /// A transaction that wrote to this partition has ended: its records hold now, or never will.
@@ -93,7 +93,7 @@ pub trait Machine: Send + 'static {
     /// When [`Self::tick`] has something to do.
     fn deadline(&self) -> Option<Millis>;
 
-    /// What is to be appended since the last time.
+    /// Takes the entries queued since the last call.
     fn take_entries(&mut self) -> Vec<Entry<Self::Then>>;
 
     /// The log has an entry, or has refused it.
@@ -103,13 +103,14 @@ pub trait Machine: Send + 'static {
     fn has_errands(&self) -> bool;
 }
 
-/// How an append ended: on every in-sync replica, the first record at this offset, or not at all.
+/// The result of an append: the first offset once every in-sync replica has it, or an error.
 pub type Appended = Result<Offset, AppendError>;
 
 /// Why records did not reach the log. The state is then what it was before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    /// Another broker leads the partition, or its directory cannot be written: the asker looks for the coordinator again.
+    /// Another broker leads the partition, or its directory cannot be written: the asker looks for the
+    /// coordinator again.
     #[error("this broker does not lead the coordinator's partition")]
     NotLeader,
     /// Too few replicas are in sync, or they were too slow: the asker tries again.
@@ -118,7 +119,8 @@ pub enum AppendError {
     /// The records make a batch above `max.message.bytes`: the asker must send less.
     #[error("the records exceed the batch size limit of the coordinator's partition")]
     TooLarge,
-    /// The producer is in a newer epoch, or in another transaction: the end of this one is in the log already.
+    /// The producer is in a newer epoch, or in another transaction: the end of this one is in the log
+    /// already.
     #[error("the producer is fenced by a newer epoch")]
     Fenced,
 }

@@ -1,7 +1,7 @@
 //! Which partition keeps what belongs to a group or a transactional id.
 
-/// The partition of `id` in a topic of `partitions`. Every broker and tool of Kafka computes it so: by the hash that Java
-/// has for strings.
+/// The partition of `id` in a topic of `partitions`. Every broker and tool of Kafka computes it so: by the
+/// hash that Java has for strings.
 #[must_use]
 pub fn partition_of(id: &str, partitions: i32) -> i32 {
     let hash = id.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));

@@ -1,6 +1,6 @@
-//! Groups, driven by clients of both protocols that join, lag, crash, restart and leave while topics grow and the log
-//! accepts and refuses records: no partition ever has two readers; once all is quiet every partition has one; and the log
-//! knows the same as the coordinator.
+//! Groups, driven by clients of both protocols that join, lag, crash, restart and leave while topics grow and
+//! the log accepts and refuses records: no partition ever has two readers; once all is quiet every partition
+//! has one; and the log knows the same as the coordinator.
 
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, reason = "a test fails by panicking")]
 
@@ -212,7 +212,8 @@ fn upgrading() -> Vec<Box<dyn Consumer>> {
     ]
 }
 
-/// The log is slow: the classic member's session ends before it asks for its assignment, and its removal is on its way.
+/// The log is slow: the classic member's session ends before it asks for its assignment, and its removal is
+/// on its way.
 #[test]
 fn who_is_being_removed_gets_no_assignment() {
     use Event::{Start, Step, Wait};

@@ -1,6 +1,6 @@
-//! A partition that a share group reads, while members lag, crash and disagree, leaders and coordinators move, and the log
-//! accepts and refuses: no record is with two members, none comes back that was accepted, and each is finished or was tried
-//! as often as it may be.
+//! A partition that a share group reads, while members lag, crash and disagree, leaders and coordinators
+//! move, and the log accepts and refuses: no record is with two members, none comes back that was accepted,
+//! and each is finished or was tried as often as it may be.
 
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, reason = "a test fails by panicking")]
 
@@ -268,7 +268,7 @@ impl World {
     }
 }
 
-/// Goes on from what is kept, as the leader of `epoch`.
+/// Continues from what is kept, as the leader of `epoch`.
 fn lead(states: &mut ShareStates, log: &mut Log, epoch: LeaderEpoch, now: Millis) -> Deliveries {
     let (reply, mut answer) = Reply::channel();
     states.read(key(), epoch, reply, now);

@@ -1,6 +1,6 @@
-//! Transactions, driven by producers of both protocol versions that write, end, stall, lose answers and fence each other
-//! while the log accepts and refuses records: all that one transaction wrote is committed, or none of it, and as its
-//! producer was told.
+//! Transactions, driven by producers of both protocol versions that write, end, stall, lose answers and fence
+//! each other while the log accepts and refuses records: all that one transaction wrote is committed, or none
+//! of it, and as its producer was told.
 
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, reason = "a test fails by panicking")]
 
@@ -177,7 +177,8 @@ impl World {
         Phase::Adding(to, answer)
     }
 
-    /// The partition's leader asks first whether the transaction is still open: the answer to the client may be old.
+    /// The partition's leader asks first whether the transaction is still open: the response to the client
+    /// may be old.
     fn write(&mut self, at: usize, to: usize, producer: Producer) -> Phase {
         let client = &self.clients[at];
         let verified = self.transactions.verify(&client.id, producer, &partition(to));

@@ -5,7 +5,8 @@ use std::ops::RangeInclusive;
 /// The feature that says which metadata records exist. Its level 25 is Kafka 4.0, 30 is 4.3.
 pub const METADATA_VERSION: &str = "metadata.version";
 
-/// Each feature with its lowest and highest level: what a broker registers with, and what a controller accepts.
+/// Each feature with its lowest and highest level: what a broker registers with, and what a controller
+/// accepts.
 pub const SUPPORTED_FEATURES: &[(&str, RangeInclusive<i16>)] = &[
     (METADATA_VERSION, 25..=30),
     ("kraft.version", 0..=1),

@@ -1,5 +1,5 @@
-//! The cluster told to hold still: which of the movements that it makes by itself rest, and until when. It is one config of
-//! all brokers, so that every controller has it after a failover.
+//! Pauses of the cluster's automatic movements. They are one cluster-wide config, so they survive controller
+//! failover.
 
 use std::fmt;
 use std::time::SystemTime;
@@ -9,7 +9,7 @@ use wire::ids::BrokerId;
 use crate::MetadataImage;
 use crate::image::ConfigResource;
 
-/// What a cluster moves by itself.
+/// A kind of automatic movement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Movement {
     /// New partitions onto brokers of the controller's choice.
@@ -46,7 +46,7 @@ impl Movement {
 )]
 pub struct HoldError(String);
 
-/// One movement that rests.
+/// One paused movement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Hold {
     movement: Movement,
@@ -55,7 +55,7 @@ struct Hold {
     until: Option<SystemTime>,
 }
 
-/// The movements that rest.
+/// The paused movements.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holds(Vec<Hold>);
 
@@ -86,7 +86,7 @@ impl Holds {
         Ok(Self(holds))
     }
 
-    /// What is in force in a cluster.
+    /// The pauses in a cluster's metadata.
     #[must_use]
     pub fn of(image: &MetadataImage) -> Self {
         let value = image.config(&ConfigResource::Broker(None), Self::KEY).unwrap_or_default();
@@ -94,13 +94,13 @@ impl Holds {
         Self::parse(value).unwrap_or_default()
     }
 
-    /// Whether all movements of this kind rest.
+    /// Whether all movements of this kind are paused.
     #[must_use]
     pub fn has(&self, movement: Movement, now: SystemTime) -> bool {
         self.in_force(movement, now).any(|hold| hold.broker.is_none())
     }
 
-    /// Whether anything rests.
+    /// Whether anything is paused.
     #[must_use]
     pub fn any(&self, now: SystemTime) -> bool {
         Movement::ALL.into_iter().any(|movement| self.in_force(movement, now).next().is_some())

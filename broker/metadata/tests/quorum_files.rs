@@ -1,7 +1,7 @@
 //! The quorum's files of every format version open whole, and `verify` finds damage in them.
 //!
-//! Each fixture is a sole voter that was killed. It has the topic `before` in its snapshot, and `after` and `last` in its
-//! log. The preallocated zeros and the outdated entries were cut off.
+//! Each fixture is a sole voter that was killed. It has the topic `before` in its snapshot, and `after` and
+//! `last` in its log. The preallocated zeros and the outdated entries were cut off.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 use std::collections::BTreeMap;

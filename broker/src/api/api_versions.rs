@@ -20,7 +20,7 @@ pub(super) async fn handle(
     served(Broker::APIS, context, &metadata.image, metadata.offset)
 }
 
-/// What a broker or a controller serves, with the cluster's features as they are before `end`.
+/// The APIs of a broker or controller, with the cluster's features as of `end`.
 pub(crate) fn served(
     apis: &[Api],
     context: &RequestContext,

@@ -1,6 +1,6 @@
-//! DeleteRecords: moves a partition's start. The answer waits until the in-sync followers have taken it over with their
-//! next fetches: whoever leads next does not have the records either. A full directory that has the only replica in sync
-//! takes it without a leader, since it is what brings the space back.
+//! DeleteRecords: advances a partition's log start offset. The response waits until the in-sync followers
+//! have it too, so the next leader does not serve the records either. A saturated directory with the only
+//! in-sync replica accepts it without a leader, because it frees space.
 
 use std::sync::Arc;
 use std::time::Duration;

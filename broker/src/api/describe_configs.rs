@@ -1,4 +1,4 @@
-//! DescribeConfigs: values in force, where they come from, and what they would be otherwise.
+//! DescribeConfigs: values in effect, where they come from, and what they would be otherwise.
 
 use std::sync::Arc;
 

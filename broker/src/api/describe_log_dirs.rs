@@ -1,5 +1,5 @@
-//! DescribeLogDirs: how full each log directory is, and with what. A full one is described like any other: who frees
-//! its space has to know what takes it.
+//! DescribeLogDirs: how full each log directory is, and with what. A full one is described like any other:
+//! who frees its space has to know what takes it.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! FindCoordinator: which broker keeps a group, a transactional id or what a share group has read of a partition.
+//! FindCoordinator: which broker keeps a group, a transactional id or what a share group has read of a
+//! partition.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::broker::Broker;
 use crate::server::RequestContext;
 use crate::topic_creation::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, create_missing};
 
-/// What a key names.
+/// The key types.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE_PARTITION: i8 = 2;
@@ -60,7 +61,7 @@ async fn find(broker: &Broker, context: &RequestContext, kind: i8, key: StrBytes
     }
 }
 
-/// Whoever leads the partition that keeps the key. The coordinators' topics are made when they are first asked for.
+/// Finds the leader of the key's partition. Internal topics are created on first use.
 async fn locate(
     broker: &Broker,
     context: &RequestContext,

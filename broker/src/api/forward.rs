@@ -1,4 +1,4 @@
-//! What the controller decides: the request goes to it as it came, with who sent it (KIP-590).
+//! Forwards a request to the controller unchanged, with its principal (KIP-590).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::controller::VOTER_CHANGE_MAX;
 use crate::lifecycle::ControllerError;
 use crate::server::{Answer, Principal, RequestContext};
 
-/// How long a new leader of the controllers is waited for.
+/// The time to wait for a new active controller.
 const PATIENCE: Duration = Duration::from_secs(10);
 const BACKOFF: Duration = Duration::from_millis(50);
 

@@ -1,4 +1,4 @@
-//! ListOffsets: where a partition begins and ends, and where a time lies in it.
+//! ListOffsets: where a partition begins and ends, and where a time is in it.
 
 use std::sync::Arc;
 
@@ -79,7 +79,8 @@ async fn find(
         (true, false) => reached.high_watermark,
         (true, true) => reached.last_stable,
     };
-    // Told too early, the end would seem to have gone back, and who reads up to it would miss records (KIP-207).
+    // Told too early, the end would seem to have gone back, and who reads up to it would miss records
+    // (KIP-207).
     let end_is_known = !consumer || partition.knows_committed();
     let at = |offset: Offset| (-1, offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE));
     let nothing = (-1, Offset(-1), LeaderEpoch::NONE);

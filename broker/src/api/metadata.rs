@@ -51,7 +51,8 @@ pub(super) async fn handle(
                 .with_rack(broker.rack.clone().map(StrBytes::from_string))
         })
         .collect();
-    // Clients send what the controller decides to this broker, which forwards it: any will do, and this one is alive.
+    // Clients send what the controller decides to this broker, which forwards it: any will do, and this one
+    // is alive.
     let controller = brokers.iter().find(|other| other.node_id.0 == broker.node_id.0).or(brokers.first());
     let controller_id = controller.map_or(BrokerId(-1), |broker| broker.node_id);
     let include_operations = request.include_cluster_authorized_operations;

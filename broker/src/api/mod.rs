@@ -1,4 +1,4 @@
-//! What clients and other brokers may ask of a broker: one module for each API, and this table of what is served.
+//! The broker listener's APIs: one module each, and the dispatch table.
 
 use kafka_protocol::messages::*;
 use wire::messages::{
@@ -62,7 +62,7 @@ apis! { Broker, permits, share::left:
     HeartbeatRequest 0..=4 => group::heartbeat,
     LeaveGroupRequest 0..=5 => group::leave,
     OffsetCommitRequest 2..=10 => group::offset_commit,
-    // Version 1 cannot say that a group as a whole has no answer: its clients would begin anew.
+    // Version 1 cannot say that a group as a whole has no response: its clients would begin again.
     OffsetFetchRequest 2..=10 => group::offset_fetch,
     OffsetDeleteRequest 0..=0 => group::offset_delete,
     DescribeGroupsRequest 0..=6 => group::describe,

@@ -1,4 +1,5 @@
-//! OffsetForLeaderEpoch: where an epoch's records end, so that a client can tell whether its own were lost (KIP-320).
+//! OffsetForLeaderEpoch: where an epoch's records end, so that a client can tell whether its own were lost
+//! (KIP-320).
 
 use std::sync::Arc;
 

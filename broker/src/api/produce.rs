@@ -22,8 +22,9 @@ use crate::coordinators::Admissions;
 use crate::replica::{Acks, Appending, ReplicaError};
 use crate::server::{Answer, RequestContext};
 
-/// How long a refusal waits for another replica to take over from a full directory, which takes milliseconds. A client that
-/// hears of it sooner finds the old leader in the metadata, and asks again only after pauses that add up to seconds.
+/// The time that an error response waits for another replica to take over from a full directory, which takes
+/// milliseconds. A client that got the error sooner would find the old leader in the metadata and back off
+/// for seconds.
 const HANDOVER_MAX: Duration = Duration::from_millis(500);
 
 pub(super) async fn handle(
@@ -80,7 +81,7 @@ pub(super) async fn handle(
     }
     let response = response.await;
     let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-    // A client that wants no answer learns only from a closed connection that it must ask for new metadata.
+    // A client that wants no response learns only from a closed connection that it must ask for new metadata.
     match partitions.find_map(|partition| ResponseError::try_from_code(partition.error_code)) {
         None => Answer::None,
         Some(error) => Answer::Disconnect(format!("records sent with acks=0 were refused: {error}")),

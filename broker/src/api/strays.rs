@@ -28,7 +28,8 @@ impl Request for StraysRequest {
     type Response = StraysResponse;
 }
 
-/// An operation on strays. A `path` selects a listed stray by its path or directory name, and is never opened.
+/// An operation on strays. A `path` selects a listed stray by its path or directory name, and is never
+/// opened.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum StrayCommand {

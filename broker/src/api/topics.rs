@@ -9,8 +9,8 @@ use wire::records::metadata::Endpoint;
 /// The topics that coordinators keep their state in.
 const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
-/// What anyone may do with a topic while there is no authorizer: one bit for each of Kafka's operations READ, WRITE,
-/// CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
+/// The authorized topic operations without an authorizer: one bit each for READ, WRITE, CREATE, DELETE,
+/// ALTER, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
 pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
 /// The same for the cluster: CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and
 /// IDEMPOTENT_WRITE.
@@ -28,7 +28,8 @@ pub(crate) fn is_valid_name(topic: &str) -> bool {
     TopicName::is_valid(topic)
 }
 
-/// Whether clients are told of a broker. A full one is fenced so that it leads nothing, but it is the one that operators ask.
+/// Whether clients are told of a broker. A full one is fenced so that it leads nothing, but it is the one
+/// that operators ask.
 pub(super) fn is_listed(broker: &BrokerImage) -> bool {
     !broker.fenced || broker.is_full()
 }
@@ -53,8 +54,8 @@ pub(super) fn offline_replicas(image: &MetadataImage, partition: &PartitionImage
     partition.replicas.iter().filter(is_offline).map(|id| KafkaBrokerId(id.0)).collect()
 }
 
-/// Where a partition without a leader was led, if that broker is alive with a full or broken directory: its answer tells
-/// a producer what the matter is, while no answer would leave it to time out.
+/// Where a partition without a leader was led, if that broker is alive with a full or broken directory: its
+/// response tells a producer what the matter is, while no response would leave it to time out.
 pub(super) fn explaining_broker(image: &MetadataImage, partition: &PartitionImage) -> Option<BrokerId> {
     let last = partition.isr.iter().chain(&partition.eligible).chain(&partition.last_eligible);
     last.copied().find(|id| {

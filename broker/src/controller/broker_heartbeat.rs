@@ -1,5 +1,5 @@
-//! BrokerHeartbeat: version 2 (KIP-1066) is newer than kafka-protocol, which reads it as version 1 and keeps the field
-//! that was added as an unknown one.
+//! BrokerHeartbeat: version 2 (KIP-1066) is newer than kafka-protocol, which reads it as version 1 and keeps
+//! the field that was added as an unknown one.
 
 use std::sync::Arc;
 
@@ -29,8 +29,8 @@ pub(crate) struct BrokerHeartbeat(BrokerHeartbeatRequest);
 pub(crate) struct BrokerHeartbeatAnswer(pub(crate) BrokerHeartbeatResponse);
 
 impl BrokerHeartbeat {
-    /// A heartbeat that names the directories which take no new replicas, once they are known. Controllers of version 1
-    /// skip that.
+    /// A heartbeat that names the directories which take no new replicas, once they are known. Controllers of
+    /// version 1 skip that.
     pub(crate) fn new(mut request: BrokerHeartbeatRequest, cordoned: Option<Vec<DirectoryId>>) -> Self {
         if cordoned.is_some() {
             let mut field = Vec::new();

@@ -12,10 +12,10 @@ use crate::server::{Answer, RequestContext};
 
 /// A request that the active controller decides on.
 pub(super) trait Decision: Request + Send + 'static {
-    /// The answer, and records in the draft.
+    /// The response, and records in the draft.
     fn decide(self, draft: &mut Draft<'_>) -> Self::Response;
 
-    /// The answer of a controller that is not the active one, where the response has a place for it.
+    /// The response of a controller that is not the active one, where the response has a place for it.
     fn elsewhere() -> Option<Self::Response>;
 }
 
@@ -33,7 +33,7 @@ where
     }
 }
 
-/// Requests whose answer has an error for each of their parts.
+/// Requests whose response has an error for each of their parts.
 macro_rules! by_part {
     ($($request:ident -> $response:ident: $decide:expr;)*) => {$(
         impl Decision for $request {
@@ -48,7 +48,7 @@ macro_rules! by_part {
     )*};
 }
 
-/// Requests whose answer has an error for all of them.
+/// Requests whose response has an error for all of them.
 macro_rules! as_a_whole {
     ($($request:ident -> $response:ident: $decide:expr;)*) => {$(
         impl Decision for $request {

@@ -20,7 +20,7 @@ use crate::server::{Answer, RequestContext};
 /// Observers that have not asked for the log for so long are not spoken of any more.
 const SILENT_MAX_MS: i64 = 300_000;
 
-/// How far a broker has followed the metadata log.
+/// A broker's position in the metadata log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Observer {
     directory: Uuid,

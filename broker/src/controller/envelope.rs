@@ -73,7 +73,8 @@ async fn open(
     }
 }
 
-/// The service calls itself here: the compiler needs to be told that the future has a size, and may change threads.
+/// The service calls itself here: the compiler needs to be told that the future has a size, and may change
+/// threads.
 fn call<S: Service>(
     service: &Arc<S>,
     context: RequestContext,

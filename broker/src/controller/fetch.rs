@@ -17,7 +17,7 @@ use wire::ids::{BrokerId, LeaderEpoch, Offset};
 use super::ControllerNode;
 use crate::server::{Answer, RequestContext};
 
-/// The longest time that an answer is held back while there is nothing new.
+/// The longest time that a response is held back while there is nothing new.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 pub(super) async fn handle(
@@ -26,7 +26,7 @@ pub(super) async fn handle(
     request: FetchRequest,
 ) -> Answer<FetchResponse> {
     let node = Arc::clone(node);
-    // Other requests of the connection do not wait for news.
+    // Other requests on the connection do not wait for this fetch.
     Answer::Later(async move { fetch(&node, request).await }.boxed())
 }
 
@@ -53,7 +53,7 @@ async fn fetch(node: &ControllerNode, request: FetchRequest) -> FetchResponse {
     FetchResponse::default().with_responses(vec![topic]).with_node_endpoints(endpoints(&leadership))
 }
 
-/// Where the leader is, for whoever asked another controller.
+/// The leader's endpoint, for a client that contacted another controller.
 fn endpoints(leadership: &Leadership) -> Vec<NodeEndpoint> {
     let endpoint = |(id, voter): &(BrokerId, metadata::quorum::Voter)| {
         NodeEndpoint::default()
@@ -70,7 +70,7 @@ impl ControllerNode {
         let (mut committed, mut leadership) = (self.member.log().committed(), self.member.leadership());
         let known = (Offset(partition.fetch_offset), Offset(partition.high_watermark));
         let epoch = LeaderEpoch(partition.current_leader_epoch);
-        // An error means that the controller ends, which is news as well.
+        // An error means that the controller is stopping, which also ends the wait.
         let news = async {
             tokio::select! {
                 _ = committed.wait_for(|log| log.end != known.0 || log.end > known.1) => {}

@@ -1,5 +1,5 @@
-//! The controller's listener: what brokers, other controllers and tools ask of it. What it decides is in the crate
-//! `metadata`.
+//! The controller's listener: what brokers, other controllers and tools ask of it. What it decides is in the
+//! crate `metadata`.
 
 mod api_versions;
 mod bootstrap_servers;
@@ -42,9 +42,9 @@ use quorum_call::{Addressee, Network, QuorumCallRequest};
 use rules::ConfigRules;
 pub(crate) use voters::VOTER_CHANGE_MAX;
 
-/// What the log and a snapshot may take at first; they grow with the metadata.
+/// The initial size of the log and snapshot files. They grow with the metadata.
 const FILE_BYTES: u64 = 4 << 20;
-/// The leading controller gives this many signs of life in the time after which an election is due at the latest.
+/// The number of leader heartbeats per election timeout.
 const HEARTBEATS: u32 = 10;
 
 apis! { ControllerNode, permits:
@@ -91,7 +91,7 @@ pub struct ControllerNode {
     stop: CancellationToken,
 }
 
-/// What a controller needs to know.
+/// The settings of a controller.
 #[derive(Clone, Debug)]
 pub struct ControllerSettings {
     /// The cluster that its directory was formatted for.
@@ -102,7 +102,7 @@ pub struct ControllerSettings {
     pub voters: BTreeMap<NodeId, Voter>,
     /// Where the others reach this controller, unless that is configured for the whole quorum.
     pub own: Option<Voter>,
-    /// What it was started with.
+    /// The static configuration.
     pub properties: Properties,
 }
 
@@ -177,7 +177,7 @@ impl std::fmt::Debug for ControllerNode {
     }
 }
 
-/// Keeps the quorum's files under their names, whoever deletes them.
+/// Restores the quorum's files if they are deleted.
 async fn guard(folder: Folder) {
     const INTERVAL: Duration = Duration::from_secs(1);
     let mut is_told = false;

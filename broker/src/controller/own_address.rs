@@ -1,4 +1,5 @@
-//! A controller that was started anew at another address tells the others, who would look for it at the old one.
+//! A controller that was started again at another address tells the others, who would look for it at the old
+//! one.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -18,11 +18,11 @@ use crate::server::{Answer, RequestContext, opaque_message};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Whom a call is for, and then the call, opaque to all but the quorum.
+/// The destination, followed by an RPC that only the quorum decodes.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct QuorumCallRequest(Bytes);
 
-/// Its answer; empty where it was for someone else, or the receiver is out of the quorum.
+/// Its response; empty where it was for someone else, or the receiver is out of the quorum.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct QuorumCallResponse(Bytes);
 
@@ -63,8 +63,8 @@ impl Request for QuorumCallRequest {
     type Response = QuorumCallResponse;
 }
 
-/// Whom a call is for. A wrong address must not make one controller vote twice, or another cluster's take our log; and one
-/// with a new disk has forgotten its votes (KIP-853).
+/// The destination of an RPC. A wrong address must not make a controller vote twice or accept another
+/// cluster's log, and a controller with a new disk has lost its votes (KIP-853).
 #[derive(Debug)]
 struct Address {
     cluster_id: Bytes,
@@ -95,7 +95,7 @@ impl Address {
 pub(super) struct Addressee {
     id: BrokerId,
     own: Voter,
-    /// Whoever calls the wrong one does so many times a second.
+    /// Rate-limits the warning, because a misdirected peer retries many times a second.
     complaint: Once,
 }
 
@@ -162,7 +162,8 @@ impl Network {
             return Ok(Arc::clone(client));
         }
         let client_id = self.client_id.clone();
-        // Connecting takes two round trips. It outlives a call that times out, or a slow link would never get connected.
+        // Connecting takes two round trips. It outlives a call that times out, or a slow link would never get
+        // connected.
         let connecting = tokio::spawn(async move {
             let client = tokio::time::timeout(CONNECT_TIMEOUT, Client::connect(address, &client_id)).await?;
             Ok(Arc::clone(connection.insert(Arc::new(client.map_err(io::Error::other)?))))

@@ -1,4 +1,4 @@
-//! What the controller knows of configs: the broker's table of keys, and the file that this node was started with.
+//! The controller's config rules: the table of keys and this node's static configuration.
 
 use metadata::controller::Rules;
 use metadata::image::ConfigResource;
@@ -19,7 +19,7 @@ impl ConfigRules {
         Self { file, topic_size: (config.num_partitions, replicas) }
     }
 
-    /// What the file or the table says.
+    /// The value from the file, or else the default.
     fn static_value(&self, key: &str) -> Option<String> {
         let default = || broker_key(key)?.default;
         self.file.get(key).map(String::as_str).or_else(default).map(str::to_owned)

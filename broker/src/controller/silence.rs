@@ -1,4 +1,5 @@
-//! Brokers whose process has ended. Their sessions would go on for seconds, and nobody would lead in their place.
+//! Brokers whose process has ended. Their sessions would continue for seconds, and nobody would lead in their
+//! place.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -11,15 +12,15 @@ use tokio::time::{sleep, timeout};
 
 use super::ControllerNode;
 
-/// A living broker asks for the metadata log every half second at least, whether there is news or not.
+/// A running broker fetches the metadata log at least every half second.
 const SILENCE_MAX: Duration = Duration::from_millis(750);
-/// Between two looks at who is silent.
+/// The interval between checks.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// Whoever takes longer to refuse a connection may be alive.
+/// A broker that takes longer to refuse a connection may be alive.
 const REFUSAL_MAX: Duration = Duration::from_millis(500);
 
-/// Has brokers fenced that are silent, and where nobody listens any more. One that only hangs, or cannot be reached,
-/// keeps its session for as long as `broker.session.timeout.ms` says.
+/// Fences brokers that have stopped fetching and refuse connections. One that hangs or is unreachable keeps
+/// its session until `broker.session.timeout.ms`.
 pub(super) async fn watch(node: Arc<ControllerNode>) {
     let mut leadership = node.member.leadership();
     while leadership.wait_for(|leadership| leadership.active).await.is_ok() {
@@ -48,7 +49,7 @@ async fn look(node: &ControllerNode, since: Instant) {
     .await;
 }
 
-/// Whether each of the broker's listeners refuses connections: a process that lives has them open, whatever it does.
+/// Whether all of the broker's listeners refuse connections. A running process keeps them open.
 async fn is_dead(broker: &BrokerImage) -> bool {
     let refusals = broker.endpoints.iter().map(|endpoint| async {
         let connected =

@@ -1,4 +1,5 @@
-//! AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter: controllers come, go and move while the cluster runs (KIP-853).
+//! AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter: controllers come, go and move while the cluster runs
+//! (KIP-853).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +18,8 @@ use wire::ids::BrokerId;
 use super::{ControllerNode, milliseconds};
 use crate::server::RequestContext;
 
-/// The longest that a change waits for other controllers. Kafka's tools give a request up after 30 s, and would not hear why
-/// it failed. What a new controller has copied by then counts for the next attempt.
+/// The timeout of a voter change. Kafka's tools give up after 30 s and would not show the cause. A new
+/// controller keeps its progress for the next attempt.
 pub(crate) const VOTER_CHANGE_MAX: Duration = Duration::from_secs(20);
 /// A voter that has not taken one entry by then is down.
 const ROLL_CALL_MAX: Duration = Duration::from_secs(3);
@@ -34,7 +35,7 @@ enum ChangeError {
     Membership(#[from] MembershipError),
 }
 
-/// The answer's error and its text.
+/// The response's error and its text.
 fn outcome(changed: Result<(), ChangeError>) -> (i16, Option<StrBytes>) {
     use MembershipError::{Absent, Busy, Duplicate, Last, Needed, NotLeading, Unknown};
     let Err(error) = changed else { return (0, None) };
@@ -122,7 +123,7 @@ pub(super) mod update {
         let leadership = node.member.leadership().borrow().clone();
         match leadership.leader {
             None => response,
-            // Whoever has moved may not know who leads: nobody reaches it.
+            // A controller with a new address may not know the leader, because no peer reaches it.
             Some((id, leader)) => response.with_current_leader(
                 CurrentLeader::default()
                     .with_leader_id(id.0.into())

@@ -1,5 +1,6 @@
-//! Whether a transaction may write to a partition that this broker leads. Its coordinator knows, and must know of every
-//! partition that it has to tell of the transaction's end: otherwise records would stay open for ever (KIP-890).
+//! Whether a transaction may write to a partition that this broker leads. Its coordinator knows, and must
+//! know of every partition that it has to tell of the transaction's end: otherwise records would stay open
+//! forever (KIP-890).
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,7 +24,8 @@ use wire::ids::{ProducerEpoch, ProducerId, TopicPartition};
 use super::Coordinators;
 use crate::topic_creation::TRANSACTIONS_TOPIC;
 
-/// The end of the producer's last transaction may be on its way to the partitions still: that is worth a short wait.
+/// The end of the producer's last transaction may be on its way to the partitions still: that is worth a
+/// short wait.
 const PATIENCE: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(5);
 
@@ -35,9 +37,10 @@ const KNOWN_MAX: usize = 1 << 16;
 pub struct Applicant {
     /// `transactional.id`
     pub transactional_id: StrBytes,
-    /// Who writes.
+    /// The producer.
     pub producer: Producer,
-    /// The producer leaves it to the brokers to tell its coordinator where it writes (`transaction.version` 2).
+    /// The producer leaves it to the brokers to tell its coordinator where it writes (`transaction.version`
+    /// 2).
     pub adds_itself: bool,
 }
 
@@ -59,8 +62,8 @@ struct Visit {
     standing: Arc<RwLock<Standing>>,
 }
 
-/// The right to write to a partition in a transaction: its end does not overtake who has one. To be given up as soon as what is
-/// written has its place in the log.
+/// The right to write to a partition in a transaction: its end does not overtake who has one. To be given up
+/// as soon as what is written has its place in the log.
 pub type Pass = OwnedRwLockReadGuard<Standing>;
 
 /// The transactions that write here, and have not ended.
@@ -72,8 +75,8 @@ impl Admitted {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that a transaction wants to write. It must be known from before its coordinator is asked, or the transaction could
-    /// end between the answer and the write.
+    /// Notes that a transaction wants to write. It must be known from before its coordinator is asked, or the
+    /// transaction could end between the response and the write.
     fn visit(&self, partition: &TopicPartition, producer: Producer) -> Arc<RwLock<Standing>> {
         let mut visits = self.lock();
         if visits.len() >= KNOWN_MAX {
@@ -87,7 +90,8 @@ impl Admitted {
         Arc::clone(&visit.standing)
     }
 
-    /// Ends a producer's transaction in a partition, once all that may still write have their place in the log.
+    /// Ends a producer's transaction in a partition, once all that may still write have their place in the
+    /// log.
     async fn end(&self, partition: &TopicPartition, producer: ProducerId) {
         let visit = self.lock().remove(&(partition.clone(), producer));
         if let Some(visit) = visit {
@@ -96,7 +100,7 @@ impl Admitted {
     }
 }
 
-/// What came of an application: a pass, or the coordinator's reason against it.
+/// The results of verification: a guard, or the coordinator's error.
 pub type Admissions = BTreeMap<TopicPartition, Result<Pass, ResponseError>>;
 
 impl Coordinators {
@@ -123,7 +127,8 @@ impl Coordinators {
                 }
             }
         }
-        // Taken in the partitions' order, and with nothing else awaited: else two requests could wait for each other.
+        // Taken in the partitions' order, and with nothing else awaited: else two requests could wait for
+        // each other.
         let mut admissions = Admissions::new();
         for (partition, standing) in visits {
             let admission = match refused.remove(&partition) {
@@ -154,7 +159,7 @@ impl Coordinators {
         BTreeMap::new()
     }
 
-    /// A transaction ends in a partition here: whoever writes in its name from now on must be admitted anew.
+    /// Ends a transaction in a local partition, so that later writes must be verified again.
     pub async fn end_admission(&self, partition: &TopicPartition, producer: ProducerId) {
         self.admitted.end(partition, producer).await;
     }

@@ -1,4 +1,4 @@
-//! How a coordinator's entries become record batches, and its log becomes entries again.
+//! Converts a coordinator's entries to record batches and back.
 
 use bytes::Bytes;
 use coordinator::journal::{Content, Entry, Machine, Millis, Producer, Record};

@@ -24,7 +24,7 @@ impl Clock {
 
     pub(super) fn instant(&self, at: Millis) -> Instant {
         let since_start = u64::try_from(at - self.started_at).unwrap_or(0);
-        // What lies centuries ahead need not be exact.
+        // A deadline centuries away need not be exact.
         self.started + Duration::from_millis(since_start.min(1 << 40))
     }
 }

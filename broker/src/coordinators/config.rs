@@ -1,18 +1,18 @@
-//! What the broker's configuration says to its coordinators.
+//! The coordinators' part of the broker configuration.
 
 use coordinator::group::GroupConfig;
 use coordinator::transaction::TransactionConfig;
 
 use crate::config::{BrokerConfig, NodeConfig};
 
-/// How this broker coordinates.
+/// The coordinator settings.
 #[derive(Clone, Debug)]
 pub struct CoordinatorConfig {
     /// The listener by which brokers reach each other.
     pub inter_broker_listener: String,
-    /// What groups follow.
+    /// The group settings.
     pub groups: GroupConfig,
-    /// What transactions follow.
+    /// The transaction settings.
     pub transactions: TransactionConfig,
 }
 

@@ -1,4 +1,4 @@
-//! What a coordinator does while its broker leads the partition: it reads the log, then writes to it.
+//! A coordinator's task while its broker leads the partition: it loads the log, then appends to it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use super::clock::Clock;
 use super::shard::Shard;
 use crate::replica::{Acks, Partition, ReplicaError};
 
-/// How much of the log is read at once.
+/// The size of one read during loading.
 const READ_BYTES: usize = 4 << 20;
 
-/// What is in the log and not yet committed is neither done nor refused: only another leader's epoch decides.
+/// An appended but uncommitted record has neither succeeded nor failed until the leader epoch changes.
 const PATIENCE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Why a coordinator cannot begin. It tries again.
@@ -34,7 +34,8 @@ pub(super) enum LoadError {
     Record(#[from] RecordError),
 }
 
-/// Replays the partition's log. All of it counts, committed or not: what a leader has, its followers will have.
+/// Replays the partition's log. All of it counts, committed or not: what a leader has, its followers will
+/// have.
 pub(super) async fn load(
     machine: &mut impl Machine,
     replica: &Partition,

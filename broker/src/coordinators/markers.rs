@@ -1,4 +1,4 @@
-//! How a transaction's end reaches the partitions that it wrote to.
+//! Sends transaction markers to the partitions of a transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,8 @@
 //! The coordinators of this broker: one for each partition of `__consumer_offsets`, `__transaction_state` and
 //! `__share_group_state` that it leads.
 //!
-//! The crate `coordinator` decides; here is what it needs of a broker: its partitions' logs, time, other brokers.
+//! The crate `coordinator` decides; here is what it needs of a broker: its partitions' logs, time, other
+//! brokers.
 
 mod admission;
 mod batches;
@@ -128,20 +129,20 @@ impl Coordinators {
         })
     }
 
-    /// Ends all coordination. Who waits for an answer is sent to look for the next coordinator.
+    /// Ends all coordination. Who waits for a response is sent to look for the next coordinator.
     pub async fn stop(&self) {
         self.stop.cancel();
         self.tasks.close();
         self.tasks.wait().await;
     }
 
-    /// What groups follow.
+    /// The group settings.
     #[must_use]
     pub fn group_config(&self) -> &GroupConfig {
         &self.config.groups
     }
 
-    /// Takes a step in the coordinator of a group, and awaits the answer.
+    /// Takes a step in the coordinator of a group, and awaits the response.
     ///
     /// # Errors
     /// When the coordinator is elsewhere, or not ready.
@@ -174,7 +175,7 @@ impl Coordinators {
         Ok(shards.iter().flat_map(|shard| shard.with(|groups, _| look(groups))).collect())
     }
 
-    /// Takes a step in the coordinator that keeps its groups in `partition`, and awaits the answer.
+    /// Takes a step in the coordinator that keeps its groups in `partition`, and awaits the response.
     ///
     /// # Errors
     /// When the coordinator is elsewhere, or not ready.
@@ -188,7 +189,7 @@ impl Coordinators {
         answer.await.map_err(|_| ResponseError::NotCoordinator)
     }
 
-    /// Takes a step in the coordinator of a transactional id, and awaits the answer.
+    /// Takes a step in the coordinator of a transactional id, and awaits the response.
     ///
     /// # Errors
     /// When the coordinator is elsewhere, or not ready.
@@ -224,7 +225,8 @@ impl Coordinators {
         Ok(shards.iter().flat_map(|shard| shard.with(|transactions, now| look(transactions, now))).collect())
     }
 
-    /// Takes a step in the coordinator that keeps the deliveries of a share partition, and awaits the answer.
+    /// Takes a step in the coordinator that keeps the deliveries of a share partition, and awaits the
+    /// response.
     ///
     /// # Errors
     /// When the coordinator is elsewhere, or not ready.
@@ -248,7 +250,7 @@ impl Coordinators {
         Ok(self.share_states.find(&coordinator_key(key))?.with(|states, _| look(states)))
     }
 
-    /// The way to whoever keeps the deliveries of share groups.
+    /// The client for the share coordinators.
     pub(crate) fn share_keeper(&self) -> &Arc<ShareKeeper> {
         &self.share_keeper
     }
@@ -267,7 +269,7 @@ impl Coordinators {
         self.groups.now()
     }
 
-    /// Who leads the partition that keeps a group or a transactional id.
+    /// The coordinator of a group or transactional id.
     fn leader_of(&self, topic: &str, id: &str) -> Option<BrokerId> {
         let metadata = self.metadata.borrow();
         let topic = metadata.image.topic(topic)?;

@@ -11,10 +11,10 @@ use wire::ids::BrokerId;
 
 use crate::lifecycle::Metadata;
 
-/// How long to wait for a connection, and for an answer.
+/// The connect and request timeout.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why a broker gave no answer. All of them pass: ask again.
+/// Why a broker gave no response. All of them pass: ask again.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PeerError {
     #[error("broker {0} is not in the cluster")]

@@ -1,4 +1,4 @@
-//! Producer ids: each is given once in the life of the cluster.
+//! Allocates producer ids, each unique in the cluster.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -24,7 +24,7 @@ use crate::replica::{Partition, ReplicaManager};
 /// Between two looks for a partition that is about to be led, and two attempts to load it.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// What the broker does for a coordinator besides writing, for as long as it leads in that epoch.
+/// Background tasks that run while the coordinator leads in an epoch.
 pub(super) type Chores<M> = Box<dyn Fn(Led<M>) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// A coordinator, and what it leads.
@@ -94,7 +94,7 @@ impl<M: Machine> Shards<M> {
         standings.values().map(serving).collect()
     }
 
-    /// Takes a step in the coordinator of `id`, and awaits the answer.
+    /// Takes a step in the coordinator of `id`, and awaits the response.
     pub(super) async fn ask<T>(
         &self,
         id: &str,
@@ -104,7 +104,7 @@ impl<M: Machine> Shards<M> {
         let (reply, answer) = Reply::channel();
         shard.step(|machine, now| step(machine, reply, now));
         drop(shard);
-        // Without an answer, the coordinator has gone elsewhere.
+        // Without a response, the coordinator has gone elsewhere.
         answer.await.map_err(|_| ResponseError::NotCoordinator)
     }
 

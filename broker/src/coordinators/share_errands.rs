@@ -1,4 +1,4 @@
-//! What the coordinators of share groups need besides their own log.
+//! Background tasks of the group and share coordinators.
 
 use std::sync::Arc;
 

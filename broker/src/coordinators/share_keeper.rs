@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// FindCoordinator's number for a share partition.
 const SHARE_PARTITION: i8 = 2;
 
-/// What a share group has read of a partition.
+/// The persisted state of a share partition.
 #[derive(Clone, Debug)]
 pub(crate) struct KeptState {
     pub(crate) state_epoch: i32,
@@ -49,7 +49,7 @@ pub(crate) struct Summary {
     pub(crate) leader_epoch: LeaderEpoch,
 }
 
-/// What came of a request about one partition.
+/// The result for one partition.
 trait Outcome {
     fn error_code(&self) -> Option<i16>;
 }
@@ -123,7 +123,7 @@ impl ShareKeeper {
         join_all(each).await.into_iter().try_for_each(|outcome| outcome.map(|_| ()))
     }
 
-    /// What a group has read, for the partition's leader. From then on no earlier leader can write.
+    /// Reads the state for the partition's leader, which fences earlier leaders.
     pub(crate) async fn read(
         &self,
         key: &SharePartitionKey,
@@ -232,7 +232,7 @@ impl ShareKeeper {
         }
     }
 
-    /// Who keeps a share partition. Where nobody has asked before, FindCoordinator makes the topic.
+    /// Finds a share partition's coordinator. The first FindCoordinator creates the topic.
     async fn locate(&self, key: &SharePartitionKey) -> Option<BrokerId> {
         let key = coordinator_key(key);
         let known = {

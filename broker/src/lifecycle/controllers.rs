@@ -8,10 +8,10 @@ use tokio::sync::{Mutex, watch};
 use wire::client::{CallError, Client, ConnectError};
 use wire::ids::{BrokerId, LeaderEpoch};
 
-/// How long to wait for a connection, and for an answer: a controller that takes longer is taken for lost.
+/// The connect and request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Who leads the controllers, as far as this broker knows.
+/// The active controller, as far as this broker knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ActiveController {
     /// Its `node.id`.
@@ -22,7 +22,7 @@ pub(crate) struct ActiveController {
     pub(crate) address: Arc<str>,
 }
 
-/// Why the controller gave no answer. All of them pass: ask again.
+/// Why the controller gave no response. All of them pass: ask again.
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
     /// No active controller was found in time.
@@ -36,7 +36,7 @@ pub enum ControllerError {
     Connect {
         /// Where it should be.
         address: Arc<str>,
-        /// What went wrong.
+        /// The underlying error.
         source: ConnectError,
     },
     /// The connection broke, or the controller is of a version that does not know the request.
@@ -44,12 +44,12 @@ pub enum ControllerError {
     Call {
         /// Where it is.
         address: Arc<str>,
-        /// What went wrong.
+        /// The underlying error.
         source: CallError,
     },
 }
 
-/// Calls the active controller, whoever that is at the moment, over one connection.
+/// Sends requests to the current active controller over one connection.
 #[derive(Debug)]
 pub struct Controllers {
     active: watch::Receiver<Option<ActiveController>>,
@@ -65,7 +65,7 @@ impl Controllers {
     /// Asks the active controller once.
     ///
     /// # Errors
-    /// When there is no answer. Whether the request was carried out is then unknown.
+    /// When there is no response. Whether the request was carried out is then unknown.
     pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, ControllerError> {
         let (address, client) = self.connected().await?;
         let answer = ask(address, &client, request, TIMEOUT).await;
@@ -75,7 +75,7 @@ impl Controllers {
         answer
     }
 
-    /// Asks it what may take up to `patience`, over a connection of its own: no heartbeat waits behind it.
+    /// Sends a request that may take up to `patience` on its own connection, so that it delays no heartbeat.
     ///
     /// # Errors
     /// As [`call`](Self::call).

@@ -25,7 +25,7 @@ use history::Anchor;
 
 const TOPIC: &str = "__cluster_metadata";
 const TOPIC_ID: Uuid = Uuid::from_u128(1);
-/// How long a controller may hold back an answer while there is nothing new.
+/// The maximum wait of a metadata fetch.
 const WAIT_MAX: Duration = Duration::from_millis(500);
 /// A controller that has not answered by then is taken for lost.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -38,7 +38,7 @@ const BACKOFF: Duration = Duration::from_millis(50);
 pub struct Metadata {
     /// The cluster.
     pub image: Arc<MetadataImage>,
-    /// The next offset of the metadata log; 0 before anything was heard.
+    /// The next offset of the metadata log; 0 before the first fetch.
     pub offset: Offset,
     /// Up to where the controllers had committed when last asked.
     pub committed: Offset,
@@ -70,7 +70,7 @@ enum FetchError {
         "the controller's metadata log went back or was replaced; this broker keeps its last metadata until the original log returns or the broker is restarted"
     )]
     OtherHistory,
-    /// Go on with the controller that leads, as far as it is known.
+    /// Continue with the controller that leads, as far as it is known.
     #[error("this controller is not the quorum leader")]
     Moved(Option<Arc<str>>),
 }
@@ -104,7 +104,8 @@ impl MetadataFetcher {
             let Some(address) = next.take().or_else(|| others.pop_first()) else { return };
             let before = self.replay.applied();
             let error = self.follow(&address, &mut anchor).await;
-            // The next process at this address may have another history, and must not get this broker's requests.
+            // The next process at this address may have another history, and must not get this broker's
+            // requests.
             self.active.send_if_modified(|active| active.take().is_some());
             if self.replay.applied() != before {
                 said.clear();
@@ -144,8 +145,8 @@ impl MetadataFetcher {
         }
     }
 
-    /// Checks that the controller has a batch that this broker has applied. If a snapshot has replaced that batch, the
-    /// snapshot replaces the whole image, so that two histories are never mixed.
+    /// Checks that the controller has a batch that this broker has applied. If a snapshot has replaced that
+    /// batch, the snapshot replaces the whole image, so that two histories are never mixed.
     async fn verify(
         &mut self,
         client: &Client,
@@ -219,14 +220,14 @@ impl MetadataFetcher {
         Ok(partition)
     }
 
-    /// Begins anew from a snapshot. It is shown with the next answer, which says what follows it: replicas of topics that
-    /// are not in it yet would be taken for deleted.
+    /// Begins again from a snapshot. It is shown with the next answer, which says what follows it: replicas
+    /// of topics that are not in it yet would be taken for deleted.
     fn load(&mut self, snapshot: Bytes, at: Position) -> Result<(), ReplayError> {
         self.replay.load(snapshot, at)
     }
 
-    /// Applies what is committed, and shows it. An answer with an error, or of a controller that has only begun to lead,
-    /// does not know how far that is.
+    /// Applies what is committed, and shows it. A response with an error, or of a controller that has only
+    /// begun to lead, does not know how far that is.
     fn take(&mut self, records: Bytes, committed: Offset) -> Result<(), ReplayError> {
         self.replay.take(records, committed)?;
         let offset = self.replay.applied().offset;
@@ -242,7 +243,7 @@ impl MetadataFetcher {
         Ok(())
     }
 
-    /// Learns from an answer who leads; an error where it is not the one that answered.
+    /// Learns from a response who leads; an error where it is not the one that answered.
     fn check_leader(
         &mut self,
         response: &FetchResponse,

@@ -1,6 +1,5 @@
-//! The broker's life with the controller: registration, heartbeats, metadata, and a shutdown that first hands
-//! over. All by KRaft's own requests, so that Plimsoll's controllers and Apache Kafka's serve alike, and the same
-//! when a controller runs in the same process.
+//! The broker's lifecycle: registration, heartbeats, metadata and controlled shutdown. It uses KRaft's
+//! requests, also within one process, so Apache Kafka's controllers work as well.
 
 mod controllers;
 mod metadata_fetcher;
@@ -25,7 +24,7 @@ pub use state::State;
 use metadata_fetcher::MetadataFetcher;
 use registration::Registrar;
 
-/// What the controller is told of this broker, and where the controller is.
+/// The broker's registration data and the controller addresses.
 #[derive(Clone, Debug)]
 pub struct LifecycleConfig {
     /// `node.id`.
@@ -36,15 +35,16 @@ pub struct LifecycleConfig {
     pub rack: Option<String>,
     /// Where clients and other brokers reach this one.
     pub listeners: Vec<AdvertisedListener>,
-    /// `host:port` of controllers: `controller.quorum.bootstrap.servers`, or those of `controller.quorum.voters`.
+    /// `host:port` of controllers: `controller.quorum.bootstrap.servers`, or those of
+    /// `controller.quorum.voters`.
     pub controllers: Vec<String>,
     /// `broker.heartbeat.interval.ms`.
     pub heartbeat_interval: Duration,
-    /// The epoch of the last life, if that ended cleanly (KIP-966).
+    /// The previous broker epoch, after a clean shutdown (KIP-966).
     pub previous_epoch: Option<BrokerEpoch>,
 }
 
-/// The running tasks of a broker's life with the controller.
+/// The running lifecycle tasks.
 #[derive(Debug)]
 pub struct Lifecycle {
     metadata: watch::Receiver<Metadata>,
@@ -56,8 +56,8 @@ pub struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// Begins to follow the metadata and to register. The broker is unfenced, and leads, once `ready` is true and
-    /// the metadata is caught up on.
+    /// Begins to follow the metadata and to register. The broker is unfenced, and leads, once `ready` is true
+    /// and the metadata is caught up on.
     #[must_use]
     pub fn start(config: LifecycleConfig, logs: Arc<LogManager>, ready: watch::Receiver<bool>) -> Self {
         let (active, known) = watch::channel(None);
@@ -112,7 +112,7 @@ impl Lifecycle {
         Arc::clone(&self.controllers)
     }
 
-    /// Asks the controller to move the leaders elsewhere, awaits its leave for up to `patience`, and ends.
+    /// Requests a controlled shutdown, waits up to `patience` for it, and stops.
     pub async fn stop(mut self, patience: Duration) {
         self.stop.cancel();
         if tokio::time::timeout(patience, &mut self.registrar).await.is_err() {

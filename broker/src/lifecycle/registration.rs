@@ -28,15 +28,16 @@ use crate::controller::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatAnswer
 /// Between two attempts while the controller cannot be reached or is not ready.
 const BACKOFF: Duration = Duration::from_millis(100);
 
-/// How long the controller may take for an election.
+/// The timeout of ElectLeaders.
 const ELECTION_MS: i32 = 5000;
 
-/// Kafka's controllers take no broker that does not know a feature which is on, and these are by default. They only
-/// open APIs that this broker does not serve: it runs the same whatever their level is.
+/// Kafka's controllers take no broker that does not know a feature which is on, and these are by default.
+/// They only open APIs that this broker does not serve: it runs the same whatever their level is.
 const INDIFFERENT_FEATURES: [(&str, RangeInclusive<i16>); 2] =
     [("share.version", 0..=1), ("streams.version", 0..=1)];
 
-/// Extensions of the protocol. Level 0 is included so that a controller which does not know them accepts the broker.
+/// Extensions of the protocol. Level 0 is included so that a controller which does not know them accepts the
+/// broker.
 const EXTENSIONS: [(&str, RangeInclusive<i16>); 1] = [(LOG_REPORT_FEATURE, 0..=1)];
 
 /// A listener as the controller makes it known.
@@ -64,7 +65,8 @@ pub struct Standing {
 }
 
 impl Standing {
-    /// Whether clients can be served: partitions by a broker that leads, administration by a full one as well.
+    /// Whether clients can be served: partitions by a broker that leads, administration by a full one as
+    /// well.
     #[must_use]
     pub fn can_serve(&self) -> bool {
         self.state == State::Serving || (self.is_full && self.state == State::Fenced)
@@ -92,11 +94,12 @@ enum AskError {
     Refused(ResponseError),
 }
 
-/// The one task that speaks to the controller of this broker's registration, so that what it says has an order.
+/// The one task that speaks to the controller of this broker's registration, so that what it says has an
+/// order.
 #[derive(Debug)]
 pub(super) struct Registrar {
     config: LifecycleConfig,
-    /// Names this life of the broker: a registration of the same one amends the last.
+    /// The incarnation id. A registration with the same one amends the previous registration.
     incarnation: Uuid,
     controllers: Arc<Controllers>,
     directories: watch::Receiver<Vec<DirectoryStatus>>,
@@ -171,8 +174,8 @@ impl Registrar {
         });
     }
 
-    /// Until the next report is due. A directory that fills or returns is reported at once: its leaders cannot take
-    /// records until the controller has moved them.
+    /// Until the next report is due. A directory that fills or returns is reported at once: its leaders
+    /// cannot take records until the controller has moved them.
     async fn pause(&mut self, pause: Duration, stop: &CancellationToken) {
         let state = self.state();
         if state == State::Left {
@@ -188,8 +191,8 @@ impl Registrar {
         }
     }
 
-    /// Tells what there is to tell. A directory that fails comes first: its leaders cannot take records until the
-    /// controller has moved them. Only an amended registration brings back one that was reported.
+    /// Tells what there is to tell. A directory that fails comes first: its leaders cannot take records until
+    /// the controller has moved them. Only an amended registration brings back one that was reported.
     async fn report(&mut self) -> Result<(), AskError> {
         let directories = self.directories();
         if self.state() != State::Registering && !self.registered.is_disjoint(&directories.impaired) {
@@ -204,8 +207,9 @@ impl Registrar {
         self.heartbeat(&directories).await
     }
 
-    /// Asks for leaders where only this broker can lead. Apache Kafka's controllers elect nobody by themselves when a
-    /// directory, or a log whose files were deleted, returns to a broker that was there all the time.
+    /// Asks for leaders where only this broker can lead. Apache Kafka's controllers elect nobody by
+    /// themselves when a directory, or a log whose files were deleted, returns to a broker that was there all
+    /// the time.
     async fn fill_vacancies(&mut self) -> Result<(), AskError> {
         let metadata = self.metadata.borrow().clone();
         if metadata.offset < metadata.committed {
@@ -294,8 +298,8 @@ impl Registrar {
             .with_previous_broker_epoch(self.config.previous_epoch.map_or(-1, |epoch| epoch.0))
     }
 
-    /// Reports where the broker is. It asks to be fenced while it lags behind, and while none of its directories
-    /// takes records.
+    /// Reports where the broker is. It asks to be fenced while it lags behind, and while none of its
+    /// directories takes records.
     async fn heartbeat(&mut self, directories: &Directories) -> Result<(), AskError> {
         let state = self.state();
         let (offset, caught_up) = {

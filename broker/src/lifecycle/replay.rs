@@ -1,4 +1,5 @@
-//! The metadata log as a broker has it: only in memory, so that no full disk keeps it from hearing of a deletion.
+//! The metadata log as a broker has it: only in memory, so that no full disk keeps it from hearing of a
+//! deletion.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use wire::records::schema::SchemaError;
 /// Metadata records are small, and written by controllers: no batch of them inflates to more.
 const INFLATED_BYTES_MAX: usize = 64 << 20;
 
-/// Why fetched metadata cannot be used. The log is fetched anew, from another controller if there is one.
+/// Why fetched metadata cannot be used. The log is fetched again, from another controller if there is one.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReplayError {
     #[error("the controller sent a damaged batch: {0}")]
@@ -101,7 +102,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Begins anew from a snapshot, which holds all up to `at`.
+    /// Begins again from a snapshot, which holds all up to `at`.
     pub(super) fn load(&mut self, snapshot: Bytes, at: Position) -> Result<(), ReplayError> {
         let mut loaded = Self::default();
         for batch in Batches::new(snapshot) {

@@ -1,4 +1,4 @@
-//! A broker's standing with the controller.
+//! A broker's registration state.
 
 /// Where a broker stands. [`State::transition`] is the only way from one to another:
 ///
@@ -12,10 +12,11 @@
 /// `Released`, the controller's leave to shut down, ends `Leaving`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum State {
-    /// The controller does not know this life of the broker yet.
+    /// This incarnation is not registered yet.
     #[default]
     Registering,
-    /// Registered, but no partition is led from here: the metadata is being caught up on, or heartbeats were late.
+    /// Registered, but no partition is led from here: the metadata is being caught up on, or heartbeats were
+    /// late.
     Fenced,
     /// Leads and follows partitions.
     Serving,
@@ -25,7 +26,7 @@ pub enum State {
     Left,
 }
 
-/// What changes a broker's standing.
+/// An event that changes a broker's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The controller has taken the registration.

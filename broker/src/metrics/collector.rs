@@ -1,4 +1,4 @@
-//! What is read off the broker's parts at each scrape, rather than counted as it happens.
+//! Metrics that are computed at each scrape.
 
 use std::fmt;
 use std::sync::Arc;

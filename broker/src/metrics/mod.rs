@@ -1,4 +1,4 @@
-//! What operators watch, by HTTP: `/metrics` for Prometheus and `/health` for probes.
+//! HTTP endpoints: `/metrics` for Prometheus and `/health` for probes.
 
 mod collector;
 mod damage;

@@ -22,10 +22,10 @@ use crate::controller::{
 use crate::lifecycle::AdvertisedListener;
 use crate::server::{Admission, Listener, Server, ServerMetrics, Service as _};
 
-/// Why a controller does not know who founds its quorum.
+/// A failure to determine the initial voters.
 #[derive(Debug, thiserror::Error)]
 pub enum FoundersError {
-    /// Nothing says who founds the quorum. If each controller founded its own, there would be several clusters.
+    /// No initial voters are set. If each controller bootstrapped alone, there would be several clusters.
     #[error(
         "controller.quorum.voters is not set, and {} does not say who founds the quorum: run `plimsoll format \
          --ignore-formatted` with --standalone, --initial-controllers or --no-initial-controllers",
@@ -43,7 +43,7 @@ pub enum FoundersError {
         folder.display()
     )]
     Kafkas {
-        /// The folder of the log.
+        /// The directory of the log.
         folder: PathBuf,
     },
     /// The metadata directory has no `meta.properties`.
@@ -58,12 +58,12 @@ pub enum FoundersError {
         /// The cluster of the node's other directories.
         cluster_id: String,
     },
-    /// What `format` recorded of the quorum cannot be read.
+    /// The initial voters recorded by `format` cannot be read.
     #[error("cannot read the initial voters in {}: {source}", folder.display())]
     Unreadable {
-        /// The folder.
+        /// The directory.
         folder: PathBuf,
-        /// What went wrong.
+        /// The underlying error.
         source: std::io::Error,
     },
 }
@@ -189,7 +189,7 @@ fn rebuild_identity(config: &BrokerConfig, cluster_id: &str) -> Option<MetaPrope
     Some(identity)
 }
 
-/// Writes the directory's identity anew when someone deletes it: the next start needs it.
+/// Writes the directory's identity again when someone deletes it: the next start needs it.
 async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
     const INTERVAL: Duration = Duration::from_secs(1);
     loop {
@@ -218,7 +218,7 @@ fn start_options(config: &BrokerConfig) -> Result<StartOptions, FoundersError> {
     Ok(options)
 }
 
-/// Who founds the quorum: those that the directory was formatted with, or those that are configured.
+/// The initial voters, from `format` or from the configuration.
 fn founders(
     config: &BrokerConfig,
     node: &NodeConfig,

@@ -35,7 +35,7 @@ use metrics::ServedMetrics;
 pub(crate) use settings::{log_dirs, metadata_dir};
 pub(crate) use settings_watch::not_a_directory;
 
-/// How long a controlled shutdown waits for the controller to move the leaders.
+/// The timeout of a controlled shutdown.
 const HANDOVER_MAX: Duration = Duration::from_secs(30);
 
 /// Why a node did not start.
@@ -67,9 +67,9 @@ pub enum StartError {
     /// The controller's log has no place.
     #[error("cannot make {}: {source}", folder.display())]
     Folder {
-        /// The folder.
+        /// The directory.
         folder: PathBuf,
-        /// What went wrong.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// The address for `/metrics` cannot be listened on.
@@ -77,10 +77,10 @@ pub enum StartError {
     Metrics {
         /// `metrics.listener`.
         address: String,
-        /// What went wrong.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// Who founds the quorum is not known.
+    /// The initial voters cannot be determined.
     #[error(transparent)]
     Founders(#[from] FoundersError),
     /// The controller's log cannot be used.
@@ -180,7 +180,7 @@ impl Node {
     }
 }
 
-/// What a broker is started with.
+/// The inputs for starting a broker.
 struct Parts {
     config: BrokerConfig,
     node: NodeConfig,

@@ -1,4 +1,4 @@
-//! What each part of a node is told of the configuration.
+//! Derives each component's settings from the configuration.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -44,7 +44,7 @@ fn is_cordoned(config: &BrokerConfig, path: &Path) -> bool {
     config.cordoned_log_dirs.iter().any(|cordoned| cordoned == ALL || Path::new(cordoned) == path)
 }
 
-/// What of a value of `cordoned.log.dirs` is none of this broker's directories.
+/// The first entry of a `cordoned.log.dirs` value that is not one of this broker's directories.
 pub(crate) fn not_a_directory<'a>(config: &BrokerConfig, cordoned: &'a str) -> Option<&'a str> {
     let directories = super::settings::log_dirs(config);
     let is_known =

@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use super::Node;
 
-/// How often it is looked whether others can do without the node.
+/// The interval between checks whether the node can stop.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// How many partitions a message names.
+/// The number of partitions listed in a message.
 const NAMED: usize = 5;
 
 impl Node {
-    /// Returns as soon as stopping takes no partition below `min.insync.replicas` that could be spared that, at the latest
-    /// after `controlled.shutdown.wait.ms`.
+    /// Returns as soon as stopping takes no partition below `min.insync.replicas` that could be spared that,
+    /// at the latest after `controlled.shutdown.wait.ms`.
     pub async fn until_dispensable(&self) {
         let Some(broker) = &self.broker else { return };
         let (since, mut told) = (Instant::now(), None);

@@ -18,7 +18,7 @@ use super::partition::Partition;
 use super::role::Following;
 use super::throttle::Throttle;
 
-/// How soon a partition that is held back looks again whether it still is.
+/// The interval at which a throttled partition checks its quota again.
 const RATE_CHECK: Duration = Duration::from_secs(1);
 /// A leader that has not said by then where its log begins is asked again later.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ type Position = (Offset, Offset, LeaderEpoch);
 pub(super) struct Copy {
     pub(super) partition: Arc<Partition>,
     following: Following,
-    /// What the leader was last asked for.
+    /// The position in the last fetch request.
     named: Option<Position>,
     /// It does not have all that is committed.
     lags: bool,
@@ -65,8 +65,8 @@ impl Copy {
         self.named != Some(self.position())
     }
 
-    /// Until when the partition has to wait, where copying it is held back. One that has caught up never waits: its
-    /// producers would.
+    /// Until when the partition has to wait, where copying it is held back. One that has caught up never
+    /// waits: its producers would.
     pub(super) fn held_back(&self, throttle: &Throttle, now: Instant) -> Option<Instant> {
         let is_held_back = self.lags && self.partition.throttled().as_follower();
         // The rate may change meanwhile.
@@ -74,7 +74,7 @@ impl Copy {
         until.filter(|_| is_held_back)
     }
 
-    /// What comes next in the log.
+    /// The next fetch of this partition.
     pub(super) fn wanted(&mut self, bytes_max: i32) -> FetchPartition {
         let position @ (start, end, epoch) = self.position();
         self.named = Some(position);
@@ -132,7 +132,7 @@ impl Copy {
         done.is_ok()
     }
 
-    /// Where the leader's log begins: an answer with an error does not say.
+    /// Where the leader's log begins: a response with an error does not say.
     async fn leader_start(&self, leader: &Client) -> Option<Offset> {
         const EARLIEST: i64 = -2;
         let name = self.partition.name();

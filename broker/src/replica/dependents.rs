@@ -8,8 +8,8 @@ use wire::ids::TopicPartition;
 use super::manager::ReplicaManager;
 
 impl ReplicaManager {
-    /// The partitions that would have fewer than `min.insync.replicas` in sync without this broker, and more once replicas
-    /// have come that are on their way. When no other broker is there, nobody is waited for.
+    /// The partitions that would have fewer than `min.insync.replicas` in sync without this broker, and more
+    /// once replicas have come that are on their way. When no other broker is there, nobody is waited for.
     #[must_use]
     pub fn dependents(&self) -> Vec<TopicPartition> {
         let (me, image) = (self.node_id(), Arc::clone(&self.metadata.borrow().image));

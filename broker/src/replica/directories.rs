@@ -1,5 +1,5 @@
-//! Tells the controller which log directory each replica is in (AssignReplicasToDirs, KIP-858): it must know whom a
-//! full or lost directory takes with it.
+//! Tells the controller which log directory each replica is in (AssignReplicasToDirs, KIP-858): it must know
+//! whom a full or lost directory takes with it.
 
 use std::collections::HashMap;
 use std::sync::Arc;

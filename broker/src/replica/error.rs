@@ -64,7 +64,8 @@ impl ReplicaError {
         matches!(self, Self::Directory(_) | Self::Log(PartitionError::Unavailable(_)))
     }
 
-    /// What a client is told: on a full disk also by whom and what to do, as its user is the one who can free space.
+    /// The message for a client. For a full disk it names the broker and the remedy, because the client's
+    /// user can free space.
     #[must_use]
     pub fn explain(&self, me: BrokerId) -> String {
         match self {

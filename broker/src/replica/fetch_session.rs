@@ -1,4 +1,5 @@
-//! What a leader knows of this follower's wishes (KIP-227): each request names only the partitions that have changed.
+//! The follower's side of a fetch session (KIP-227): each request names only the partitions that have
+//! changed.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -43,7 +44,7 @@ impl FetchSession {
         self.told.contains_key(&key)
     }
 
-    /// Begins anew: what the leader knows is uncertain. The next request ends the last session there.
+    /// Begins again: what the leader knows is uncertain. The next request ends the last session there.
     pub(super) fn restart(&mut self) {
         *self = Self { id: self.id, ..Self::default() };
     }
@@ -90,8 +91,8 @@ impl FetchSession {
             .with_forgotten_topics_data(forgotten.into_values().collect())
     }
 
-    /// Takes in the id that an answer has. A leader that has no room for a session answers 0, and is told everything each
-    /// time.
+    /// Takes in the id that a response has. A leader that has no room for a session answers 0, and is told
+    /// everything each time.
     pub(super) fn answered(&mut self, id: i32) {
         match id {
             0 => self.restart(),

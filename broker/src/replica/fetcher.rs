@@ -22,7 +22,7 @@ use super::role::Following;
 use super::throttle::Throttles;
 use crate::lifecycle::{Metadata, Standing};
 
-/// How replicas are fetched.
+/// The replica fetcher settings.
 #[derive(Clone, Debug)]
 pub struct FetcherConfig {
     /// `inter.broker.listener.name`.
@@ -39,14 +39,14 @@ pub struct FetcherConfig {
 
 /// A leader that takes this much longer than the wait it was granted is taken for lost.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// How long leaders may hold back answers while partitions come and go: a new one waits for no longer than that.
+/// The fetch wait while partitions are being added, which bounds the delay of a new one.
 const BUSY_WAIT: Duration = Duration::from_millis(20);
 /// Partitions come and go together: after one, others are expected for so long.
 const BUSY: Duration = Duration::from_secs(1);
-/// The first pause after an error; each further one is twice as long, up to `replica.fetch.backoff.ms`. Most of the time
-/// the leader has only not heard yet that it leads.
+/// The first backoff after an error. It doubles up to `replica.fetch.backoff.ms`. Usually the leader has just
+/// not applied its new role yet.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// How often the partitions are looked through for those that follow this leader no longer.
+/// The interval at which partitions that no longer follow this leader are removed.
 const SWEEP: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
@@ -121,7 +121,8 @@ struct Fetcher {
     busy_until: Instant,
     swept: Instant,
     client: Option<Arc<Client>>,
-    /// Appends that wait for a blocked disk. Their partitions are left out of the session until they complete.
+    /// Appends that wait for a blocked disk. Their partitions are left out of the session until they
+    /// complete.
     blocked: JoinSet<(Copy, bool)>,
 }
 
@@ -151,7 +152,7 @@ impl Fetcher {
         }
     }
 
-    /// How long to wait after so many failures in a row.
+    /// The backoff after this many consecutive failures.
     fn pause(&self, failures: u32) -> Duration {
         PAUSE_MIN.saturating_mul(1 << failures.min(16)).min(self.config.backoff)
     }
@@ -172,7 +173,7 @@ impl Fetcher {
         }
     }
 
-    /// Lets go of the partitions that have another leader now, or none.
+    /// Releases the partitions that have another leader now, or none.
     fn sweep(&mut self) {
         let session = &mut self.session;
         self.copies.retain(|key, copy| {
@@ -185,7 +186,7 @@ impl Fetcher {
         self.swept = Instant::now();
     }
 
-    /// Goes on with the partitions that have rested.
+    /// Resumes the partitions whose backoff has ended.
     fn resume(&mut self, now: Instant) {
         while self.resting.first().is_some_and(|(until, _)| *until <= now)
             && let Some((_, key)) = self.resting.pop_first()
@@ -230,8 +231,8 @@ impl Fetcher {
         let wait = if is_busy { BUSY_WAIT } else { self.config.wait_max };
         let wait = rested.map_or(wait, |until| wait.min(until.saturating_duration_since(now)));
         let request = self.request(wait);
-        // The leader may hold its answer back for long. A partition that is new here cannot wait for that, as its producers
-        // wait for this replica: it gets a new connection, and so a new request, at once.
+        // The leader may hold its response back for long. A partition that is new here cannot wait for that,
+        // as its producers wait for this replica: it gets a new connection, and so a new request, at once.
         let response = tokio::select! {
             biased;
             answer = tokio::time::timeout(wait + ANSWER_MAX, client.call(request)) => {
@@ -270,7 +271,7 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Tells the leader of all partitions, but for those that rest.
+    /// Starts a new session with all partitions that are not backing off.
     fn begin_session(&mut self) {
         self.session.restart();
         let resting: HashSet<Key> = self.resting.iter().map(|(_, key)| *key).collect();

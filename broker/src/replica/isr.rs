@@ -6,8 +6,8 @@ use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 /// An ISR that the leader asks the controller for (AlterPartition).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IsrChange {
-    /// The replicas wanted in sync, each with the epoch that it fetched in: one that has restarted since may have
-    /// lost records, and the controller refuses it (KIP-903).
+    /// The replicas wanted in sync, each with the epoch that it fetched in: one that has restarted since may
+    /// have lost records, and the controller refuses it (KIP-903).
     pub(crate) isr: Vec<(BrokerId, BrokerEpoch)>,
     /// The asking leader's epoch.
     pub(crate) leader_epoch: LeaderEpoch,

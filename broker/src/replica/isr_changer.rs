@@ -41,14 +41,14 @@ pub(super) async fn run(
         let epoch = standing.borrow().epoch.map_or(-1, |epoch| epoch.0);
         match ask(me, epoch, &controllers, &batch).await {
             Ok(mut answers) => {
-                // A partition's newest proposal comes last, and so does its answer.
+                // A partition's newest proposal comes last, and so does its response.
                 for proposal in batch.drain(..).rev() {
                     let id = proposal.partition.id();
                     settle(&proposal, answers.remove(&(id.topic_id.0, id.topic_partition.partition)));
                 }
             }
-            // It may have been done all the same: who has joined must hold what is committed, so the leader goes on as if
-            // until it knows.
+            // It may have been done all the same: who has joined must hold what is committed, so the leader
+            // continues as if until it knows.
             Err(error) => {
                 tracing::debug!(%error, partitions = batch.len(), "AlterPartition failed; retrying");
                 tokio::time::sleep(BACKOFF).await;
@@ -128,7 +128,8 @@ pub(super) fn response_event(change: &IsrChange, response: Option<&Answer>, now:
             let isr = response.isr.iter().map(|replica| BrokerId(replica.0)).collect();
             Some(Event::IsrChanged { isr, partition_epoch: response.partition_epoch })
         }
-        // The partition has changed since, maybe by this very proposal, whose answer was lost: the metadata will tell.
+        // The partition has changed since, maybe by this very proposal, whose response was lost: the metadata
+        // will tell.
         Some((_, Some(InvalidUpdateVersion | FencedLeaderEpoch | NewLeaderElected))) => None,
         _ => Some(Event::IsrRefused { partition_epoch: change.partition_epoch, now }),
     }

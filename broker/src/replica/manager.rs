@@ -30,7 +30,7 @@ use super::role::{Assignment, Event};
 use super::throttle::Throttles;
 use crate::lifecycle::{Lifecycle, Metadata};
 
-/// How replicas are kept.
+/// The replica settings.
 #[derive(Clone, Debug)]
 pub struct ReplicaConfig {
     /// `node.id`.
@@ -44,7 +44,7 @@ pub struct ReplicaConfig {
     pub rack_aware: bool,
     /// `replica.lag.time.max.ms`.
     pub lag_max: Duration,
-    /// How followers fetch.
+    /// The fetcher settings.
     pub fetcher: FetcherConfig,
 }
 
@@ -55,7 +55,7 @@ pub struct ReplicaManager {
     logs: Arc<LogManager>,
     pub(super) metadata: watch::Receiver<Metadata>,
     partitions: RwLock<HashMap<TopicName, HashMap<i32, Arc<Partition>>>>,
-    /// The partitions that are being settled, and whether they must be once more.
+    /// The partitions being reconciled, and whether each needs another pass.
     settling: Mutex<HashMap<TopicPartition, bool>>,
     settled: watch::Sender<usize>,
     proposals: mpsc::UnboundedSender<Proposal>,
@@ -149,7 +149,8 @@ impl ReplicaManager {
         } else {
             metadata.image.topic_by_id(TopicId(topic_id)).ok_or(ReplicaError::UnknownTopicId)?
         };
-        // A deleted topic of the same name may still have its replica here, and what it took now would go with it.
+        // A deleted topic of the same name may still have its replica here, and what it took now would go
+        // with it.
         let found = self.get(topic.name.as_str(), partition);
         found.filter(|found| found.id().topic_id == topic.id).ok_or(ReplicaError::UnknownPartition)
     }
@@ -159,7 +160,7 @@ impl ReplicaManager {
         partitions.get(topic)?.get(&partition).cloned()
     }
 
-    /// How much may be copied of the replicas that are held back.
+    /// The replication quotas.
     pub(crate) fn throttles(&self) -> &Throttles {
         &self.throttles
     }
@@ -248,7 +249,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Who leads a partition, if that is another broker.
+    /// A partition's leader, if that is another broker.
     #[must_use]
     pub fn leader_elsewhere(
         &self,
@@ -319,7 +320,7 @@ pub(super) fn assignment(wanted: &PartitionImage, min_isr: usize) -> Assignment 
     }
 }
 
-/// What the metadata says of a partition whose topic is given by its id, or by its name where that is nil.
+/// Looks up a partition by topic id, or by topic name if the id is nil.
 fn described<'a>(
     image: &'a MetadataImage,
     topic: &str,

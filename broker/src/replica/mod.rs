@@ -1,5 +1,5 @@
-//! The partitions on this broker: who leads, who follows, what is committed, and what becomes of them when a log
-//! directory fills.
+//! The partitions on this broker: who leads, who follows, what is committed, and what becomes of them when a
+//! log directory fills.
 
 mod copy;
 mod dependents;

@@ -1,4 +1,4 @@
-//! What has changed in the partitions that a follower fetches: its next fetch looks at these, and at no others.
+//! Tracks the changed partitions of a follower's session, so that its next fetch reads only those.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,7 +22,7 @@ pub(crate) struct Subscription {
     is_told: AtomicBool,
 }
 
-/// What a follower hears of at once, rather than with the next records.
+/// Whether a change completes a waiting fetch or is sent with the next records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Urgency {
     /// There are records for it, or another leader.
@@ -37,8 +37,8 @@ impl News {
         Arc::new(Subscription { news: Arc::clone(self), place, is_told: AtomicBool::new(false) })
     }
 
-    /// The partitions that have changed since the last call. Look at them after this call, not before, or a change can be
-    /// missed.
+    /// The partitions that have changed since the last call. Look at them after this call, not before, or a
+    /// change can be missed.
     pub(crate) fn take(&self) -> Vec<u64> {
         let changed = std::mem::take(&mut *self.changed());
         let place = |subscription: Arc<Subscription>| {
@@ -58,7 +58,7 @@ impl News {
     }
 }
 
-/// Whoever fetches one partition.
+/// The follower sessions that fetch one partition.
 #[derive(Debug, Default)]
 pub(crate) struct Subscribers(Mutex<Vec<Arc<Subscription>>>);
 

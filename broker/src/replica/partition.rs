@@ -17,7 +17,7 @@ use super::role::{Assignment, Event, Following, Leadership, Role};
 use super::throttle::Throttled;
 use super::waiting_room::{Awaited, Reached, WaitingRoom};
 
-/// How many replicas must hold a batch before its producer is answered.
+/// The replicas that must have a batch before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
     /// The leader.
@@ -35,7 +35,7 @@ pub struct Partition {
     id: TopicIdPartition,
     me: BrokerId,
     log: PartitionLog,
-    /// The settings in force, once they are the topic's.
+    /// The settings in effect, once they are the topic's.
     configured: Mutex<Option<LogConfig>>,
     role: Mutex<Role>,
     room: Arc<WaitingRoom>,
@@ -44,8 +44,8 @@ pub struct Partition {
     throttled: Throttled,
     /// Locked by the task that repairs the log.
     pub(super) repairing: Arc<tokio::sync::Mutex<()>>,
-    /// Held for reading while a leader's append is on its way: another role begins only when all have arrived, so
-    /// that nothing of an old epoch lands behind the records of a new one.
+    /// Held for reading while a leader's append is on its way: another role begins only when all have
+    /// arrived, so that nothing of an old epoch lands behind the records of a new one.
     appends: Arc<RwLock<()>>,
     proposals: mpsc::UnboundedSender<Proposal>,
 }
@@ -91,7 +91,7 @@ impl Partition {
         &self.log
     }
 
-    /// Whom this replica follows, if anyone.
+    /// The leader that this replica follows, if any.
     #[must_use]
     pub(crate) fn following(&self) -> Option<Following> {
         if let Role::Follower(following) = &*self.role() { Some(*following) } else { None }
@@ -119,7 +119,8 @@ impl Partition {
         self.role().leadership().map(look)
     }
 
-    /// Whether this replica knows of all that earlier leaders have committed: a new one learns it from its followers.
+    /// Whether this replica knows of all that earlier leaders have committed: a new one learns it from its
+    /// followers.
     pub(crate) fn knows_committed(&self) -> bool {
         self.leading(Leadership::knows_committed).unwrap_or_default()
     }
@@ -183,7 +184,7 @@ impl Partition {
         outcome.role_changed
     }
 
-    /// How far the log has come.
+    /// The log's current offsets.
     pub(crate) fn reached(&self) -> Reached {
         Reached {
             end: self.log.end_offset(),
@@ -220,8 +221,8 @@ impl Partition {
         self.queue(batches, origin, acks).await?.await
     }
 
-    /// The same, but returns once the batches have their place in the log: what is appended from then on comes behind
-    /// them. They arrive also when nobody waits for the result that follows.
+    /// The same, but returns once the batches have their place in the log: what is appended from then on
+    /// comes behind them. They arrive also when nobody waits for the result that follows.
     ///
     /// # Errors
     /// When this replica does not lead, or its directory takes no appends. The other errors follow.
@@ -234,8 +235,8 @@ impl Partition {
         self.queue_in(None, batches.into(), origin, acks).await
     }
 
-    /// As [`append`](Self::append), for one who may write in this epoch only: a coordinator, whose state is that of the
-    /// log it has read.
+    /// As [`append`](Self::append), for one who may write in this epoch only: a coordinator, whose state is
+    /// that of the log it has read.
     ///
     /// # Errors
     /// As [`append`](Self::append), and when the epoch is over.
@@ -367,7 +368,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Moves the log's start, at most to the high watermark, and has the followers move theirs. Returns where it is now.
+    /// Moves the log's start, at most to the high watermark, and has the followers move theirs. Returns where
+    /// it is now.
     pub(crate) async fn set_start_offset(&self, offset: Offset) -> Result<Offset, PartitionError> {
         let start = self.log.set_start_offset(offset).await?;
         self.subscribers.tell(Urgency::Later);
@@ -397,7 +399,7 @@ impl Partition {
         Ok(())
     }
 
-    /// The leader no longer has, or never had, what comes next here: goes on from where it begins.
+    /// The leader no longer has, or never had, what comes next here: continues from where it begins.
     pub(super) async fn out_of_range(
         &self,
         from: Following,

@@ -1,11 +1,11 @@
-//! What a leader knows of a follower.
+//! A leader's state for one follower.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 use wire::ids::{BrokerEpoch, BrokerId, Offset};
 
-/// How far a follower has come.
+/// A follower's replication progress.
 #[derive(Clone, Debug)]
 pub(super) struct Progress {
     pub(super) replica: BrokerId,

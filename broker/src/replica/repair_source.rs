@@ -1,4 +1,5 @@
-//! Reads from another replica, leader or not, with the Fetch request that Kafka provides for verifying replicas.
+//! Reads from another replica, leader or not, with the Fetch request that Kafka provides for verifying
+//! replicas.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What this broker's replica of a partition is to the cluster, apart from all I/O.
+//! The state machine of a replica's role, without I/O.
 
 use std::time::Duration;
 
@@ -9,9 +9,10 @@ use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use super::isr::{Isr, IsrChange};
 use super::progress::Progress;
 
-/// How long a refused change of the ISR is not asked for again.
+/// The backoff after a rejected ISR change.
 const ISR_RETRY: Duration = Duration::from_millis(500);
-/// What AlterPartition says of a replica whose epoch need not be checked: the leader, or one that stays in sync.
+/// The broker epoch in AlterPartition for a replica that needs no check: the leader, or one that stays in the
+/// ISR.
 const UNKNOWN_EPOCH: BrokerEpoch = BrokerEpoch(-1);
 
 /// A partition as the metadata image has it, seen from one broker.
@@ -44,8 +45,8 @@ pub(crate) struct Assignment {
 /// | `Ticked`                   | –                  | –                | the ISR shrinks                                |
 /// | `IsrChanged`, `IsrRefused` | –                  | –                | the proposal ends                              |
 ///
-/// An assignment of an older epoch changes nothing. A replica in a directory that is full or offline is assigned
-/// nothing until the directory is back.
+/// An assignment of an older epoch changes nothing. A replica in a directory that is full or offline is
+/// assigned nothing until the directory is back.
 #[derive(Debug, Default)]
 pub(crate) enum Role {
     /// There is no leader.
@@ -59,7 +60,7 @@ pub(crate) enum Role {
     Leader(Leadership),
 }
 
-/// Whom a follower follows.
+/// A follower's leader and its epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Following {
     /// The broker to fetch from.
@@ -68,7 +69,7 @@ pub(crate) struct Following {
     pub(crate) epoch: LeaderEpoch,
 }
 
-/// What a leader knows.
+/// A leader's state.
 #[derive(Debug)]
 pub(crate) struct Leadership {
     me: BrokerId,
@@ -81,7 +82,7 @@ pub(crate) struct Leadership {
     followers: Vec<Progress>,
 }
 
-/// What happens to a replica.
+/// An input of the state machine.
 #[derive(Debug)]
 pub(crate) enum Event {
     /// The image has the partition so.
@@ -146,7 +147,7 @@ pub(crate) enum Event {
     },
 }
 
-/// What follows from an event.
+/// The effects of an event.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
     /// The high watermark has moved here.
@@ -171,7 +172,7 @@ impl Role {
         }
     }
 
-    /// What the leader knows, if this replica leads.
+    /// The leader's state, if this replica leads.
     pub(crate) fn leadership(&self) -> Option<&Leadership> {
         if let Self::Leader(leader) = self { Some(leader) } else { None }
     }
@@ -273,7 +274,7 @@ impl Leadership {
     fn transition(&mut self, event: Event) -> Outcome {
         let propose = match event {
             Event::Appended { end, now } => {
-                // Who had everything until now is not late, however long ago it last asked for this partition.
+                // A follower that was caught up until now is not lagging, however old its last fetch is.
                 let had_all = self.followers.iter_mut().filter(|f| f.end == Some(self.end));
                 had_all.for_each(|follower| follower.caught_up = now);
                 self.end = self.end.max(end);
@@ -281,7 +282,7 @@ impl Leadership {
             }
             Event::Fetched { replica, broker_epoch, from, start, eligible, now } => {
                 let follower = self.followers.iter_mut().find(|f| f.replica == replica);
-                // What an earlier life of the follower asked for says nothing of what it has now.
+                // A fetch from an earlier broker epoch says nothing about the follower's current log.
                 if follower.as_ref().is_some_and(|f| broker_epoch < f.broker_epoch) {
                     return Outcome::default();
                 }

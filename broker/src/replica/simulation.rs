@@ -1,9 +1,11 @@
 //! The real controller decisions and the real replica state machine, with simulated logs and network.
 //!
-//! Messages are late, lost and reordered. Brokers crash and are cut off. Disks fill, stall, lose unsynced records and are
-//! wiped. An operator reassigns the partition and changes configs. No acknowledged record may be lost.
+//! Messages are late, lost and reordered. Brokers crash and are cut off. Disks fill, stall, lose unsynced
+//! records and are wiped. An operator reassigns the partition and changes configs. No acknowledged record may
+//! be lost.
 //!
-//! A failing seed is run alone, with a trace, by `SEED=n cargo nextest run -p broker --lib brokers_keep_what`.
+//! A failing seed is run alone, with a trace, by `SEED=n cargo nextest run -p broker --lib
+//! brokers_keep_what`.
 
 mod broker;
 mod controller;
@@ -142,7 +144,8 @@ impl World {
         }
     }
 
-    /// Lets every reachable broker do its periodic work once, so that the cluster makes progress between faults.
+    /// Lets every reachable broker do its periodic work once, so that the cluster makes progress between
+    /// faults.
     fn round(&mut self) {
         for id in 1..=BROKERS {
             if self.is_reachable(id) {

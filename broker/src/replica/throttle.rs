@@ -1,4 +1,5 @@
-//! Copying that is held back, so that replicas on the move leave the disks and the network to clients (KIP-73).
+//! Copying that is held back, so that replicas on the move leave the disks and the network to clients
+//! (KIP-73).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -30,7 +31,7 @@ pub(crate) struct Throttle(Mutex<Flow>);
 #[derive(Debug, Default)]
 struct Flow {
     bytes_per_s: Option<u64>,
-    /// What has passed by now is made up for by then.
+    /// The time at which the bytes sent so far are within the quota.
     open_at: Option<Instant>,
 }
 

@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 use wire::ids::Offset;
 
-/// How many may wait at one partition. One more, and the longest waiting is woken early: it answers with what
-/// there is, or waits anew.
+/// The maximum number of watchers per partition. Beyond it the oldest is woken early, and responds or waits
+/// again.
 const SEATS: usize = 4096;
 
-/// What a request waits for.
+/// The condition that a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Awaited {
     /// The log ends beyond this offset.
@@ -22,7 +22,7 @@ pub(crate) enum Awaited {
     LastStable(Offset),
 }
 
-/// How far a partition has come.
+/// A snapshot of a partition's offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reached {
     /// Where the log ends.
@@ -54,14 +54,14 @@ pub(crate) struct WaitingRoom {
 
 #[derive(Debug, Default)]
 struct Waiting {
-    /// By the number of the seat, so that the longest waiting come first.
+    /// By watcher id, so that the oldest comes first.
     seats: BTreeMap<u64, (Awaited, Arc<Notify>)>,
     next_seat: u64,
 }
 
 impl WaitingRoom {
-    /// Has `bell` rung once `awaited` comes true. The caller looks at the partition after this call, not
-    /// before, or it may miss the moment.
+    /// Notifies `bell` once `awaited` is true. The caller must check the partition after this call, or it may
+    /// miss the change.
     pub(crate) fn enter(self: &Arc<Self>, awaited: Awaited, bell: &Arc<Notify>) -> Seat {
         let number = self.change(|waiting| {
             if waiting.seats.len() >= SEATS

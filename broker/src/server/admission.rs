@@ -1,4 +1,4 @@
-//! Who may connect, and how much may be asked at once.
+//! Limits on connections and on the memory of in-flight requests.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-/// What connections may ask of a node, all its listeners together.
+/// The limits of a node, over all its listeners.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// `socket.request.max.bytes`: a longer frame closes the connection.
     pub request_bytes_max: usize,
-    /// `queued.max.request.bytes`: what has arrived of requests that are not yet answered, of all connections together.
+    /// `queued.max.request.bytes`: what has arrived of requests that are not yet answered, of all connections
+    /// together.
     pub queued_bytes_max: usize,
     /// `max.connections`.
     pub connections_max: usize,
@@ -43,7 +44,7 @@ pub struct Admission {
     queued_bytes: AtomicUsize,
     /// Rung when the queued bytes are no longer too many.
     has_room: Notify,
-    /// Held by the one request that may go on arriving although they are.
+    /// Held by the one request that may continue arriving although they are.
     exception: Arc<Semaphore>,
 }
 
@@ -54,7 +55,7 @@ pub(super) struct Place {
     ip: IpAddr,
 }
 
-/// What has arrived of a request; forgotten when dropped.
+/// The bytes received of one request; released on drop.
 #[derive(Debug)]
 pub(super) struct RequestMemory {
     admission: Arc<Admission>,
@@ -110,11 +111,12 @@ impl Admission {
 }
 
 impl RequestMemory {
-    /// Waits until more of the request may arrive. One always may: requests that have begun would else wait for each other.
+    /// Waits until more of the request may arrive. One always may: requests that have begun would else wait
+    /// for each other.
     pub(super) async fn room(&mut self) {
         let admission = &self.admission;
         while self.exception.is_none() {
-            // Made before the look, so that it hears of what changes in between.
+            // Register before checking, so that a concurrent release is not missed.
             let has_room = admission.has_room.notified();
             if admission.queued_bytes() < admission.limits.queued_bytes_max {
                 return;

@@ -25,11 +25,11 @@ use super::service::{Api, Frame, Principal, Reply, RequestContext, Service};
 
 /// Answers that may wait for those before them: of a producer that pipelines, mostly.
 const IN_FLIGHT_MAX: usize = 64;
-/// A frame that has begun arrives at this pace at least, after a first grace: what is there of it takes memory that
-/// others wait for.
+/// A frame that has begun arrives at this pace at least, after a first grace: what is there of it takes
+/// memory that others wait for.
 const PACE_BYTES_PER_S: u64 = 64 << 10;
 const GRACE: Duration = Duration::from_secs(30);
-/// How long a node that stops waits for the answers to what has begun.
+/// The time that a stopping node waits for in-flight responses.
 const FAREWELL_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
@@ -50,7 +50,7 @@ enum ConnectionError {
     Send(#[from] SendError),
 }
 
-/// Who is at the other end.
+/// The remote end of a connection.
 pub(super) struct Peer {
     pub(super) address: SocketAddr,
     pub(super) listener: Arc<str>,
@@ -66,8 +66,8 @@ struct Begun {
     _memory: RequestMemory,
 }
 
-/// Serves one connection until its peer leaves or breaks the protocol, or until `stop`: then what has begun is
-/// still answered.
+/// Serves one connection until its peer leaves or breaks the protocol, or until `stop`: then what has begun
+/// is still answered.
 pub(super) async fn serve<S: Service>(
     mut stream: TcpStream,
     peer: Peer,
@@ -80,7 +80,7 @@ pub(super) async fn serve<S: Service>(
     let (reader, writer) = stream.split();
     let (begun, to_answer) = mpsc::channel(IN_FLIGHT_MAX);
     let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
-    // Both halves run in this one task: nothing is woken across threads for an answer that is ready.
+    // Both halves run in this one task: nothing is woken across threads for a response that is ready.
     let both = async {
         tokio::try_join!(
             read_requests(frames, &peer, &server, begun, &stop),
@@ -141,8 +141,8 @@ async fn read_requests<S: Service>(
     }
 }
 
-/// Reads a frame whose length is known. A short one, which came with its length, needs no room: so members keep their
-/// groups and consumers read on while producers wait.
+/// Reads a frame whose length is known. A short one, which came with its length, needs no room: so members
+/// keep their groups and consumers read on while producers wait.
 async fn read_body(
     frames: &mut FrameReader<impl AsyncRead + Unpin>,
     length: usize,
@@ -209,7 +209,7 @@ async fn write_responses<S>(
             Reply::None => Frame::Whole(Bytes::new()),
             Reply::Disconnect(reason) => return Err(ConnectionError::Unanswered(reason)),
         };
-        // Who takes no answers is as silent as who asks nothing.
+        // Apply the idle timeout to clients that stop reading.
         let pace = Duration::from_secs(frame.size_bytes() as u64 / PACE_BYTES_PER_S);
         let patience = server.admission.limits().idle_max.saturating_add(pace);
         let sent_bytes =

@@ -22,12 +22,13 @@ pub struct ListenerError {
     source: io::Error,
 }
 
-/// What the system is told of a listener's connections.
+/// The socket options of a listener.
 #[derive(Clone, Copy, Debug)]
 pub struct SocketOptions {
     /// `socket.listen.backlog.size`.
     pub backlog: u32,
-    /// `socket.receive.buffer.bytes`; without one, the system makes each buffer as large as its connection needs.
+    /// `socket.receive.buffer.bytes`; without one, the system makes each buffer as large as its connection
+    /// needs.
     pub receive_buffer_bytes: Option<u32>,
     /// `socket.send.buffer.bytes`, likewise.
     pub send_buffer_bytes: Option<u32>,

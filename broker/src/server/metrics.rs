@@ -1,4 +1,4 @@
-//! What operators watch of requests: how many, how long, how large.
+//! Request metrics: count, latency and size.
 
 use std::time::Duration;
 

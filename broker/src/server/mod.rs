@@ -20,13 +20,13 @@ pub(crate) use opaque::opaque_message;
 pub(crate) use service::apis;
 pub use service::{Answer, Api, Frame, Principal, Reply, RequestContext, Service};
 
-/// What all listeners of one service share.
+/// The state shared by all listeners of one service.
 #[derive(Debug)]
 pub struct Server<S> {
-    /// Who answers.
+    /// The request handlers.
     pub service: Arc<S>,
-    /// Who may connect and how much may be asked, of all services of a node together.
+    /// The connection and memory limits, shared by all services of a node.
     pub admission: Arc<Admission>,
-    /// What is counted.
+    /// The request metrics.
     pub metrics: ServerMetrics,
 }

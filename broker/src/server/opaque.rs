@@ -1,7 +1,7 @@
 //! Messages of our own in Kafka's frames: bytes that only their two ends understand.
 
-/// Has tuple structs around [`Bytes`](bytes::Bytes) sent as they are, each with the version of the header before it: 1 for a
-/// request, 0 for a response.
+/// Has tuple structs around [`Bytes`](bytes::Bytes) sent as they are, each with the version of the header
+/// before it: 1 for a request, 0 for a response.
 macro_rules! opaque_message {
     ($($name:ident: $header:literal),*) => {$(
         impl kafka_protocol::protocol::Message for $name {

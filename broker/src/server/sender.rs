@@ -36,7 +36,8 @@ impl<'a> Sender<'a> {
         Self { writer, socket: None }
     }
 
-    /// Sends a frame and says how long it was. It leaves in as few packets as it can: each one wakes its reader.
+    /// Sends a frame and says how long it was. It leaves in as few packets as it can: each one wakes its
+    /// reader.
     pub(super) async fn send(&mut self, frame: Frame) -> Result<usize, SendError> {
         let size_bytes = frame.size_bytes();
         let (parts, tail) = match frame {

@@ -1,4 +1,4 @@
-//! What a listener serves: a table of APIs, each with its versions and its handler.
+//! A listener's service: a table of APIs with their versions and handlers.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use kafka_protocol::protocol::{Request, StrBytes, VersionRange};
 use storage::StoredRecords;
 use wire::request::{CodecError, encode_response, encode_spliced};
 
-/// Who a connection speaks for.
+/// The identity of a connection's client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Principal {
     /// `User`, for all that Kafka itself knows.
@@ -21,7 +21,7 @@ pub struct Principal {
 }
 
 impl Principal {
-    /// Who has not authenticated.
+    /// The principal of an unauthenticated client.
     #[must_use]
     pub fn anonymous() -> Self {
         Self { kind: "User".into(), name: "ANONYMOUS".into() }
@@ -39,7 +39,7 @@ impl fmt::Display for Principal {
 pub struct RequestContext {
     /// The listener's name, as in `listeners`.
     pub listener: Arc<str>,
-    /// Who asks.
+    /// The client's principal.
     pub principal: Principal,
     /// From where.
     pub peer: SocketAddr,
@@ -72,17 +72,17 @@ impl Api {
     }
 }
 
-/// A handler's answer. Requests of one connection are begun in order, each once the one before has returned its
-/// answer; responses are sent in order, too.
+/// A handler's answer. Requests of one connection are begun in order, each once the one before has returned
+/// its response; responses are sent in order, too.
 pub enum Answer<T> {
     /// The response.
     Now(T),
-    /// What had to happen in order has happened (a batch is in its log's queue); the response follows, and the
-    /// connection's next request may begin.
+    /// The ordered part is done (a batch is in its log's queue), so the connection's next request may begin.
+    /// The response follows.
     Later(BoxFuture<'static, T>),
     /// The client wants none (`acks=0`).
     None,
-    /// There can be none, for this reason: the connection is closed, so that the client asks anew.
+    /// There can be none, for this reason: the connection is closed, so that the client asks again.
     Disconnect(String),
     /// The handler has encoded it itself.
     Encoded(Reply),
@@ -100,9 +100,9 @@ pub enum Frame {
     Whole(Bytes),
     /// With records that are sent from where they are stored.
     Spliced {
-        /// What precedes each of them.
+        /// The records, each with the bytes that precede it.
         parts: Vec<(Bytes, StoredRecords)>,
-        /// What follows the last.
+        /// The bytes after the last records.
         tail: Bytes,
     },
 }
@@ -119,8 +119,8 @@ impl Frame {
         }
     }
 
-    /// Encodes a response to a request `R` that has a [placeholder](wire::splice) for each of `records` that is not empty,
-    /// in the same order.
+    /// Encodes a response to a request `R` that has a [placeholder](wire::splice) for each of `records` that
+    /// is not empty, in the same order.
     ///
     /// # Errors
     /// When the version cannot carry it.
@@ -149,7 +149,7 @@ pub enum Reply {
 }
 
 impl Reply {
-    /// Encodes an answer to a request `R`.
+    /// Encodes a response to a request `R`.
     pub fn new<R: Request + 'static>(context: &RequestContext, answer: Answer<R::Response>) -> Self
     where
         R::Response: Send,
@@ -169,13 +169,13 @@ impl Reply {
 
 /// Serves requests: the broker's clients, or the controller's.
 pub trait Service: Send + Sync + 'static {
-    /// What is served, and nothing else is advertised.
+    /// The APIs that are served and advertised.
     const APIS: &[Api];
 
     /// The one authorization point: every request passes it before its body is read.
     fn permits(&self, context: &RequestContext) -> bool;
 
-    /// A connection is closed: whoever was there will not come back for what waits for it.
+    /// Releases the state of a closed connection.
     fn left(self: &Arc<Self>, _peer: SocketAddr) {}
 
     /// Decodes and carries out one request whose API and version are in [`APIS`](Self::APIS).
@@ -189,9 +189,10 @@ pub trait Service: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Reply, CodecError>> + Send;
 }
 
-/// Implements [`Service`] by a table: one line for each API, with its request type, the versions served and the
-/// module whose `handle(service: &Arc<Self>, context: &RequestContext, request)` returns the response or an
-/// [`Answer`]. The paths after the service are its [`permits`](Service::permits) and [`left`](Service::left).
+/// Implements [`Service`] by a table: one line for each API, with its request type, the versions served and
+/// the module whose `handle(service: &Arc<Self>, context: &RequestContext, request)` returns the response or
+/// an [`Answer`]. The paths after the service are its [`permits`](Service::permits) and
+/// [`left`](Service::left).
 macro_rules! apis {
     ($service:ty, $permits:path $(, $left:path)?: $($request:ident $min:literal..=$max:literal => $module:path,)*) => {
         $(const _: () = {

@@ -100,7 +100,7 @@ async fn a_request_is_begun_while_the_one_before_waits() {
     served.serving.await.unwrap();
 }
 
-/// Sends raw bytes; true when the server closes the connection without an answer.
+/// Sends raw bytes; true when the server closes the connection without a response.
 async fn is_closed_after(address: std::net::SocketAddr, bytes: &[u8]) -> bool {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(bytes).await.unwrap();

@@ -1,4 +1,4 @@
-//! What a read of the log has for members of a share group.
+//! The batches that a log read returns for a share group.
 
 use bytes::Bytes;
 use storage::AbortedTransaction;

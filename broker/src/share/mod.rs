@@ -1,5 +1,5 @@
-//! Share groups at the leaders of the partitions that they read (KIP-932): members get records here, and say here what has become
-//! of them. `coordinator::share` decides, the share coordinators keep it.
+//! Share groups at the leaders of the partitions that they read (KIP-932): members get records here, and say
+//! here what has become of them. `coordinator::share` decides, the share coordinators keep it.
 
 mod found;
 mod partition;
@@ -32,7 +32,7 @@ pub(crate) use session::{Member, ShareSessions, Shared, Turn};
 
 use settings::ShareSettings;
 
-/// Where a share partition is, or is about to be. Whoever opens it holds the lock meanwhile.
+/// The slot of a share partition. The task that initializes it holds the lock.
 type Place = Arc<tokio::sync::Mutex<Option<Arc<SharePartition>>>>;
 
 type Opened = Result<Arc<SharePartition>, ResponseError>;
@@ -46,7 +46,7 @@ pub struct Shares {
     coordinators: Arc<Coordinators>,
     keeper: Arc<ShareKeeper>,
     places: Mutex<HashMap<SharePartitionKey, Place>>,
-    /// What members read from this broker.
+    /// The share sessions on this broker.
     pub(crate) sessions: ShareSessions,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -85,7 +85,7 @@ impl Shares {
         self.coordinators.now()
     }
 
-    /// How long a member of the group may take for a record.
+    /// The group's record lock duration.
     pub(crate) fn lock_ms(&self, group_id: &str) -> i32 {
         i32::try_from(self.settings(group_id).limits.lock_ms).unwrap_or(i32::MAX)
     }
@@ -94,8 +94,9 @@ impl Shares {
         ShareSettings::of(group_id, &self.metadata.borrow().image, &self.config)
     }
 
-    /// The partitions as the group reads them, each as soon as it is known where the group stands in it: those first, in their
-    /// order, that are open already. The others are opened also if nobody waits for them any more.
+    /// The partitions as the group reads them, each as soon as it is known where the group stands in it:
+    /// those first, in their order, that are open already. The others are opened also if nobody waits for
+    /// them any more.
     pub(crate) fn open_all(
         self: &Arc<Self>,
         group_id: &StrBytes,
@@ -142,7 +143,8 @@ impl Shares {
         open.clone().filter(|found| found.is_current(epoch))
     }
 
-    /// The partition as the group reads it, if this broker leads it. Reads where the group was where that is not known here.
+    /// The partition as the group reads it, if this broker leads it. Reads where the group was where that is
+    /// not known here.
     pub(crate) async fn open(self: &Arc<Self>, group_id: &StrBytes, partition: Shared) -> Opened {
         let (replica, epoch) = self.replica(partition)?;
         let (topic_id, partition) = partition;
@@ -190,7 +192,8 @@ impl Shares {
         open.clone().filter(|found| !found.is_closed())
     }
 
-    /// Gives up a place that nobody uses. Places are only shared out under the lock, so none can come to use it meanwhile.
+    /// Gives up a place that nobody uses. Places are only shared out under the lock, so none can come to use
+    /// it meanwhile.
     fn forget(&self, key: &SharePartitionKey) {
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
         let is_used = places.get_mut(key).is_some_and(|place| match Arc::get_mut(place) {

@@ -20,7 +20,7 @@ use crate::replica::{Awaited, Partition, ReplicaError, Seat, WaitingRoom};
 /// Without members for so long, it is forgotten: what matters is written down.
 const IDLE_MAX: Duration = Duration::from_secs(600);
 
-/// How much a member wants.
+/// A member's fetch limits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     pub(crate) bytes_max: usize,
@@ -49,7 +49,7 @@ pub(crate) struct Portion {
 }
 
 impl Portion {
-    /// How many records a member gets.
+    /// The number of acquired records.
     pub(crate) fn count(&self) -> i64 {
         self.acquired.iter().map(|acquired| acquired.last.0 - acquired.first.0 + 1).sum()
     }
@@ -64,7 +64,7 @@ pub(crate) struct SharePartition {
     state_epoch: i32,
     /// `None` once this is no longer the place to ask.
     deliveries: Mutex<Option<Deliveries>>,
-    /// Held by whoever reads, so that no two read the same records for nothing.
+    /// Held during a read, so that two members do not read the same records.
     reading: tokio::sync::Mutex<()>,
     /// There may be something to write, or an earlier deadline.
     stepped: Notify,
@@ -73,7 +73,7 @@ pub(crate) struct SharePartition {
 }
 
 impl SharePartition {
-    /// Goes on where the group was when the partition was last led.
+    /// Continues where the group was when the partition was last led.
     pub(super) async fn begin(
         shares: &Shares,
         key: SharePartitionKey,
@@ -114,7 +114,8 @@ impl SharePartition {
         self.deliveries.lock().unwrap_or_else(PoisonError::into_inner).is_none()
     }
 
-    /// Closes it where the group was made to begin elsewhere meanwhile: its members are to go on from there.
+    /// Closes it where the group was made to begin elsewhere meanwhile: its members are to continue from
+    /// there.
     pub(crate) async fn check(&self, shares: &Shares) -> Result<(), ResponseError> {
         if shares.keeper.summary(&self.key).await?.state_epoch != self.state_epoch {
             self.close();
@@ -122,7 +123,7 @@ impl SharePartition {
         Ok(())
     }
 
-    /// Sends whoever waits for an answer to open it anew.
+    /// Closes the share partition. Waiting requests must initialize it again.
     pub(super) fn close(&self) {
         self.deliveries.lock().unwrap_or_else(PoisonError::into_inner).take();
         self.room.wake_all();
@@ -185,7 +186,7 @@ impl SharePartition {
         })
     }
 
-    /// Has `bell` rung when there may be records for a member: new ones, or such that another gives back.
+    /// Notifies `bell` when records may be available, new or released.
     pub(crate) fn wait(&self, bell: &Arc<Notify>) -> [Seat; 2] {
         let awaited = Awaited::HighWatermark(self.replica.reached().high_watermark);
         [self.replica.room().enter(awaited, bell), self.room.enter(Awaited::End(Offset(i64::MAX)), bell)]
@@ -211,7 +212,8 @@ impl SharePartition {
         self.stepped.notify_one();
     }
 
-    /// Writes down what becomes of records, and takes back what members do not finish, for as long as this broker leads.
+    /// Writes down what becomes of records, and takes back what members do not finish, for as long as this
+    /// broker leads.
     pub(super) async fn run(self: Arc<Self>, shares: Arc<Shares>) {
         let mut used_at = shares.now();
         loop {
@@ -228,7 +230,7 @@ impl SharePartition {
             if let Some(change) = change {
                 let epochs = (self.state_epoch, self.epoch);
                 let written = shares.keeper.write(&self.key, epochs, &change).await;
-                // The group was deleted or begins anew, or another broker leads.
+                // The group was deleted or begins again, or another broker leads.
                 let is_over = matches!(
                     written,
                     Err(ResponseError::FencedStateEpoch

@@ -28,10 +28,10 @@ pub(crate) struct Member {
     pub(crate) member_id: StrBytes,
 }
 
-/// What a request means for its session.
+/// The effect of a request on its session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// It goes on: these are its partitions, those first that were served least lately.
+    /// It continues: these are its partitions, those first that were served least lately.
     Read(Vec<Shared>),
     /// It ends, and the member gives back what it has of these partitions.
     End(Vec<Shared>),
@@ -63,8 +63,8 @@ impl ShareSessions {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes in a request of `epoch` that adds and forgets partitions. The second value is what a session that is begun anew
-    /// has left behind.
+    /// Takes in a request of `epoch` that adds and forgets partitions. The second value is what a session
+    /// that is begun again has left behind.
     pub(crate) fn next(
         &self,
         member: &Member,

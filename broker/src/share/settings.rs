@@ -1,4 +1,4 @@
-//! How a share group reads: what is set for it, else what the broker's file says.
+//! A share group's effective settings: its own configs, or else the broker's.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ pub(super) enum Begin {
     Since(Duration),
 }
 
-/// How a share group reads.
+/// A share group's effective settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ShareSettings {
     pub(super) limits: DeliveryLimits,

@@ -1,5 +1,6 @@
-//! What a log directory costs beside the plain system calls: `cargo bench -p storage`, in a folder that `BENCH_DIR` names.
-//! Each measure is taken in turns with its yardstick, and the best of both count: machines are noisy.
+//! What a log directory costs beside the plain system calls: `cargo bench -p storage`, in a directory that
+//! `BENCH_DIR` names. Each measure is taken in turns with its yardstick, and the best of both count: machines
+//! are noisy.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -1,4 +1,5 @@
-//! A partition's log against the system calls that it cannot do without: `cargo bench -p storage --bench log [FOLDER]`.
+//! A partition's log against the system calls that it cannot do without: `cargo bench -p storage --bench log
+//! [FOLDER]`.
 //!
 //! Each figure is a ratio of two runs that alternate, for machines are noisy.
 #![expect(clippy::unwrap_used, reason = "a benchmark may panic")]

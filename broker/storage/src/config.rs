@@ -1,4 +1,4 @@
-//! What the storage needs to know of `server.properties`.
+//! The storage settings from `server.properties`.
 
 use std::path::PathBuf;
 
@@ -31,7 +31,7 @@ pub struct StorageConfig {
     pub compaction: bool,
     /// `log.cleaner.backoff.ms`: the pause between looks for a log to compact.
     pub compaction_backoff_ms: u64,
-    /// What a log has when its topic says nothing else.
+    /// The default log config.
     pub defaults: LogConfig,
 }
 
@@ -54,7 +54,7 @@ impl Default for StorageConfig {
     }
 }
 
-/// What start-up does with a directory that has no room for its ballast and no marker that says it was saturated.
+/// The action at start-up for a directory that has no room for its ballast and no saturation marker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum BallastFailure {
     /// The broker does not start, as the KIP has it.

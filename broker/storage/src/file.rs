@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {}: {source}", path.display())]
 pub struct FileError {
-    /// What was being done, as a verb: `write`, `sync`.
+    /// The operation, as a verb: `write`, `sync`.
     pub operation: &'static str,
-    /// The file or folder.
+    /// The file or directory.
     pub path: PathBuf,
     /// The space that the operation would have taken.
     pub needed_bytes: u64,

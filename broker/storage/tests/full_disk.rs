@@ -1,4 +1,4 @@
-//! A full disk: what stops, what goes on, and how it ends without a restart.
+//! A full disk: what stops, what continues, and how it ends without a restart.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod support;

@@ -1,4 +1,5 @@
-//! Logs go between Apache Kafka and this broker. Needs Java and Kafka's libraries: `ci/kafka-format` brings them.
+//! Logs go between Apache Kafka and this broker. Needs Java and Kafka's libraries: `ci/kafka-format` brings
+//! them.
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 use std::collections::BTreeMap;
@@ -99,7 +100,7 @@ fn folders_that_kafka_wrote_are_read() {
     }
 }
 
-/// Writes batches of every kind, by producers that begin anew with each epoch.
+/// Writes batches of every kind, by producers that begin again with each epoch.
 fn write_randomly(log: &mut Log, random: &mut SmallRng, epoch: LeaderEpoch, batches: usize) {
     let mut sequences = BTreeMap::<i64, i32>::new();
     for _ in 0..batches {

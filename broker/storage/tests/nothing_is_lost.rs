@@ -215,7 +215,8 @@ fn runs(cases: u32, rng_seed: RngSeed) {
     TestRunner::new(config).run(&steps(), run).unwrap();
 }
 
-/// Deleting gets as far as the new name, and then the disk fails: the records are gone although nobody was told so.
+/// Deleting gets as far as the new name, and then the disk fails: the records are gone although nobody was
+/// told so.
 #[test]
 fn a_deletion_that_fails_half_way_may_have_deleted() {
     let fault = Step::Fault { operation: Operation::Truncate, errno: Errno::IO };

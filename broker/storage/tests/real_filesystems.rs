@@ -72,7 +72,8 @@ async fn fills_and_returns(path: &Path, sizes_bytes: &[usize]) {
             create(&manager, "victim", LogConfig { segment_bytes: 16 * MIB, ..LogConfig::default() }).await;
         append(&kept, round as u64, 1000).await.unwrap();
         known.push(round as u64);
-        // A batch of the test's size can be refused while smaller ones still fit, which is a full disk all the same.
+        // A batch of the test's size can be refused while smaller ones still fit, which is a full disk all
+        // the same.
         let mut count = fill(&victim, 0).await;
         while append(&victim, count, size_bytes).await.is_ok() {
             count += 1;

@@ -1,4 +1,4 @@
-//! A disk that hangs holds up what lies on it, and nothing else.
+//! A disk that hangs blocks what lies on it, and nothing else.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod support;

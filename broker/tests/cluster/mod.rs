@@ -31,7 +31,8 @@ use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId, Offset, random_uuid, uuid_to_string};
 
 const MIB: u64 = 1 << 20;
-/// Room for the ballast, the controller's log and all that a test writes while its disk is not meant to be full.
+/// Room for the ballast, the controller's log and all that a test writes while its disk is not meant to be
+/// full.
 const ROOMY: u64 = 512 * MIB;
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -110,8 +111,8 @@ impl Cluster {
         properties
     }
 
-    /// Starts a member that does not run, on a runtime of its own. Where that is shut down, all that the member does ends
-    /// at once and its connections close, as when its process is killed.
+    /// Starts a member that does not run, on a runtime of its own. Where that is shut down, all that the
+    /// member does ends at once and its connections close, as when its process is killed.
     pub async fn start_mortal_member(&mut self, id: i32) -> Runtime {
         let properties = self.properties(id);
         let start = move || {
@@ -266,7 +267,8 @@ impl Cluster {
         .await;
     }
 
-    /// Where the replica of a topic's only partition begins that the member `via` has; `None` while it serves nobody.
+    /// Where the replica of a topic's only partition begins that the member `via` has; `None` while it serves
+    /// nobody.
     pub async fn log_start(&self, topic: &str, via: i32) -> Option<i64> {
         let answer = fetch(&self.client(via).await, topic, 1).await;
         (answer.error_code == 0).then_some(answer.log_start_offset)
@@ -296,8 +298,8 @@ impl Cluster {
         answer
     }
 
-    /// The keys of all records of a topic's only partition, as its leader has them. What stands there twice in a row counts
-    /// once: these producers are not idempotent, and send again what may have been taken.
+    /// The keys of all records of a topic's only partition, as its leader has them. What stands there twice
+    /// in a row counts once: these producers are not idempotent, and send again what may have been taken.
     pub async fn read_all(&self, topic: &str) -> Vec<String> {
         let (mut next, mut keys) = (0, Vec::new());
         loop {

@@ -14,7 +14,7 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId, TopicId};
 
-/// Makes a folder a new node's log directory.
+/// Makes a directory a new node's log directory.
 pub(crate) fn format(directory: &Path) {
     let identity = storage::MetaProperties {
         cluster_id: "test".to_owned(),
@@ -70,7 +70,7 @@ pub(crate) async fn locate(client: &Client, kind: i8, key: &'static str) {
     ask(client, request, |response| response.coordinators[0].error_code).await;
 }
 
-/// Asks until the answer is no error: coordinators need a moment to load.
+/// Asks until the response is no error: coordinators need a moment to load.
 pub(crate) async fn ask<R: Request + Clone>(
     client: &Client,
     request: R,

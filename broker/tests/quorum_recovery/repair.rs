@@ -1,4 +1,4 @@
-//! One of three controllers loses its metadata or its disk stalls, and the cluster goes on.
+//! One of three controllers loses its metadata or its disk stalls, and the cluster continues.
 
 use std::fs;
 

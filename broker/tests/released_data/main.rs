@@ -1,4 +1,5 @@
-//! Data directories that released versions wrote still open, with everything in them. See `fixtures/README.md`.
+//! Data directories that released versions wrote still open, with everything in them. See
+//! `fixtures/README.md`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod groups;

@@ -11,7 +11,7 @@ use wire::ids::Offset;
 use crate::one_node::text;
 use crate::server::until;
 
-/// A batch with one record. Its topic must use `LogAppendTime` or keep records for ever.
+/// A batch with one record. Its topic must use `LogAppendTime` or keep records forever.
 pub(crate) fn batch(timestamp_ms: i64, value: &str) -> BatchBuilder {
     let mut batch = BatchBuilder::new(Offset(0));
     batch.append(timestamp_ms, Some(b"key"), Some(value.as_bytes()));

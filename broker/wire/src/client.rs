@@ -35,7 +35,7 @@ pub enum ConnectError {
 /// Why a call brought no response.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// The connection is lost; whether the request was carried out is unknown. Connect anew.
+    /// The connection is lost; whether the request was carried out is unknown. Connect again.
     #[error("the connection is closed")]
     Closed,
     /// The peer does not serve this API in a version that we know.
@@ -43,7 +43,7 @@ pub enum CallError {
     Unsupported {
         /// The API.
         api_key: i16,
-        /// What we could send.
+        /// The versions that this client supports.
         ours: VersionRange,
     },
     /// The request cannot be written, or the response not be read.

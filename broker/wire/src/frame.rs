@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 /// call, and of a large one no more than this is ever copied.
 const HEAD_BYTES: usize = 4 * 1024;
 
-/// The most that is read of a frame at once, so that whoever counts what arrives can stop in time.
+/// The maximum size of one read, so that memory accounting can stop a frame in time.
 const READ_BYTES_MAX: usize = 1 << 20;
 
 /// Why no frame could be read.
@@ -18,9 +18,9 @@ pub enum FrameError {
     /// The peer claims a frame that is longer than allowed, or of negative length: close the connection.
     #[error("a frame of {claimed_bytes} bytes was announced, at most {max_bytes} are allowed")]
     Length {
-        /// What the peer announced.
+        /// The size that the peer announced.
         claimed_bytes: i32,
-        /// What is allowed.
+        /// The limit.
         max_bytes: usize,
     },
     /// The connection broke, or ended inside a frame.
@@ -28,8 +28,8 @@ pub enum FrameError {
     Io(#[from] io::Error),
 }
 
-/// Cuts a byte stream into frames. The bytes of a large frame are read into their final place, which the frame
-/// then owns alone.
+/// Cuts a byte stream into frames. The bytes of a large frame are read into their final place, which the
+/// frame then owns alone.
 #[derive(Debug)]
 pub struct FrameReader<R> {
     stream: R,
@@ -45,8 +45,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// The next frame without its length, or `None` where the peer has ended the stream between two frames.
     ///
-    /// Not to be dropped before it has returned: bytes already taken from the stream stay in the buffer, but a
-    /// frame's announced length would be forgotten.
+    /// Not to be dropped before it has returned: bytes already taken from the stream stay in the buffer, but
+    /// a frame's announced length would be forgotten.
     ///
     /// # Errors
     /// See [`FrameError`]; the stream cannot be read on after any of them.
@@ -88,8 +88,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(frame.freeze())
     }
 
-    /// What is there already of the frame whose [`length`](Self::length) was just read, for who wants to see how it grows.
-    /// [`read_more`](Self::read_more) brings the rest.
+    /// Returns the buffered start of the frame whose [`length`](Self::length) was just read.
+    /// [`read_more`](Self::read_more) reads the rest.
     pub fn begin(&mut self, length: usize) -> BytesMut {
         if self.buffer.len() >= length {
             return self.buffer.split_to(length);

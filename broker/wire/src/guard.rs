@@ -1,7 +1,8 @@
 //! Keeps memory bounded whatever length a peer claims.
 //!
-//! kafka-protocol makes room for as many array elements as the peer announces before it reads the first: four bytes
-//! can ask for 150 GB, and a failed allocation aborts the process. Two things together make that harmless:
+//! kafka-protocol makes room for as many array elements as the peer announces before it reads the first: four
+//! bytes can ask for 150 GB, and a failed allocation aborts the process. Two things together make that
+//! harmless:
 //!
 //! - [`Allocator`], in force in every program that links this crate, serves huge requests from reserved address space.
 //!   The kernel gives memory to what is written only, and nothing is written beyond what the peer has really sent.
@@ -17,7 +18,8 @@ use bytes::{Buf, Bytes};
 use kafka_protocol::protocol::buf::ByteBuf;
 use rustix::mm::{MapFlags, ProtFlags, mmap_anonymous, munmap};
 
-/// Requests from this size on are served from reserved address space. No frame is as long, nor any ordinary buffer.
+/// Requests from this size on are served from reserved address space. No frame is as long, nor any ordinary
+/// buffer.
 const HUGE_BYTES: usize = 256 << 20;
 
 /// The system's allocator, and address space without memory for huge requests.
@@ -27,14 +29,15 @@ pub struct Allocator;
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
 
-/// Lets threads share their heaps, one for each processor. glibc gives each thread a heap of its own, up to eight for each
-/// processor, and what one has free the others cannot use: brokers under load then take up to twice the memory, and are no
-/// faster for it. To be called before there are threads.
+/// Lets threads share their heaps, one for each processor. glibc gives each thread a heap of its own, up to
+/// eight for each processor, and what one has free the others cannot use: brokers under load then take up to
+/// twice the memory, and are no faster for it. To be called before there are threads.
 pub fn share_heaps() {
     #[cfg(target_env = "gnu")]
     {
         let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        // SAFETY: it takes two numbers, and locks what it changes. It fails for numbers only that it does not know.
+        // SAFETY: it takes two numbers, and locks what it changes. It fails for numbers only that it does not
+        // know.
         let _ = unsafe { libc::mallopt(libc::M_ARENA_MAX, processors.try_into().unwrap_or(i32::MAX)) };
     }
 }
@@ -44,8 +47,8 @@ fn is_huge(layout: Layout) -> bool {
     layout.size() >= HUGE_BYTES && layout.align() <= 4096
 }
 
-// SAFETY: every call is passed on to `System`, or mapped and unmapped by itself; which of the two is decided by the
-// layout alone, which the caller keeps the same for one allocation.
+// SAFETY: every call is passed on to `System`, or mapped and unmapped by itself; which of the two is decided
+// by the layout alone, which the caller keeps the same for one allocation.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if !is_huge(layout) {
@@ -60,7 +63,8 @@ unsafe impl GlobalAlloc for Allocator {
 
     unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
         if is_huge(layout) {
-            // SAFETY: `alloc` mapped exactly this, and the caller has no use for it any more. It cannot fail then.
+            // SAFETY: `alloc` mapped exactly this, and the caller has no use for it any more. It cannot fail
+            // then.
             let _ = unsafe { munmap(memory.cast(), layout.size()) };
         } else {
             // SAFETY: `System` allocated it with this layout.

@@ -40,7 +40,7 @@ number!(
     ProducerId(i64)
 );
 number!(
-    /// Counts the lives of a producer id: an older life is fenced.
+    /// The epoch of a producer id. Older epochs are fenced.
     ProducerEpoch(i16)
 );
 
@@ -53,17 +53,17 @@ impl Offset {
 }
 
 impl BrokerId {
-    /// What the protocol sends for "no broker".
+    /// The protocol's value for "no broker".
     pub const NONE: Self = Self(-1);
 }
 
 impl LeaderEpoch {
-    /// What the protocol sends for "no epoch known".
+    /// The protocol's value for "unknown epoch".
     pub const NONE: Self = Self(-1);
 }
 
 impl ProducerId {
-    /// What a producer that is not idempotent sends.
+    /// The id of a producer that is not idempotent.
     pub const NONE: Self = Self(-1);
 }
 
@@ -114,8 +114,8 @@ impl DirectoryId {
     /// A replica made before directories had ids.
     pub const MIGRATING: Self = Self(Uuid::from_u128(2));
 
-    /// What a broker registers in the place of its directories while none of them takes records. A registration cannot
-    /// be without directories, and each id can be in one registration only.
+    /// The placeholder that a broker registers while none of its directories accepts records. A registration
+    /// needs a directory, and each id can be in only one registration.
     #[must_use]
     pub const fn none_usable(broker: BrokerId) -> Self {
         const PREFIX: u128 = 0x7e9b_52c4_f30d_4a61_b8d7_1c5e << 32;
@@ -196,7 +196,7 @@ impl fmt::Display for TopicName {
     }
 }
 
-/// One partition by its topic's name: what folders and most requests use.
+/// One partition by its topic's name: what directories and most requests use.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
     /// The topic's name.

@@ -1,4 +1,5 @@
-//! Kafka's protocol: frames, requests, record batches as opaque bytes, and the records of metadata and coordinators.
+//! Kafka's protocol: frames, requests, record batches as opaque bytes, and the records of metadata and
+//! coordinators.
 
 pub mod address;
 pub mod batch;

@@ -18,7 +18,7 @@ pub enum CodecError {
         message: &'static str,
         /// The version it was read as.
         version: i16,
-        /// What is wrong with it.
+        /// The problem.
         reason: String,
     },
     /// An API, or a version of it, that this node does not serve.
@@ -36,12 +36,12 @@ pub enum CodecError {
         message: &'static str,
         /// The version it was to be written as.
         version: i16,
-        /// What is wrong with it.
+        /// The problem.
         reason: String,
     },
 }
 
-/// What every request starts with.
+/// The header of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
     /// Which API: `R::KEY` of a request type.
@@ -55,8 +55,8 @@ pub struct RequestHeader {
 }
 
 impl RequestHeader {
-    /// Takes the header from a frame's beginning, all but the tagged fields of newer headers, whose presence only
-    /// the API decides: [`decode`] skips them.
+    /// Takes the header from a frame's beginning, all but the tagged fields of newer headers, whose presence
+    /// only the API decides: [`decode`] skips them.
     ///
     /// # Errors
     /// When the frame is too short.
@@ -134,8 +134,8 @@ pub fn decode_response<R: Request>(frame: Bytes, version: i16) -> Result<R::Resp
         .map_err(|error| malformed::<R::Response>(version, error))
 }
 
-/// As [`encode_response`], for a response with [`placeholder`](crate::splice::placeholder)s: what precedes each of
-/// them with its length, and what follows the last one.
+/// As [`encode_response`], for a response with [`placeholder`](crate::splice::placeholder)s: what precedes
+/// each of them with its length, and what follows the last one.
 ///
 /// # Errors
 /// When `version` cannot carry it.

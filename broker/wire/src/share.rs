@@ -1,5 +1,5 @@
-//! ShareFetch and ShareAcknowledge in version 2 as well, which kafka-protocol does not know yet: version 1 with a few bytes more
-//! in its middle.
+//! ShareFetch and ShareAcknowledge in version 2 as well, which kafka-protocol does not know yet: version 1
+//! with a few bytes more in its middle.
 
 use anyhow::{Context as _, Result};
 use bytes::{Bytes, BytesMut};
@@ -22,11 +22,11 @@ trait Extended: Sized {
 
     fn new(body: Self::Body, more: &[u8]) -> Self;
     fn body(&self) -> &Self::Body;
-    /// What version 2 has more.
+    /// The fields that version 2 adds.
     fn more(&self) -> Vec<u8>;
     /// Where it stands in a message: after numbers of so many bytes, strings, and numbers again.
     const PLACE: (usize, usize, usize);
-    /// How many bytes it has.
+    /// The size of the added fields.
     const MORE_BYTES: usize;
 }
 
@@ -102,7 +102,7 @@ messages! { ShareFetchRequest ShareFetchResponse ShareAcknowledgeRequest ShareAc
 /// Asks for records of a share group, and says what became of others.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ShareFetchRequest {
-    /// What both versions have.
+    /// The fields common to both versions.
     pub body: messages::ShareFetchRequest,
     /// The limit of records is not to be passed for the sake of whole batches (`share.acquire.mode`).
     pub is_limit_strict: bool,
@@ -110,25 +110,25 @@ pub struct ShareFetchRequest {
     pub renews: bool,
 }
 
-/// The answer to a [`ShareFetchRequest`].
+/// The response to a [`ShareFetchRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ShareFetchResponse(pub messages::ShareFetchResponse);
 
 /// Says what became of records.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ShareAcknowledgeRequest {
-    /// What both versions have.
+    /// The fields common to both versions.
     pub body: messages::ShareAcknowledgeRequest,
     /// Some records are only to be held for longer.
     pub renews: bool,
 }
 
-/// The answer to a [`ShareAcknowledgeRequest`].
+/// The response to a [`ShareAcknowledgeRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ShareAcknowledgeResponse {
-    /// What both versions have.
+    /// The fields common to both versions.
     pub body: messages::ShareAcknowledgeResponse,
-    /// How long the member may hold records.
+    /// The duration of the acquisition lock.
     pub acquisition_lock_timeout_ms: i32,
 }
 

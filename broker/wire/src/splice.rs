@@ -1,7 +1,7 @@
 //! Messages whose record batches are sent from where they lie, and never copied into the message.
 //!
-//! A [`placeholder`] stands in for them while the message is encoded. It has their length and is never read: where the
-//! encoder would copy it, [`Spliced`] leaves a gap.
+//! A [`placeholder`] stands in for them while the message is encoded. It has their length and is never read:
+//! where the encoder would copy it, [`Spliced`] leaves a gap.
 
 use std::sync::LazyLock;
 
@@ -11,7 +11,7 @@ use kafka_protocol::protocol::buf::ByteBufMut;
 
 /// More than a request may bring, hence than any batch.
 const LENGTH_MAX: usize = 128 << 20;
-/// Takes address space only, since nobody touches it; an array would lie in every executable.
+/// Takes address space only, since nobody touches it; an array would are in every executable.
 static NOTHING: LazyLock<&[u8]> = LazyLock::new(|| vec![0; LENGTH_MAX].leak());
 
 /// Stands in for `length` bytes in a message that is encoded into [`Spliced`]. `None` when they are too many.
@@ -23,14 +23,14 @@ pub fn placeholder(length: usize) -> Option<Bytes> {
 /// A message with gaps.
 #[derive(Debug, Default)]
 pub struct Spliced {
-    /// What follows the last gap.
+    /// The bytes after the last gap.
     tail: BytesMut,
-    /// What precedes each gap, and the gap's length.
+    /// The bytes before each gap, and the gap's length.
     parts: Vec<(Bytes, usize)>,
 }
 
 impl Spliced {
-    /// What precedes each gap with the gap's length, and what follows the last one.
+    /// Returns the bytes before each gap with its length, and the bytes after the last.
     #[must_use]
     pub fn into_parts(self) -> (Vec<(Bytes, usize)>, Bytes) {
         (self.parts, self.tail.freeze())

@@ -1,4 +1,5 @@
-//! Writes the man pages and shell completions of `plimsoll` and `quotafs`, made from their command lines. `ci/deb` calls it.
+//! Writes the man pages and shell completions of `plimsoll` and `quotafs`, made from their command lines.
+//! `ci/deb` calls it.
 
 use std::path::{Path, PathBuf};
 
@@ -33,7 +34,7 @@ fn write(mut command: Command, directory: &Path) -> anyhow::Result<()> {
         std::fs::write(completions.join(file), script)?;
     }
     let pages = directory.join("man");
-    // What a command no longer has must not keep its page.
+    // A removed subcommand must not keep its page.
     match std::fs::remove_dir_all(&pages) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
         _ => {}

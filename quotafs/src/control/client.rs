@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Answer, Request, with_short_path};
 
-/// Why there is no answer.
+/// Why there is no response.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// Nobody listens: the process behind the mount is gone, or the socket is elsewhere.
@@ -16,13 +16,13 @@ pub enum ClientError {
     Gone {
         /// The socket.
         socket: String,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
     /// The mount cannot do it; nothing was changed.
     #[error("{0}")]
     Refused(String),
-    /// The answer makes no sense: another version listens there.
+    /// The response makes no sense: another version listens there.
     #[error("cannot understand the response: {0}")]
     Answer(#[from] serde_json::Error),
 }
@@ -44,7 +44,7 @@ impl Client {
         }
     }
 
-    /// Ask, and wait for the answer.
+    /// Ask, and wait for the response.
     pub fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, ClientError> {
         let mut line = serde_json::to_vec(request)?;
         line.push(b'\n');

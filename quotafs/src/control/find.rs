@@ -24,8 +24,8 @@ pub fn mounted() -> io::Result<Vec<(PathBuf, String)>> {
     Ok(table.split(|byte| *byte == b'\n').filter_map(parse).collect())
 }
 
-/// See proc_pid_mountinfo(5): the mount point is the fifth field, type and source follow a single hyphen. A subtype can
-/// stand before the source, where libfuse puts it too.
+/// See proc_pid_mountinfo(5): the mount point is the fifth field, type and source follow a single hyphen. A
+/// subtype can stand before the source, where libfuse puts it too.
 fn parse(line: &[u8]) -> Option<(PathBuf, String)> {
     let mut fields = line.split(|byte| *byte == b' ');
     let path = unescape(fields.nth(4)?);

@@ -1,7 +1,7 @@
 //! Changing a mount while programs run on it.
 //!
-//! A mount listens on a Unix socket beside it that only its owner can use. A [`Request`] is one line of
-//! JSON and so is its answer; when the answer is there, what was asked for is in force.
+//! A mount listens on a Unix socket beside it that only its owner can use. A [`Request`] is one line of JSON
+//! and so is its response; when the response is there, what was asked for is in effect.
 
 mod client;
 mod find;
@@ -19,11 +19,11 @@ pub use client::{Client, ClientError};
 pub use find::{Found, find, mounted};
 pub use server::{Server, Stop};
 
-/// What can be asked of a mount. Paths are those in the mount, without a leading slash.
+/// A request to a mount. Paths are relative to the mount, without a leading slash.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Request {
-    /// How full it is: a [`Status`](crate::volume::Status) with the rate of operations.
+    /// Returns a [`Status`](crate::volume::Status) with the rate of operations.
     Status,
     /// The limits of the mount (an empty path) or of a directory; `null` if it has none.
     Limits {
@@ -34,17 +34,17 @@ pub enum Request {
     SetLimits {
         /// The directory.
         path: PathBuf,
-        /// What they shall be.
+        /// The new limits.
         limits: Option<Limits>,
     },
     /// Compare all accounts with the disk.
     Verify,
-    /// Put a fault in force.
+    /// Put a fault in effect.
     AddFault {
         /// The rule.
         rule: Box<Rule>,
     },
-    /// Put faults in force, in the place of all that are; or none, if one of them cannot be.
+    /// Put faults in effect, in the place of all that are; or none, if one of them cannot be.
     ReplaceFaults {
         /// The rules.
         rules: Vec<Rule>,
@@ -56,18 +56,18 @@ pub enum Request {
     },
     /// Take all faults back.
     ClearFaults,
-    /// The faults in force, with their hits.
+    /// The faults in effect, with their hits.
     ListFaults,
     /// The hits after the one numbered `after`; waits up to `wait_ms` for one.
     Events {
         /// The last event that is known.
         after: u64,
-        /// How long to wait.
+        /// The long-poll time.
         wait_ms: u64,
     },
     /// Lose the power; answers the [`Loss`](crate::durability::Loss).
     Crash {
-        /// What of that which was not synced stays all the same.
+        /// The unsynced changes that survive.
         survives: Survives,
         /// Only say what would be lost.
         dry_run: bool,
@@ -79,7 +79,7 @@ pub enum Request {
     },
 }
 
-/// An answer: what was asked for, or why not.
+/// A response: what was asked for, or why not.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Answer {

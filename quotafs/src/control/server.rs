@@ -24,10 +24,10 @@ use crate::volume::{Status, Volume};
 /// The longest line that is taken for a request.
 const REQUEST_BYTES_MAX: u64 = 1 << 20;
 
-/// How long clients have to take their last answers when a mount ends.
+/// The time that clients have to read their last responses at unmount.
 const LAST_ANSWERS: Duration = Duration::from_secs(1);
 
-/// How long to wait when there are no descriptors for another connection.
+/// The backoff when there is no descriptor for another connection.
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Someone wants the mount to end.
@@ -62,7 +62,7 @@ struct Shared {
 }
 
 impl Server {
-    /// Listen at `path`. `stop` hears of those who want to unmount.
+    /// Listen at `path`. `stop` receives unmount requests.
     pub fn start(path: &Path, mount: &Mount, stop: Sender<Stop>) -> io::Result<Self> {
         let path = std::path::absolute(path)?;
         let listener = with_short_path(&path, |path| {
@@ -91,7 +91,7 @@ impl Server {
         Ok(Self { path: Some(path), shared, listening: Some(listening), answering })
     }
 
-    /// Take the socket away; connections that are there go on.
+    /// Take the socket away; connections that are there continue.
     pub fn remove_socket(&mut self) {
         if let Some(path) = self.path.take() {
             // Somebody may have cleaned up.
@@ -111,7 +111,8 @@ impl Drop for Server {
         let connections = std::mem::take(&mut *self.shared.connections.lock());
         let close = |how| connections.iter().for_each(|(stream, _)| drop(stream.shutdown(how)));
         close(std::net::Shutdown::Read);
-        // Whoever asked for the end shall hear of it; who does not listen must not hold it up.
+        // The client that requested the unmount gets its response, but one that does not read must not delay
+        // it.
         let _ = self.answering.recv_timeout(LAST_ANSWERS);
         close(std::net::Shutdown::Both);
     }
@@ -122,7 +123,7 @@ impl Shared {
         loop {
             let stream = match self.listener.accept() {
                 Ok((stream, _)) => stream,
-                // The answer of a socket that was shut down.
+                // The response of a socket that was shut down.
                 Err(error) if error.raw_os_error() == Some(libc::EINVAL) => return,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection to the control socket");

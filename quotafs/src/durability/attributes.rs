@@ -40,8 +40,8 @@ pub(super) struct Known {
 }
 
 impl Attributes {
-    /// Attributes of an inode are about to change; those of a file do with its data, those of a directory with its
-    /// names.
+    /// Attributes of an inode are about to change; those of a file do with its data, those of a directory
+    /// with its names.
     pub(crate) fn change(
         &self,
         id: InodeId,
@@ -71,7 +71,8 @@ impl Attributes {
         self.unsynced.lock().retain(|id, _| is_left(*id));
     }
 
-    /// Every inode whose owner, permissions or extended attributes are not durable. Times change with everything.
+    /// Every inode whose owner, permissions or extended attributes are not durable. Times change with
+    /// everything.
     pub(crate) fn lost(&self, mut each: impl FnMut(&OwnedFd)) {
         for Unsynced { inode, durable } in self.unsynced.lock().values() {
             if Known::of(inode).is_ok_and(|now| !now.is_like(durable)) {
@@ -90,7 +91,8 @@ impl Attributes {
         Ok(())
     }
 
-    /// All attributes are as they were when they were last synced. To be called again after whatever changes times.
+    /// All attributes are as they were when they were last synced. To be called again after whatever changes
+    /// times.
     pub(crate) fn restore(&self) -> Result<(), Errno> {
         self.unsynced.lock().values().try_for_each(|unsynced| unsynced.durable.restore(&unsynced.inode))
     }

@@ -17,7 +17,7 @@ use crate::volume::InodeId;
 #[derive(Debug, Default)]
 pub(crate) struct Files {
     unsynced: Mutex<HashMap<InodeId, Unsynced>>,
-    /// What a failed sync left looking durable: the next one does not write it.
+    /// Blocks that a failed sync marked clean. The next sync does not write them.
     written_off: Mutex<HashMap<InodeId, Unsynced>>,
 }
 
@@ -51,7 +51,7 @@ impl Files {
             if let Some(data) =
                 self.written_off.lock().get_mut(&id).and_then(|file| file.blocks.remove(&block))
             {
-                // It is written anew, so that a sync can make it durable after all.
+                // It is rewritten, so that a sync can make it durable after all.
                 unsynced.blocks.insert(block, data);
             } else if let Entry::Vacant(unknown) = unsynced.blocks.entry(block) {
                 let mut data = vec![0; BLOCK_BYTES as usize];
@@ -103,7 +103,7 @@ impl Files {
     pub(crate) fn write_off(&self, id: InodeId) -> Result<(), Errno> {
         let Some(mut lost) = self.take(id) else { return Ok(()) };
         let size = fstat(&lost.file)?.st_size.unsigned_abs();
-        // What was appended is durable as a length, and as zeros.
+        // Appended data is durable as a length, filled with zeros.
         for block in blocks_of(lost.size, size.saturating_sub(lost.size)) {
             let length = (size - block * BLOCK_BYTES).min(BLOCK_BYTES);
             lost.blocks.entry(block).or_default().resize(usize::try_from(length).unwrap_or(0), 0);

@@ -1,4 +1,4 @@
-//! What a power loss would take.
+//! Tracks the changes that a power loss would discard.
 //!
 //! A `Record` is kept only for mounts that ask for it. Before anything changes it takes down what is
 //! durable: of files the length and the blocks that are overwritten (`files`), of directories what a name
@@ -29,7 +29,7 @@ pub(crate) use names::{Before, Stood};
 /// Files that are not worth looking for those that are gone.
 const FILES_MIN: usize = 64;
 
-/// What is durable of that which has changed since.
+/// The durable state of everything that has unsynced changes.
 #[derive(Debug, Default)]
 pub(crate) struct Record {
     pub(crate) files: Files,
@@ -40,8 +40,8 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// Forget files that are gone, now and after a power loss; `exists` says whether one is there now. Looks for them
-    /// when there are twice as many files as the last time.
+    /// Forget files that are gone, now and after a power loss; `exists` says whether one is there now. Looks
+    /// for them when there are twice as many files as the last time.
     pub(crate) fn forget_gone(&self, exists: impl Fn(InodeId) -> bool) {
         if self.files.len() < 2 * self.files_left.load(Ordering::Relaxed).max(FILES_MIN) {
             return;
@@ -53,22 +53,22 @@ impl Record {
     }
 }
 
-/// What of that which was not synced survives a power loss.
+/// The unsynced changes that survive a power loss.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Survives {
     /// Nothing.
     #[default]
     Nothing,
-    /// Each block that was written to a file with a chance of one half, in whatever order they came, and the names
-    /// that were changed before some moment; the seed decides.
+    /// Each block that was written to a file with a chance of one half, in whatever order they came, and the
+    /// names that were changed before some moment; the seed decides.
     SomeBlocks(u64),
     /// Everything: the disk wrote all in order and at once. What is lost is what was about to be done.
     Everything,
 }
 
 impl Survives {
-    /// What becomes of the unsynced data of the file at a path.
+    /// The outcome for the unsynced data of the file at a path.
     pub(crate) fn fate_of(self, path: &Path) -> Fate {
         match self {
             Self::Nothing => Fate::Lost,
@@ -78,7 +78,7 @@ impl Survives {
     }
 }
 
-/// What becomes of the unsynced data of one file.
+/// The outcome for one file's unsynced data.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Fate {
     Lost,
@@ -102,7 +102,7 @@ impl Fate {
     }
 }
 
-/// What a power loss takes.
+/// A change that a power loss discards.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
     /// Files with data that was not synced, and how many bytes of it.

@@ -1,4 +1,4 @@
-//! What names stood for when their directory was last synced.
+//! Directory entries as of their directory's last sync.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
@@ -33,7 +33,7 @@ pub(crate) struct Before {
 #[derive(Debug)]
 struct Changed {
     before: Before,
-    /// What it stands for now.
+    /// The entry's current inode.
     now: Option<InodeId>,
     /// The numbers of its first and last change since.
     first: u64,
@@ -180,7 +180,7 @@ impl All {
                 continue;
             }
             if is_new && group.iter().any(|(parent, _)| *parent != directory) {
-                // What was moved here from a durable place would be gone with the directory.
+                // An entry moved here from a durable location would be lost with the directory.
                 for name in &group {
                     self.changed.entry(name.clone()).and_modify(|changed| changed.awaits_directory = true);
                 }
@@ -194,8 +194,8 @@ impl All {
         durable.into_iter().for_each(|directory| self.sync(directory, |changed| changed.awaits_directory));
     }
 
-    /// The number of the last change that survives. Filesystems keep a journal of changes to names, so those survive
-    /// that came before some moment. It has to be one between the changes that belong together.
+    /// The number of the last change that survives. Filesystems keep a journal of changes to names, so those
+    /// survive that came before some moment. It has to be one between the changes that belong together.
     fn end(&self, survives: Survives, lost: &HashSet<Name>) -> u64 {
         let seed = match survives {
             Survives::Nothing => return 0,

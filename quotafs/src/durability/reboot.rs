@@ -76,7 +76,7 @@ fn exists(inode: &OwnedFd) -> bool {
     fstat(inode).is_ok_and(|stat| stat.st_nlink > 0)
 }
 
-/// Inodes that were gone and are made anew, by the number that they had, with their attributes.
+/// Inodes that were gone and are recreated, by the number that they had, with their attributes.
 #[derive(Debug, Default)]
 struct Made(HashMap<InodeId, (Arc<OwnedFd>, Known)>);
 

@@ -1,4 +1,4 @@
-//! A rule in force.
+//! A rule in effect.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::{Call, Effect, ErrorNumber, Rule, RuleError, Subject, random};
 #[derive(Debug)]
 pub(super) struct Active {
     pub(super) rule: Rule,
-    /// What its chances are drawn from.
+    /// The seed of its random choices.
     pub(super) seed: u64,
     path_regex: Option<Regex>,
     since: Instant,
@@ -83,7 +83,7 @@ impl Active {
         taken.ok().map(|taken| taken + 1)
     }
 
-    /// Let everyone go on who waits.
+    /// Let everyone continue who waits.
     pub(super) fn release(&self) {
         *self.released.lock() = true;
         self.release.notify_all();
@@ -113,7 +113,7 @@ impl Active {
                 let all: Vec<_> = ErrorNumber::all_of(call.operation).collect();
                 return Err(self.draw(all.iter().map(|errno| (errno, &1)), hit));
             }
-            // Whoever runs the plan sees to the rest.
+            // The plan's executor applies the other effects.
             Effect::PowerLoss(_) => return Err(Errno::IO),
             Effect::Hang => self.release.wait_while(&mut self.released.lock(), |released| !*released),
             Effect::ReadOnly => {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Call, random};
 
-/// What a file is.
+/// A file type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -20,13 +20,14 @@ pub enum Kind {
     Special,
 }
 
-/// What a call is about, as far as somebody has to look.
+/// The properties of a call's target, which are looked up on demand.
 pub trait Subject {
     /// The path in the mount.
     fn path(&self) -> PathBuf;
-    /// The other one, where there are two: the new name of what is renamed, the source of a copy or of a link.
+    /// The other one, where there are two: the new name of what is renamed, the source of a copy or of a
+    /// link.
     fn other_path(&self) -> Option<PathBuf>;
-    /// What it is, and how long.
+    /// The file's type and size.
     fn file(&self) -> Option<(Kind, u64)>;
     /// Free bytes of the mount.
     fn free_bytes(&self) -> u64;
@@ -39,7 +40,7 @@ pub struct Only {
     /// Paths in the mount in which this regular expression finds something, beside the rule's glob.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path_regex: Option<String>,
-    /// What the file is.
+    /// The file type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<Kind>,
     /// The caller's process id.
@@ -63,7 +64,7 @@ pub struct Only {
     /// While the mount has at least this much free space.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub free_bytes_from: Option<u64>,
-    /// For so long after the rule was put in force.
+    /// For so long after the rule was put in effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub for_ms: Option<u64>,
     /// In turns: for the first number of milliseconds, then not for the second.
@@ -87,7 +88,7 @@ pub struct Only {
 }
 
 impl Only {
-    /// What of it makes no sense, and what is allowed.
+    /// The reason why the conditions are invalid, if they are.
     pub(super) fn mistake(&self) -> Option<&'static str> {
         let counts = |number: Option<u64>| number != Some(0);
         let is_range = |(start, end): (u64, u64)| start < end;
@@ -109,7 +110,7 @@ impl Only {
         rules.iter().find(|(is_kept, _)| !is_kept).map(|(_, allowed)| *allowed)
     }
 
-    /// What can be said of a call by itself.
+    /// Evaluates the conditions that depend only on this call.
     pub(super) fn holds(&self, call: &Call, subject: &dyn Subject, age_ms: u64) -> bool {
         let in_turn = |(on, off): (u64, u64)| age_ms % on.saturating_add(off).max(1) < on;
         let touches =
@@ -139,7 +140,7 @@ impl Only {
             && self.free_bytes_from.is_none_or(|mark| subject.free_bytes() >= mark)
     }
 
-    /// What depends on the calls before: this is the `number`th, and they carried `bytes`.
+    /// Evaluates the conditions that depend on earlier calls: this is call `number`, after `bytes` bytes.
     pub(super) fn is_due(&self, number: u64, bytes: u64, seed: u64) -> bool {
         self.after_bytes.is_none_or(|after| bytes >= after)
             && self.nth.is_none_or(|nth| number == nth)
@@ -152,7 +153,7 @@ fn is_thread_of(thread: u32, process: u32) -> bool {
     thread == process || Path::new(&format!("/proc/{process}/task/{thread}")).exists()
 }
 
-/// What the kernel keeps of a name.
+/// The kernel's limit on a process name.
 const COMM_BYTES_MAX: usize = 15;
 
 fn is_called(thread: u32, program: &str) -> bool {

@@ -1,4 +1,4 @@
-//! What a call can meet.
+//! The effects of fault rules.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{ErrorNumber, Operation, Pretence};
 use crate::durability::Survives;
 
-/// What a call meets. `docs/faults.md` shows each as it is written.
+/// The effect of a rule on a call. `docs/quotafs/faults.md` shows the syntax of each.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Effect {
@@ -44,16 +44,16 @@ pub enum Effect {
     Lost,
     /// It lands so many bytes further on in the file; the caller is told that it did not.
     MisdirectedBytes(u64),
-    /// What is read, or written, is damaged.
+    /// The data that is read or written is corrupted.
     Corrupt(Corruption),
     /// A sync fails with `EIO`, and what was to be synced has this fate. Other fates than
     /// [`Dirty`](Aftermath::Dirty) need a record of what is durable.
     FailedSync(Aftermath),
-    /// A sync that makes nothing durable, or a name that no sync makes durable; the caller is told that all is
-    /// well. Needs a record of what is durable.
+    /// A sync that makes nothing durable, or a name that no sync makes durable; the caller is told that all
+    /// is well. Needs a record of what is durable.
     NotDurable,
-    /// The power is lost, with what was not synced. The call fails with `EIO`, as all do on what was open. Needs a
-    /// record of what is durable.
+    /// The power is lost, with what was not synced. The call fails with `EIO`, as all do on what was open.
+    /// Needs a record of what is durable.
     PowerLoss(Survives),
     /// From the first hit on, everything that would change something fails with `EROFS`.
     ReadOnly,
@@ -67,8 +67,8 @@ pub enum Effect {
     Kill,
 }
 
-/// What becomes of data that could not be synced. Filesystems differ in this (Rebello et al., "Can
-/// Applications Recover from fsync Failures?", 2020).
+/// The state of data after a failed sync. Filesystems differ in this (Rebello et al., "Can Applications
+/// Recover from fsync Failures?", 2020).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Aftermath {
@@ -81,7 +81,7 @@ pub enum Aftermath {
     Dropped,
 }
 
-/// How data is damaged.
+/// A kind of corruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Corruption {
@@ -154,7 +154,7 @@ impl Effect {
         )
     }
 
-    /// What of its numbers makes no sense, and what is allowed.
+    /// The reason why the parameters are invalid, if they are.
     pub(super) fn mistake(&self) -> Option<&'static str> {
         let is_time = |ms: f64| ms.is_finite() && ms >= 0.0;
         let (is_sound, allowed) = match self {

@@ -37,8 +37,8 @@ const ON_PATHS: &[Operation] = {
     ]
 };
 
-/// Each with the operations that can answer it; none means all. After the manual pages of the system calls, and
-/// what the block layer makes of a disk's own errors.
+/// Each with the operations that can answer it; none means all. After the manual pages of the system calls,
+/// and what the block layer makes of a disk's own errors.
 ///
 /// `ENOSYS` is not among them: the kernel takes it for the end of the operation, and never asks again.
 const NAMES: &[(&str, i32, &[Operation])] = {

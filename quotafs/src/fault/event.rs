@@ -1,4 +1,4 @@
-//! What the rules did.
+//! The log of injected faults.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ pub struct Event {
     pub time_ms: u64,
     /// The rule.
     pub rule: String,
-    /// What was called.
+    /// The operation.
     pub operation: Operation,
     /// The path in the mount.
     pub path: PathBuf,
@@ -29,7 +29,7 @@ pub struct Event {
     pub offset: u64,
     /// The length of the range.
     pub length: u64,
-    /// What happened.
+    /// The injected effect.
     pub effect: Effect,
 }
 

@@ -29,7 +29,7 @@ pub enum FileError {
     Read {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// It is not written as it has to be.
@@ -47,7 +47,7 @@ pub enum FileError {
         path: PathBuf,
         /// Where the rule begins.
         line: usize,
-        /// What is wrong with it.
+        /// The problem.
         reason: RuleError,
     },
 }

@@ -1,10 +1,10 @@
 //! Faults on purpose.
 //!
-//! Every request of the kernel passes [`Faults::plan`] before it is served (see `fuse::Server`). With no
-//! rule in force that is one atomic load. Otherwise the rules that the [`Call`] hits make a [`Plan`], which
-//! then [runs](Plan::run) the operation: it may act before it, after it or in its stead, and damage the
-//! data on its way. A plan that [needs it](Plan::needs_thread) runs on a thread of its own, so that a disk that
-//! hangs holds up nobody but its callers.
+//! Every request of the kernel passes [`Faults::plan`] before it is served (see `fuse::Server`). With no rule
+//! in effect that is one atomic load. Otherwise the rules that the [`Call`] hits make a [`Plan`], which then
+//! [runs](Plan::run) the operation: it may act before it, after it or in its stead, and damage the data on
+//! its way. A plan that [needs it](Plan::needs_thread) runs on a thread of its own, so that a disk that hangs
+//! blocks nobody but its callers.
 //!
 //! - [`Rule`]: what a person writes: which [`Operation`]s, which paths, [`Only`] under which conditions,
 //!   and which [`Effect`] they have.
@@ -45,12 +45,12 @@ pub use pretence::Pretence;
 pub use rule::{Rule, RuleError, When};
 use rules::Rules;
 
-/// A rule that is in force.
+/// A rule that is in effect.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct RuleStatus {
     /// The rule.
     pub rule: Rule,
-    /// How often it took effect.
+    /// The number of hits.
     pub hits: u64,
 }
 
@@ -73,7 +73,7 @@ struct Shared {
     changed: Mutex<Option<Box<Changed>>>,
 }
 
-/// Hears of each change, and whether the rules ask for what was on the disk before.
+/// Called after each change, with whether any rule needs stale data.
 type Changed = dyn Fn(bool) + Send + Sync;
 
 impl std::fmt::Debug for Shared {
@@ -83,13 +83,13 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Faults {
-    /// No faults yet. `seed` decides whatever is left to chance in them. They can be about what is durable where there
-    /// is a record of that.
+    /// No faults yet. `seed` decides whatever is left to chance in them. They can be about what is durable
+    /// where there is a record of that.
     pub fn new(seed: u64, has_record: bool) -> Self {
         Self { shared: Arc::new(Shared { seed, has_record, ..Shared::default() }) }
     }
 
-    /// Put a rule in force, in the place of one with the same name. It holds for the next system call.
+    /// Put a rule in effect, in the place of one with the same name. It holds for the next system call.
     pub fn add(&self, rule: Rule) -> Result<(), RuleError> {
         let active = self.activate(rule)?;
         self.change(|all| match all.iter_mut().find(|other| other.rule.name == active.rule.name) {
@@ -98,8 +98,8 @@ impl Faults {
         })
     }
 
-    /// Put these rules in force, in the place of all that are; or, if one of them cannot be, none. A rule that is in
-    /// force already goes on as it is, with its count of calls and whoever hangs on it.
+    /// Replace all rules, or none if one is invalid. An unchanged rule keeps its call count and its blocked
+    /// calls.
     pub fn replace(&self, rules: Vec<Rule>) -> Result<(), RuleError> {
         let before = self.shared.rules.read().all.clone();
         let same = |rule: &Rule| before.iter().find(|active| active.rule == *rule).cloned();
@@ -108,10 +108,10 @@ impl Faults {
         self.change(|all| *all = active)
     }
 
-    /// Take a rule back; whoever hangs on it goes on. False if there is none of this name.
+    /// Remove a rule; calls that hang on it resume. False if there is none of this name.
     pub fn remove(&self, name: &str) -> bool {
         let is_there = self.shared.rules.read().all.iter().any(|active| active.rule.name == name);
-        // What is left was checked before.
+        // The remaining rules are already validated.
         is_there && self.change(|all| all.retain(|active| active.rule.name != name)).is_ok()
     }
 
@@ -148,7 +148,7 @@ impl Faults {
         Ok(())
     }
 
-    /// The rules in force.
+    /// The rules in effect.
     pub fn list(&self) -> Vec<RuleStatus> {
         let rules = self.shared.rules.read();
         rules.all.iter().map(|active| RuleStatus { rule: active.rule.clone(), hits: active.hits() }).collect()
@@ -165,12 +165,12 @@ impl Faults {
         active.is_some_and(|active| self.shared.events.wait_until(timeout, || active.hits() >= hits))
     }
 
-    /// Whether any rule is in force.
+    /// Whether any rule is in effect.
     pub fn in_force(&self) -> bool {
         self.shared.in_force.load(Ordering::Acquire)
     }
 
-    /// What a call meets, and what the kernel may remember of its path.
+    /// The faults for a call, and the caching allowed for its path.
     pub fn plan(&self, call: &Call, subject: &dyn Subject) -> (Option<Plan>, Caching) {
         if !self.in_force() {
             return (None, Caching::Everything);
@@ -204,8 +204,8 @@ impl Faults {
         self.in_force() && self.shared.rules.read().splits_copies
     }
 
-    /// Tell of each change from now on, and of how things are. The kernel then has to ask again for everything that
-    /// it knows.
+    /// Tell of each change from now on, and of how things are. The kernel then has to ask again for
+    /// everything that it knows.
     pub(crate) fn on_change(&self, changed: impl Fn(bool) + Send + Sync + 'static) {
         let mut listener = self.shared.changed.lock();
         changed(self.wants_past());

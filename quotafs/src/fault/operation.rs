@@ -85,7 +85,7 @@ impl Operation {
         self.is_in("names")
     }
 
-    /// Whether the kernel hears of an inode in its answer, and may remember it.
+    /// Whether the response describes an inode, which the kernel may cache.
     pub(super) fn tells_of_inode(self) -> bool {
         use Operation::{
             Create, Getattr, Link, Lookup, Mkdir, Mknod, Open, Opendir, Setattr, Symlink, Truncate,

@@ -1,4 +1,4 @@
-//! What a call meets.
+//! The faults planned for one call.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -13,10 +13,10 @@ use crate::volume::Attributes;
 /// The sector of a disk: what it writes as a whole or not at all.
 const SECTOR_BYTES: usize = 512;
 
-/// What the kernel asks for, as far as a rule can address it.
+/// The properties of a request that rules can match.
 #[derive(Debug, Clone, Copy)]
 pub struct Call {
-    /// What.
+    /// The operation.
     pub operation: Operation,
     /// The first byte, where the operation has a range.
     pub offset: u64,
@@ -28,7 +28,7 @@ pub struct Call {
     pub changes: bool,
 }
 
-/// What the kernel may remember of a path.
+/// The caching that the kernel is allowed for a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Caching {
     /// All: whatever changes the files comes through the kernel.
@@ -49,12 +49,12 @@ pub struct Plan {
     power_loss: OnceLock<Survives>,
 }
 
-/// What a write becomes.
+/// A write after its faults are applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damaged {
-    /// What reaches the disk, and where.
+    /// The data that reaches the disk, with its offsets.
     pub parts: Vec<(u64, Vec<u8>)>,
-    /// How much the caller is told was written.
+    /// The byte count returned to the caller.
     pub length: usize,
 }
 
@@ -63,7 +63,8 @@ impl Plan {
         Self { hits, call, path, power_loss: OnceLock::new() }
     }
 
-    /// Whether the threads of a session are too few for it: it may take long, or change what the kernel knows.
+    /// Whether the threads of a session are too few for it: it may take long, or change what the kernel
+    /// knows.
     pub fn needs_thread(&self) -> bool {
         self.damages()
             || self.effects().any(|(effect, ..)| effect.waits() || matches!(effect, Effect::PowerLoss(_)))
@@ -74,7 +75,7 @@ impl Plan {
         self.effects().any(|(effect, ..)| effect.damages())
     }
 
-    /// What survives of the power loss that this call has met.
+    /// The power loss that this call triggers, if any.
     pub fn power_loss(&self) -> Option<Survives> {
         self.power_loss.get().copied()
     }
@@ -104,7 +105,7 @@ impl Plan {
         self.effects().any(|(effect, ..)| *effect == Effect::Full)
     }
 
-    /// Whether what the call does must not become durable, whoever is told that it is.
+    /// Whether the call's effect must not become durable, although it reports success.
     pub fn is_not_durable(&self) -> bool {
         self.effects().any(|(effect, ..)| *effect == Effect::NotDurable)
     }
@@ -118,7 +119,7 @@ impl Plan {
         }
     }
 
-    /// How much `statfs` has to claim is free.
+    /// The free bytes that `statfs` must report.
     pub fn free_bytes(&self) -> Option<u64> {
         self.effects().find_map(|(effect, ..)| match effect {
             Effect::Full => Some(0),
@@ -127,7 +128,7 @@ impl Plan {
         })
     }
 
-    /// How a sync has to fail.
+    /// The way in which a sync must fail.
     pub fn failed_sync(&self) -> Option<Aftermath> {
         self.effects().find_map(|(effect, ..)| match effect {
             Effect::FailedSync(aftermath) => Some(*aftermath),
@@ -157,8 +158,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Damage what is to be written. `old` reads what the range holds, zeros where it holds nothing; `past` what it
-    /// held before.
+    /// Damage what is to be written. `old` reads what the range holds, zeros where it holds nothing; `past`
+    /// what it held before.
     pub fn damage_write(
         &self,
         mut data: Vec<u8>,
@@ -204,7 +205,7 @@ fn keep(data: &mut [u8], old: &[u8], is_written: impl Fn(usize) -> bool) {
 fn corrupt(data: &mut [u8], corruption: Corruption, seed: u64) {
     match corruption {
         Corruption::Zeros => data.fill(0),
-        // Whoever knows what was there has put it back.
+        // The caller has already substituted the stale data.
         Corruption::Stale => {}
         Corruption::Random => {
             for (number, bytes) in data.chunks_mut(8).enumerate() {

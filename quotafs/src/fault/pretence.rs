@@ -1,4 +1,4 @@
-//! What `stat` claims of a file.
+//! Overrides of the attributes that `stat` returns.
 
 use rustix::fs::Stat;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ pub struct Pretence {
     /// Length.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
-    /// What is allocated for it.
+    /// The allocated size.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allocated_bytes: Option<u64>,
     /// Permissions.

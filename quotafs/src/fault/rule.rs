@@ -1,4 +1,4 @@
-//! What a person writes.
+//! A fault rule, as users write it.
 
 use globset::{Glob, GlobBuilder};
 use regex::Regex;
@@ -21,7 +21,7 @@ pub enum When {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
-    /// What it is called, to remove it and in events.
+    /// The name, used in events and for removal.
     pub name: String,
     /// The operations, or groups of them; all that can have the effect if there is none.
     #[serde(default, deserialize_with = "operation::list")]
@@ -30,7 +30,7 @@ pub struct Rule {
     /// not.
     #[serde(default = "everywhere")]
     pub path: String,
-    /// What happens.
+    /// The effect.
     pub effect: Effect,
     /// Before or after the operation.
     #[serde(default)]
@@ -52,9 +52,9 @@ pub enum RuleError {
     Glob {
         /// The rule.
         name: String,
-        /// What was given.
+        /// The rejected glob.
         path: String,
-        /// What is wrong with it.
+        /// The problem.
         reason: String,
     },
     /// An operation cannot have the effect.
@@ -62,7 +62,7 @@ pub enum RuleError {
     Effect {
         /// The rule.
         name: String,
-        /// What was given.
+        /// The rejected glob.
         operation: Operation,
         /// The operations that can.
         allowed: String,
@@ -72,7 +72,7 @@ pub enum RuleError {
     Number {
         /// The rule.
         name: String,
-        /// What can be.
+        /// The allowed values.
         allowed: &'static str,
     },
     /// The regular expression is malformed.
@@ -80,7 +80,7 @@ pub enum RuleError {
     Regex {
         /// The rule.
         name: String,
-        /// What is wrong with it.
+        /// The problem.
         reason: String,
     },
     /// The effect is about what is durable.
@@ -154,7 +154,7 @@ impl Rule {
         })
     }
 
-    /// What the path has to match beside the glob.
+    /// The regular expression that the path must match, besides the glob.
     pub(super) fn regex(&self) -> Result<Option<Regex>, RuleError> {
         self.only
             .path_regex

@@ -1,4 +1,4 @@
-//! The rules in force, by path.
+//! The rules in effect, by path.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ pub(super) struct Rules {
     /// Their globs, in the same order.
     globs: GlobSet,
     at: Remembered,
-    /// What they are about.
+    /// The operations that any rule matches.
     operations: Vec<Operation>,
     /// Those that can make the mount read-only.
     pub(super) read_only: Vec<Arc<Active>>,

@@ -1,4 +1,4 @@
-//! How results go back to the kernel.
+//! Sends replies to the kernel.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use crate::fault::Caching;
 use crate::quota::BLOCK_BYTES;
 use crate::volume::{Attributes, Entry, Filesystem, HandleId, Result, system_time};
 
-/// How long the kernel may know a name and attributes.
+/// The time for which the kernel may cache an entry and its attributes.
 pub(super) fn lifetime(caching: Caching) -> Duration {
     if caching == Caching::Everything { Duration::from_secs(3600) } else { Duration::ZERO }
 }
 
-/// Who only writes gains nothing by the kernel's copy of the data: it would be one more copy for each write. Those who
-/// read through other open files still find what is written, as the kernel drops what it has of it.
+/// A write-only descriptor bypasses the page cache, which saves a copy per write. Other descriptors still
+/// read the new data, because the kernel invalidates the range.
 fn of_open_file(access: OpenAccMode, caching: Caching) -> FopenFlags {
     match (access, caching) {
         (_, Caching::Nothing) => FopenFlags::FOPEN_DIRECT_IO,

@@ -1,4 +1,4 @@
-//! What the kernel remembers, and making it forget.
+//! Invalidates the kernel's caches.
 
 use std::ops::Range;
 use std::sync::mpsc::channel;
@@ -37,7 +37,7 @@ impl Kernel {
     }
 
     /// Make it ask again for everything. Not to be called while one of its requests is served: it may wait
-    /// for the answer.
+    /// for the response.
     pub(crate) fn forget_all(&self) {
         self.forget_these(self.volume.known_inodes());
     }
@@ -46,8 +46,9 @@ impl Kernel {
         let Some(notifier) = self.notifier.get() else { return };
         // A kernel before 6.16 has no epochs; there a name that was looked up before stays known.
         let _ = notifier.inc_epoch();
-        // The kernel locks data that a call is about, so an inode on which one hangs is forgotten only when that goes
-        // on. It must hold up neither the others nor the caller, who may be the one to end the hang.
+        // The kernel locks data that a call is about, so an inode on which one hangs is forgotten only when
+        // that continues. It must block neither the others nor the caller, who may be the one to end the
+        // hang.
         let left = Arc::new(Mutex::new(inodes.into_iter()));
         let (done, ended) = channel();
         let mut running = 0;
@@ -80,8 +81,8 @@ impl Kernel {
         Ok(loss)
     }
 
-    /// Lose the power while a call on an inode is served, which holds what the kernel knows of that: it is to be
-    /// forgotten when the call has its answer.
+    /// Lose the power while a call on an inode is served, which holds what the kernel knows of that: it is to
+    /// be forgotten when the call has its response.
     pub(crate) fn crash_in_call(&self, id: InodeId, survives: Survives) {
         let known = self.volume.known_inodes().into_iter().filter(|known| *known != id).collect();
         match self.volume.crash(survives) {
@@ -90,7 +91,7 @@ impl Kernel {
         }
     }
 
-    /// Make it ask again for the pages of a file that these bytes lie in.
+    /// Make it ask again for the pages of a file that these bytes are in.
     pub(super) fn forget_range(&self, inode: InodeId, bytes: Range<u64>) {
         if let Some(notifier) = self.notifier.get().filter(|_| !bytes.is_empty()) {
             let (offset, length) = (bytes.start.cast_signed(), (bytes.end - bytes.start).cast_signed());

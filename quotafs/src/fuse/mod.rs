@@ -34,7 +34,7 @@ const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// Requests that the kernel sends without a caller waiting for each: reads ahead and asynchronous I/O.
 const BACKGROUND_MAX: u16 = 64;
 
-/// What is asked of the kernel, where it has it.
+/// The FUSE capabilities to request, where the kernel has them.
 ///
 /// Not among it: the writeback cache, for with it `write(2)` succeeds before the quota is asked; the
 /// forwarding of locks, which the kernel does right by itself for a filesystem with one mount; and
@@ -59,11 +59,11 @@ pub(crate) struct Server {
     kernel: Kernel,
     turns: Arc<Turns>,
     workers: Workers,
-    /// Hears of the end of the mount.
+    /// Notified at unmount.
     ended: Sender<()>,
 }
 
-/// What a request is about: the inode, and the name in it if there is one.
+/// The target of a request: an inode, and optionally a name in it.
 type Subject<'a> = (InodeId, Option<&'a OsStr>);
 
 /// A subject, and the other one where there are two.
@@ -75,7 +75,7 @@ impl<'a> From<Subject<'a>> for Subjects<'a> {
     }
 }
 
-/// What the conditions of a fault ask of it.
+/// The lookups that fault conditions need for a target.
 struct Look<'a> {
     volume: &'a Volume,
     subjects: Subjects<'a>,
@@ -121,7 +121,7 @@ impl fault::Subject for Look<'_> {
 }
 
 impl Server {
-    /// A server that so many threads call, by turns.
+    /// A server that so many threads call, alternately.
     pub(crate) fn new(
         faults: Faults,
         kernel: Kernel,
@@ -203,7 +203,7 @@ impl Server {
         }
     }
 
-    /// What the rules in force have in mind for a call, and let the kernel remember.
+    /// The faults for a call, and the caching allowed.
     fn plan(&self, call: Call, subjects: Subjects<'_>) -> (Option<Plan>, Caching) {
         self.faults.plan(&call, &Look { volume: &self.volume, subjects })
     }

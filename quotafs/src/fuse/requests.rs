@@ -309,7 +309,7 @@ impl Filesystem for Server {
         let (id, open, privileged) = (inode(number), handle(fh), is_privileged(request));
         let kills_privileges = write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
         let _turn = self.turns.take();
-        // What the kernel writes back from a mapping stays the mapping's.
+        // Pages written back from a mapping stay in the cache.
         let is_cached =
             flags.acc_mode() == OpenAccMode::O_RDWR && !write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let kernel = is_cached.then(|| self.kernel.clone());
@@ -356,7 +356,7 @@ impl Filesystem for Server {
         reply: ReplyEmpty,
     ) {
         let _turn = self.turns.take();
-        // Nobody waits for this or hears how it went, so no fault can be seen in it.
+        // No caller waits for the result, so a fault here would be invisible.
         self.volume.release(handle(fh));
         reply.ok();
     }

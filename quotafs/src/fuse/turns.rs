@@ -1,9 +1,9 @@
-//! Which of the session's threads hears the kernel next.
+//! Chooses the session thread that reads the next request.
 //!
-//! To wake a thread that sleeps in `read(2)` takes longer than to serve most requests. So a thread that has served one looks
-//! out for the next for a moment before it sleeps. The kernel would wake whoever sleeps all the same; so as long as one
-//! thread is enough, the others stand aside: the pattern is Leader/Followers (Schmidt et al., Pattern Languages of Program
-//! Design 4, 2000), and the looking out is what `SO_BUSY_POLL` and KVM's `halt_poll_ns` do.
+//! Waking a thread that sleeps in `read(2)` takes longer than serving most requests, so a thread busy-polls
+//! briefly after each one. The kernel would still wake a sleeping reader, so the other threads park while one
+//! is enough. The pattern is Leader/Followers (Schmidt et al., Pattern Languages of Program Design 4, 2000),
+//! with polling as in `SO_BUSY_POLL` and KVM's `halt_poll_ns`.
 
 use std::hint::spin_loop;
 use std::os::fd::OwnedFd;
@@ -14,16 +14,17 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-/// How long a thread looks out: a little longer than a program takes from one answer to its next call.
+/// The busy-poll time: slightly longer than a program takes between a reply and its next call.
 const LOOKOUT: Duration = Duration::from_micros(30);
-/// It looks out longer by what the last request took, up to this: a program takes about as long for its part of the next.
+/// The limit by which the last request's duration extends the poll. A program needs about as long to prepare
+/// the next one.
 const LOOKOUT_MAX: Duration = Duration::from_micros(100);
-/// How often it pauses between two looks: whoever shares its processor core works meanwhile.
+/// The spin hints between two polls, which yield the core to a sibling thread.
 const PAUSES: usize = 16;
-/// Looking out pays if so many of the last 32 times were rewarded.
+/// Polling pays off if this many of the last 32 polls found a request.
 const REWARDS: u32 = 8;
-/// How long nothing may be served before one that stands aside listens too: whoever took the last request waits for a disk,
-/// or there is nothing to do.
+/// The time without progress after which a parked thread reads too: the active one is blocked on a disk, or
+/// the mount is idle.
 const STANDSTILL: Duration = Duration::from_micros(500);
 /// A request that takes longer than this takes longer than to wake another thread for the next.
 const LONG: Duration = Duration::from_micros(15);
@@ -35,16 +36,16 @@ const TRIAL: u64 = 16;
 /// The turns that the session's threads take.
 #[derive(Debug)]
 pub(crate) struct Turns {
-    /// What requests are read from.
+    /// The FUSE device.
     device: OnceLock<OwnedFd>,
-    /// Threads that sleep until a request comes, or look out for one.
+    /// The threads that are reading or polling for a request.
     listening: AtomicUsize,
     served: AtomicU64,
     /// The last request that may have several parts.
     in_parts: AtomicU64,
     /// Whether a request took long and another waited for it.
     backlogs: Recent,
-    /// Whether looking out was rewarded.
+    /// Whether recent polls found a request.
     rewards: Recent,
     aside: Mutex<Aside>,
     called: Condvar,
@@ -59,7 +60,7 @@ struct Aside {
     calls: u64,
 }
 
-/// What a thread does after it has served a request.
+/// A thread's next step after a request.
 #[derive(Debug, PartialEq, Eq)]
 enum Next {
     /// Read at once, and sleep if there is nothing.
@@ -90,20 +91,20 @@ impl Turns {
         }
     }
 
-    /// Look at this device from now on; before, nobody looks out.
+    /// Set the device to poll. There is no polling before this.
     pub(crate) fn connect(&self, device: OwnedFd) {
         // It is called once.
         let _ = self.device.set(device);
     }
 
-    /// A thread has read a request. When the turn is dropped, after the answer, it listens again.
+    /// A thread has read a request. When the turn is dropped, after the response, it listens again.
     pub(super) fn take(&self) -> Turn<'_> {
         self.listening.fetch_sub(1, Ordering::AcqRel);
         Turn { turns: self, began: Instant::now() }
     }
 
-    /// A thread has served a part of a request, and cannot know whether it was the last: so it is with inodes that are
-    /// forgotten. Mostly there is one, of a file that was just removed. So it looks out after the first, and never stands aside.
+    /// A thread has served part of a batched forget, and cannot know whether it was the last. Usually there
+    /// is one part, for a file just removed, so the thread polls after the first and never parks.
     pub(super) fn end_part(&self, request: u64) {
         let is_first = self.in_parts.swap(request, Ordering::Relaxed) != request;
         if is_first && self.rewards.count() >= REWARDS && self.listening.load(Ordering::Acquire) == 1 {
@@ -120,7 +121,7 @@ impl Turns {
         }
         let next = self.next(is_pending);
         if next == Next::StandAside && !self.stand_aside() {
-            // To look out would have been in vain.
+            // A poll would have found nothing.
             self.rewards.note(false);
         }
         self.listening.fetch_add(1, Ordering::AcqRel);
@@ -162,7 +163,8 @@ impl Turns {
         false
     }
 
-    /// Wait until one thread is not enough any more, or nothing was served for a while. Returns whether anything was.
+    /// Wait until one thread is not enough any more, or nothing was served for a while. Returns whether
+    /// anything was.
     fn stand_aside(&self) -> bool {
         let mut aside = self.aside.lock();
         let (calls, first) = (aside.calls, self.served.load(Ordering::Relaxed));
@@ -199,7 +201,7 @@ impl Drop for Turn<'_> {
     }
 }
 
-/// How the last 32 of something went. Threads that note at once may lose one of theirs, which only makes it less exact.
+/// The last 32 outcomes. Concurrent updates may lose one, which only reduces precision.
 #[derive(Debug, Default)]
 struct Recent(AtomicU32);
 
@@ -220,7 +222,7 @@ mod tests {
 
     use super::*;
 
-    /// Two threads whose looking out was rewarded lately.
+    /// Two threads whose recent polls succeeded.
     fn eager(device: OwnedFd) -> Turns {
         let turns = Turns::new(2);
         turns.connect(device);

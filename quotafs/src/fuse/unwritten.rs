@@ -1,7 +1,7 @@
-//! What a write did not write must not be read.
+//! Keeps the unwritten part of a write from being read.
 //!
-//! The kernel copies a write into its cache before it asks. Some kernels (seen on 7.3) keep all of it there when the answer is
-//! an error or a short count. So it is made to forget the rest before the caller hears.
+//! The kernel copies a write into its cache before sending it. Some kernels (seen on 7.3) keep all of it
+//! after an error or a short count, so the rest is invalidated before the reply.
 
 use std::ops::Range;
 use std::sync::mpsc::channel;
@@ -15,8 +15,8 @@ use crate::fault::Caching;
 use crate::quota::{BLOCK_BYTES, blocks_within};
 use crate::volume::{InodeId, Result};
 
-/// A page that is written in part is forgotten at once if the kernel had all of it. Otherwise it is locked until the answer,
-/// and nobody reads it.
+/// A page that is written in part is forgotten at once if the kernel had all of it. Otherwise it is locked
+/// until the response, and nobody reads it.
 const EDGE_WAIT: Duration = Duration::from_millis(50);
 
 /// The reply to a write.
@@ -49,11 +49,11 @@ fn forget(kernel: Kernel, id: InodeId, rest: Range<u64>) {
     beside(move || {
         for range in [whole.start * BLOCK_BYTES..whole.end * BLOCK_BYTES, rest.start..rest.end.min(size)] {
             kernel.forget_range(id, range);
-            // The answer may have left.
+            // The response may have left.
             let _ = done.send(());
         }
     });
-    // What takes longer is forgotten after the answer.
+    // A slower invalidation completes after the reply.
     let _ = ended.recv_timeout(FORGET_WAIT).and_then(|()| ended.recv_timeout(EDGE_WAIT));
 }
 

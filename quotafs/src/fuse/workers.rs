@@ -1,7 +1,7 @@
 //! Threads for calls that wait: for the disk, or for a fault to be taken back.
 //!
-//! The threads of the session are few, for each more of them costs all requests time: the kernel wakes them by turns.
-//! So they may wait themselves only as long as one of them is left to hear the kernel.
+//! There are few session threads, because the kernel wakes them in turn and each one slows all requests. They
+//! may block only while one is left to read requests.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-/// How long a thread stays without work.
+/// The idle timeout of a worker.
 const IDLE: Duration = Duration::from_secs(10);
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -19,7 +19,7 @@ type Work = Box<dyn FnOnce() + Send>;
 #[derive(Debug)]
 pub(super) struct Workers {
     shared: Arc<Shared>,
-    /// How many threads of the session can still wait themselves.
+    /// The number of session threads that may still block.
     leaves: AtomicUsize,
 }
 

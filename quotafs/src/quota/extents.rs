@@ -23,7 +23,7 @@ pub fn blocks_within(offset: u64, length: u64) -> Range<u64> {
 
 /// The allocated blocks of one file, as sorted runs that neither touch nor overlap.
 ///
-/// A file without holes has one run, which lies in here: that keeps a million such files small.
+/// A file without holes has one run, which is in here: that keeps a million such files small.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Extents {
     runs: SmallVec<[Range<u64>; 1]>,
@@ -31,7 +31,7 @@ pub struct Extents {
 }
 
 impl Extents {
-    /// How many blocks are allocated.
+    /// The number of allocated blocks.
     pub fn blocks(&self) -> u64 {
         self.blocks
     }

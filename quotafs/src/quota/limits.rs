@@ -1,4 +1,4 @@
-//! What a person can set.
+//! The configurable limits.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ pub enum WhenFull {
     Edquot,
 }
 
-/// What a write does that is larger than the space that is left.
+/// The handling of a write that exceeds the remaining space.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AtTheEdge {
@@ -36,9 +36,9 @@ pub struct Limits {
     pub inodes: Option<u64>,
     /// Bytes of the limit that only root can use: they are free but not available.
     pub reserved_bytes: u64,
-    /// What a full quota answers.
+    /// The error returned when the quota is full.
     pub when_full: WhenFull,
-    /// What a write does that does not fit.
+    /// The handling of a write that does not fit.
     pub at_the_edge: AtTheEdge,
 }
 
@@ -55,7 +55,7 @@ pub enum LimitsError {
     /// More reserved than there is.
     #[error("{reserved} bytes cannot be reserved of a quota of {bytes} bytes")]
     Reserved {
-        /// What should be reserved.
+        /// The requested reserve.
         reserved: u64,
         /// The quota.
         bytes: u64,

@@ -1,4 +1,4 @@
-//! How much may be stored, and how much is.
+//! Quota limits and usage accounting.
 //!
 //! [`Limits`] are what a person sets on the mount or on a directory in it; the [`Tree`] holds them
 //! and charges each block and inode at every level above it at once; [`Extents`] are the blocks that

@@ -15,7 +15,7 @@ use super::{AtTheEdge, BLOCK_BYTES, Limits, WhenFull};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QuotaId(u32);
 
-/// What became of a wish for blocks.
+/// The result of a request for blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Grant {
     /// All are charged.
@@ -26,16 +26,16 @@ pub enum Grant {
     Refused(Errno),
 }
 
-/// How full a quota is, with what the quotas above it leave.
+/// The usage of a quota, limited by its ancestors.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Space {
     /// Allocated here, in bytes.
     pub used_bytes: u64,
     /// The nearest limit, here or above.
     pub limit_bytes: Option<u64>,
-    /// What root can still allocate; `None` where no quota limits it.
+    /// The bytes that root can allocate; `None` if no quota applies.
     pub free_bytes: Option<u64>,
-    /// What everyone can still allocate.
+    /// The bytes that any user can allocate.
     pub available_bytes: Option<u64>,
     /// Inodes here.
     pub used_inodes: u64,
@@ -43,7 +43,7 @@ pub struct Space {
     pub limit_inodes: Option<u64>,
     /// Inodes that can still be made.
     pub free_inodes: Option<u64>,
-    /// How many times something was refused because this quota was full.
+    /// The number of operations refused because this quota was full.
     pub refusals: u64,
 }
 
@@ -234,7 +234,7 @@ impl Tree {
         }
     }
 
-    /// How full a quota is.
+    /// The usage of a quota.
     pub fn space(&self, id: QuotaId) -> Space {
         let quotas = self.quotas.lock();
         let least = |free: &dyn Fn(&Quota) -> u64| {

@@ -1,4 +1,4 @@
-//! What each inode is charged for, from its creation to its last close.
+//! The space charged to each inode, from its creation to its last close.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -56,9 +56,8 @@ impl Account {
 
 /// The accounts of a mount.
 ///
-/// FUSE tells of a close twice: a flush while `close(2)` waits, and the release some time after. What a
-/// deleted file occupies is free when `close(2)` returns, as on a disk, so whoever asks for space
-/// [waits](Accounts::settle) for a release that is on its way.
+/// FUSE reports a close twice: a flush during `close(2)`, and a release later. A deleted file's space must be
+/// free when `close(2)` returns, so a request for space [waits](Accounts::settle) for pending releases.
 #[derive(Debug, Default)]
 pub(super) struct Accounts {
     by_inode: RwLock<HashMap<InodeId, Arc<Account>>>,
@@ -68,8 +67,8 @@ pub(super) struct Accounts {
     freed: Condvar,
 }
 
-/// How long a release may be on its way. A descriptor that was duplicated is flushed and never released:
-/// it costs this once.
+/// The timeout for a pending release. A duplicated descriptor is flushed but not released, which costs this
+/// once.
 const RELEASE_WAIT: Duration = Duration::from_millis(500);
 
 impl Accounts {

@@ -14,14 +14,14 @@ use super::inode::by_descriptor;
 use super::{HandleId, InodeId, Result, Volume};
 use crate::quota::BLOCK_BYTES;
 
-/// What `stat(2)` says of an inode.
+/// An inode's attributes, as `stat(2)` returns them.
 #[derive(Debug, Clone, Copy)]
 pub struct Attributes {
     /// Its number.
     pub id: InodeId,
-    /// What the backing filesystem says.
+    /// The attributes from the backing filesystem.
     pub stat: Stat,
-    /// What is allocated, in bytes; of regular files this is what they are charged for.
+    /// The allocated bytes. A regular file is charged for them.
     pub allocated_bytes: u64,
 }
 
@@ -44,7 +44,7 @@ pub enum Time {
     At(SystemTime),
 }
 
-/// What of an inode's attributes is to change.
+/// The attributes to change.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Change {
     /// Permissions.
@@ -71,7 +71,7 @@ impl Volume {
         Ok(Attributes::new(id, &stat, &inode.account))
     }
 
-    /// What the backing filesystem says of a name, without telling the kernel of it.
+    /// Stat a name on the backing filesystem, without a lookup count.
     pub fn stat_at(&self, parent: InodeId, name: &OsStr) -> Result<Stat> {
         statat(&*self.inode(parent)?.descriptor(&self.backing)?, name, AtFlags::SYMLINK_NOFOLLOW)
     }

@@ -25,7 +25,7 @@ pub enum CrashError {
 }
 
 impl Volume {
-    /// What a power loss would take now.
+    /// The changes that a power loss would discard now.
     pub fn unsynced(&self) -> std::result::Result<Loss, CrashError> {
         let record = self.record.as_ref().ok_or(CrashError::NoRecord)?;
         let mut loss = Loss::default();
@@ -47,12 +47,12 @@ impl Volume {
         let loss = self.unsynced()?;
         let record = self.record.as_ref().ok_or(CrashError::NoRecord)?;
         let root = self.inode(InodeId::ROOT)?;
-        // What is put back passes through there.
+        // Restored entries pass through this directory.
         self.before_attributes(&root)?;
         let fate = |inode: &_| survives.fate_of(&self.path_inside(inode).unwrap_or_default());
         record.attributes.keep(|inode| fate(inode).keeps_inode())?;
         record.files.restore(fate)?;
-        // Files that are gone are made anew as they are now.
+        // Files that are gone are recreated as they are now.
         record.attributes.restore()?;
         record.names.restore(&*root.descriptor(&self.backing)?, survives)?;
         record.attributes.restore()?;
@@ -80,7 +80,7 @@ impl Volume {
         Err(Errno::IO)
     }
 
-    /// Forget everything and read the backing directory anew.
+    /// Forget everything and read the backing directory again.
     fn restart(&self) -> std::result::Result<(), CrashError> {
         self.handles.clear();
         self.paths.renamed();
@@ -120,8 +120,8 @@ impl Volume {
         self.before_change(inode, size / BLOCK_BYTES * BLOCK_BYTES, u64::MAX)
     }
 
-    /// Take down what is durable before attributes change, as those of a file do with its data, and those of a
-    /// directory with its names.
+    /// Take down what is durable before attributes change, as those of a file do with its data, and those of
+    /// a directory with its names.
     pub(super) fn before_attributes(&self, inode: &Inode) -> Result<()> {
         let Some(record) = &self.record else { return Ok(()) };
         record.attributes.change(inode.id, || inode.descriptor(&self.backing))

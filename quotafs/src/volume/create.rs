@@ -18,7 +18,7 @@ use super::{Attributes, Entry, HandleId, Inode, InodeId, Result, Volume, umask};
 use crate::durability::Before;
 use crate::quota::Extents;
 
-/// Whose a new inode is.
+/// The owner of a new inode.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Owner {
     /// Its user.
@@ -29,7 +29,7 @@ pub struct Owner {
     pub umask: u32,
 }
 
-/// What is made, other than a file that is opened at once.
+/// The kind of inode to create, other than a file that is opened at once.
 #[derive(Debug, Clone)]
 pub enum New {
     /// A directory with these permissions.
@@ -168,7 +168,7 @@ impl Volume {
         make().inspect_err(|_| self.tree.release_inode(quota))
     }
 
-    /// What root creates for another belongs to that other.
+    /// Give an inode that root created to the calling user.
     fn give_to(&self, owner: Owner, directory: &OwnedFd, made: &OwnedFd) -> Result<Stat> {
         let stat = fstat(made)?;
         if !self.is_root || (stat.st_uid, stat.st_gid) == (owner.uid, owner.gid) {
@@ -191,8 +191,8 @@ impl Volume {
     }
 }
 
-/// Something was made that cannot be used, for example because no descriptor is left for it. Its caller hears of a
-/// failure, so it must not stay: nobody would be charged for it.
+/// Remove a new entry that cannot be used, for example for lack of descriptors. The caller gets an error, and
+/// the entry would not be charged.
 fn unmake(directory: &OwnedFd, name: &OsStr, made: &New) {
     let flags = if matches!(made, New::Directory(_)) { AtFlags::REMOVEDIR } else { AtFlags::empty() };
     if let Err(errno) = unlinkat(directory, name, flags) {

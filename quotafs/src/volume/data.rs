@@ -34,7 +34,7 @@ pub(super) fn open_flags(flags: i32) -> OFlags {
     kept | OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK
 }
 
-/// What of each write is durable when it returns.
+/// The durability of each write when it returns.
 pub(super) fn synchronous(flags: i32) -> Synchronous {
     match flags & libc::O_SYNC {
         libc::O_SYNC => Synchronous::Everything,
@@ -43,7 +43,7 @@ pub(super) fn synchronous(flags: i32) -> Synchronous {
     }
 }
 
-/// Open a descriptor's file anew.
+/// Open a descriptor's file again.
 pub(super) fn reopen(descriptor: &OwnedFd, flags: OFlags) -> Result<OwnedFd> {
     open(by_descriptor(descriptor), flags | OFlags::CLOEXEC, Mode::empty())
 }
@@ -127,7 +127,7 @@ impl Volume {
         Ok(charge.extents.missing(blocks_of(offset, length)).next().is_some())
     }
 
-    /// What a file holds at `offset`, with zeros where it holds nothing, whoever may read it.
+    /// Read at `offset` regardless of permissions, with zeros for holes.
     pub fn peek(&self, id: InodeId, offset: u64, length: usize) -> Result<Vec<u8>> {
         let file = reopen(&*self.inode(id)?.descriptor(&self.backing)?, OFlags::RDONLY)?;
         let mut data = read_at(&file, offset, length)?;
@@ -244,7 +244,7 @@ impl Volume {
     /// Make what was written durable.
     pub fn sync(&self, handle: HandleId, data_only: bool) -> Result<()> {
         let handle = self.handles.get(handle)?;
-        // What is written from now on need not be durable when this returns.
+        // Later writes need not be durable when this returns.
         let id = handle.inode.id;
         let unsynced = self.record.as_ref().map(|record| {
             let attributes = if data_only { None } else { record.attributes.take(id) };

@@ -14,7 +14,7 @@ use super::{Inode, Result};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct HandleId(pub u64);
 
-/// What of a write is durable when it returns.
+/// The durability of a write when it returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Synchronous {
     Nothing,

@@ -120,7 +120,7 @@ impl Inode {
 pub(super) struct Backing {
     root: (u64, u64),
     mounted_below: Mutex<Vec<u64>>,
-    /// Crashes so far. The kernel goes on to forget inodes from before one, so their numbers must not come
+    /// Crashes so far. The kernel continues to forget inodes from before one, so their numbers must not come
     /// again.
     crashes: AtomicU64,
     descriptors: AtomicUsize,

@@ -33,9 +33,9 @@ pub enum LimitError {
     /// There is no such directory in the mount.
     #[error("{path} is not a directory in the mount: {errno}", path = path.display())]
     NoDirectory {
-        /// What was given.
+        /// The rejected path.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         errno: Errno,
     },
     /// A file that is inside has a name outside too, so it cannot be said whose it is.
@@ -49,7 +49,7 @@ pub enum LimitError {
     Backing {
         /// Where it failed.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         errno: Errno,
     },
 }
@@ -165,7 +165,7 @@ impl Volume {
             .map_err(|errno| no_directory(path, errno))
     }
 
-    /// What is in a directory moves from the quota above to one of its own.
+    /// Move a directory's usage from its parent quota to its own.
     fn separate(
         &self,
         id: InodeId,
@@ -203,7 +203,7 @@ impl Volume {
         Ok(())
     }
 
-    /// What was charged to a directory's own quota is charged to the one above alone.
+    /// Merge a directory's own quota into its parent.
     fn join_with_above(&self, id: InodeId, quota: Option<QuotaId>) {
         let Some((quota, above)) = quota.zip(self.limited.remove(id, &self.tree)) else { return };
         for (_, account) in self.accounts.all() {

@@ -1,4 +1,4 @@
-//! What the backing filesystem has allocated for a file.
+//! Reads a file's allocated extents from the backing filesystem.
 
 use std::os::fd::{AsFd, AsRawFd};
 

@@ -77,7 +77,7 @@ pub struct Volume {
     paths: paths::Paths,
     /// Read by each operation, written to look at all accounts while nothing changes them.
     running: RwLock<()>,
-    /// What is durable, if somebody wants to know.
+    /// The durability record, if tracking is enabled.
     record: Option<Record>,
     past: past::Past,
     operations: AtomicU64,
@@ -92,7 +92,7 @@ pub struct Entry {
 }
 
 impl Volume {
-    /// Serve a directory, after a scan of what is in it. `progress` hears how many inodes were found.
+    /// Scan a directory and serve it. `progress` receives the number of inodes found.
     pub fn open(
         root: &Path,
         limits: Limits,
@@ -251,8 +251,9 @@ fn descriptors_max() -> usize {
     current.map_or(usize::MAX, |current| usize::try_from(current / 2).unwrap_or(usize::MAX))
 }
 
-/// Have the kernel make its table of descriptors large at once. Each time that it doubles the table of a process with threads,
-/// it waits for all processors (`synchronize_rcu` in `expand_fdtable`), and a request with it: for as long as hundreds take.
+/// Have the kernel make its table of descriptors large at once. Each time that it doubles the table of a
+/// process with threads, it waits for all processors (`synchronize_rcu` in `expand_fdtable`), and a request
+/// with it: for as long as hundreds take.
 fn make_room_for(descriptors: usize, any: &OwnedFd) {
     /// Half a mebibyte of the kernel's memory.
     const MOST: u16 = u16::MAX;

@@ -11,7 +11,7 @@ use super::inode::open_path;
 use super::{Inode, InodeId, Result, Volume};
 use crate::durability::{Before, Stood};
 
-/// What a name stood for before it was removed or moved.
+/// The inode of a name before it was removed or moved.
 struct Named {
     stat: Stat,
     id: InodeId,

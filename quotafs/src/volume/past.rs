@@ -1,4 +1,4 @@
-//! What files held before, for faults that serve stale data.
+//! Earlier file contents, for faults that return stale data.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ impl Volume {
         }
     }
 
-    /// What a file held at `offset` when its past began to be kept, with zeros where it held nothing.
+    /// A file's content at `offset` when tracking began, with zeros for holes.
     pub fn past(&self, id: InodeId, offset: u64, length: usize) -> Result<Vec<u8>> {
         let mut data = self.peek(id, offset, length)?;
         if let Some(files) = self.past.files() {

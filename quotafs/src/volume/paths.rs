@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 
 use super::{InodeId, Result};
 
-/// What was asked for, until something is renamed.
+/// A cache of resolved paths, valid until the next rename.
 #[derive(Debug, Default)]
 pub(super) struct Paths {
     known: RwLock<HashMap<InodeId, Arc<Path>>>,

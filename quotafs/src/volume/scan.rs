@@ -28,7 +28,7 @@ impl Found<'_> {
         FileType::from_raw_mode(self.stat.st_mode) == FileType::Directory
     }
 
-    /// What is allocated for it.
+    /// The allocated extents.
     pub(super) fn extents(&self) -> Result<Extents, Errno> {
         if FileType::from_raw_mode(self.stat.st_mode) != FileType::RegularFile || self.stat.st_blocks == 0 {
             return Ok(Extents::default());

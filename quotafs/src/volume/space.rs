@@ -1,4 +1,4 @@
-//! How full the mount and its directories are.
+//! The usage of the mount and its directories.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{InodeId, Result, Volume};
 use crate::quota::{BLOCK_BYTES, Limits, QuotaId, Space, Tree};
 
-/// What `statfs(2)` answers; space is counted in blocks of [`BLOCK_BYTES`].
+/// The result of `statfs(2)`, in blocks of [`BLOCK_BYTES`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Filesystem {
     /// Size.
@@ -26,28 +26,28 @@ pub struct Filesystem {
     pub name_bytes_max: u32,
 }
 
-/// How full one directory is that has limits of its own, or the mount.
+/// The usage of the mount, or of a directory with its own limits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Directory {
     /// Its path in the mount; empty for the mount itself.
     pub path: PathBuf,
-    /// What was set.
+    /// The configured limits.
     pub limits: Limits,
     /// Allocated bytes.
     pub used_bytes: u64,
-    /// What root can still allocate: what the quotas and the backing filesystem leave.
+    /// The bytes that root can allocate, within the quotas and the backing filesystem.
     pub free_bytes: u64,
-    /// What everyone can still allocate.
+    /// The bytes that any user can allocate.
     pub available_bytes: u64,
     /// Files, directories, links and special files.
     pub used_inodes: u64,
     /// Inodes that can still be made.
     pub free_inodes: u64,
-    /// How many times something was refused because this quota was full.
+    /// The number of operations refused because this quota was full.
     pub refusals: u64,
 }
 
-/// How full the mount is.
+/// The usage of the mount.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Status {
     /// The mount itself.
@@ -69,19 +69,19 @@ pub struct Status {
 }
 
 impl Volume {
-    /// Whether a call that asks for space may have to wait until the kernel has told of a file that was deleted and
-    /// closed: whoever hears the kernel must not wait for it.
+    /// Whether a request for space may have to wait for the release of a deleted file. The thread that reads
+    /// requests must not block on that.
     pub fn is_settling(&self) -> bool {
         self.accounts.is_settling()
     }
 
-    /// What `statfs(2)` answers for an inode: the space of the quota that it is under.
+    /// The `statfs(2)` result for an inode, from the quota that covers it.
     pub fn statfs(&self, id: InodeId) -> Result<Filesystem> {
         self.accounts.settle();
         self.filesystem(self.inode(id)?.account.quota())
     }
 
-    /// How full the mount and its directories are.
+    /// The usage of the mount and its directories.
     pub fn status(&self) -> Result<Status> {
         self.accounts.settle();
         let mut directories = Vec::new();

@@ -15,20 +15,20 @@ use crate::quota::{BLOCK_BYTES, QuotaId, Tree};
 pub struct Drift {
     /// The file, or the directory whose total is wrong.
     pub path: PathBuf,
-    /// What is charged.
+    /// The charged bytes.
     pub charged_bytes: u64,
-    /// What is allocated.
+    /// The allocated bytes.
     pub allocated_bytes: u64,
 }
 
-/// What a [rescan](Volume::verify) found.
+/// The result of a [rescan](Volume::verify).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verification {
     /// Inodes that were looked at.
     pub inodes: u64,
     /// Bytes that are allocated.
     pub bytes: u64,
-    /// What is wrong; empty if all is well.
+    /// The mismatches, if any.
     pub drifts: Vec<Drift>,
 }
 

@@ -1,8 +1,8 @@
 //! Keeping XFS from allocating more than it is told to.
 //!
-//! It allocates far ahead of a file that grows, and keeps that where the file becomes longer without being written.
-//! The accounts would never agree with the disk. A directory can have a hint for the files that will be made in it,
-//! how much to allocate at once; with that, XFS allocates what is written and no more.
+//! It allocates far ahead of a file that grows, and keeps that where the file becomes longer without being
+//! written. The accounts would never agree with the disk. A directory can have a hint for the files that will
+//! be made in it, how much to allocate at once; with that, XFS allocates what is written and no more.
 
 use std::os::fd::{AsFd, AsRawFd};
 
@@ -34,7 +34,8 @@ pub(super) fn is_below(directory: impl AsFd) -> Result<bool, Errno> {
     Ok(u64::try_from(fstatfs(directory)?.f_type) == Ok(XFS_SUPER_MAGIC))
 }
 
-/// From now on, files that are made in this directory, and in those that are made in it, are allocated block by block.
+/// From now on, files that are made in this directory, and in those that are made in it, are allocated block
+/// by block.
 pub(super) fn allocate_exactly(directory: impl AsFd) -> Result<(), Errno> {
     let descriptor = directory.as_fd().as_raw_fd();
     let mut hints = Hints::default();

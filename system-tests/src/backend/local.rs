@@ -1,4 +1,4 @@
-//! What hosts on this machine have in common.
+//! Code shared by hosts on the local machine.
 
 use std::fmt;
 use std::fs;
@@ -16,7 +16,7 @@ use super::process::LocalProcess;
 use super::volume::{Folder, QuotaVolume};
 use super::{Host, Link, Medium, Process, Volume};
 
-/// What makes an address of this machine reachable.
+/// The network that makes a local address reachable.
 pub(super) trait Network: fmt::Debug + Send + Sync {
     /// The namespace that servers run in, if it is not the runner's own.
     fn namespace(&self) -> Option<BorrowedFd<'_>> {
@@ -29,7 +29,7 @@ pub(super) trait Network: fmt::Debug + Send + Sync {
     }
 }
 
-/// A folder and an address of this machine.
+/// A directory and an address of this machine.
 #[derive(Debug)]
 pub(super) struct LocalHost {
     home: PathBuf,

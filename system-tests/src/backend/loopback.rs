@@ -13,7 +13,8 @@ use super::{Backend, Host};
 /// The port that stands for the claim to a network; nothing is served there. Binding it needs no privileges.
 const CLAIM_PORT: u16 = 29_009;
 
-/// Processes on this machine, each with an address of its own. Anyone can run them, and nobody can cut their network.
+/// Processes on this machine, each with an address of its own. Anyone can run them, and nobody can cut their
+/// network.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Loopback;
 
@@ -28,8 +29,9 @@ impl Backend for Loopback {
     }
 }
 
-/// A piece of the loopback network, `127.x.y.0/24`, that one cluster has for itself: every node gets an address of its
-/// own and Kafka's usual ports, and no port can be taken by somebody else between choosing and binding it.
+/// A piece of the loopback network, `127.x.y.0/24`, that one cluster has for itself: every node gets an
+/// address of its own and Kafka's usual ports, and no port can be taken by somebody else between choosing and
+/// binding it.
 #[derive(Debug)]
 struct Claim {
     second: u8,

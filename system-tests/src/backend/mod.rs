@@ -1,7 +1,7 @@
 //! Where the nodes of a cluster live: what is asked of a machine, whichever it is and however it is reached.
 //!
-//! A [`Backend`] makes [`Host`]s, one for each node. Everything else of the runner goes through them: disks, files,
-//! commands, the server's process, the network. Only clients connect to a host's address directly.
+//! A [`Backend`] makes [`Host`]s, one for each node. Everything else of the runner goes through them: disks,
+//! files, commands, the server's process, the network. Only clients connect to a host's address directly.
 
 mod local;
 mod loopback;
@@ -25,15 +25,15 @@ pub use loopback::Loopback;
 pub use namespaces::Namespaces;
 pub use remote::{Ssh, serve};
 
-/// Something that this machine, or whoever uses it, cannot do: no broker is to blame for it.
+/// A requirement that this machine or user does not meet. The scenario is skipped, not failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Unable(pub &'static str);
 
 /// Machines for nodes.
 pub trait Backend: fmt::Debug + Send + Sync {
-    /// A fresh host for each node of one cluster, in the order of `nodes`. What this machine has to keep for one lies
-    /// in `folder`; what is made elsewhere goes when the host is dropped.
+    /// A fresh host for each node of one cluster, in the order of `nodes`. What this machine has to keep for
+    /// one is in `folder`; what is made elsewhere goes when the host is dropped.
     ///
     /// # Errors
     /// When there are not as many hosts, or one cannot be reached.
@@ -68,13 +68,14 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// When it cannot be run; one that fails has an [`Output`] too.
     fn run(&self, command: Command) -> anyhow::Result<Output>;
 
-    /// Starts a server, which never outlives the runner. What it prints is appended to `log`, on the runner's machine.
+    /// Starts a server, which never outlives the runner. What it prints is appended to `log`, on the runner's
+    /// machine.
     ///
     /// # Errors
     /// When it cannot be run.
     fn start(&self, command: Command, log: &Path) -> anyhow::Result<Box<dyn Process>>;
 
-    /// How far its clock is ahead of the runner's.
+    /// The offset of its clock from the runner's.
     ///
     /// # Errors
     /// When it does not say.
@@ -91,10 +92,10 @@ pub trait Host: fmt::Debug + Send + Sync {
     }
 }
 
-/// What a disk is made of.
+/// The backing of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Medium {
-    /// A plain folder: as fast as what is below it, and not to be filled or broken.
+    /// A plain directory: as fast as what is below it, and not to be filled or broken.
     Folder,
     /// A quotafs mount.
     Quota {
@@ -110,7 +111,7 @@ pub trait Volume: fmt::Debug + Send + Sync {
     /// Where it is mounted.
     fn path(&self) -> &Path;
 
-    /// How full it is.
+    /// The current usage.
     ///
     /// # Errors
     /// When the filesystem does not say.
@@ -128,7 +129,7 @@ pub trait Volume: fmt::Debug + Send + Sync {
     /// When it has no limits of its own, or refuses.
     fn limit_files(&self, files: Option<u64>) -> anyhow::Result<()>;
 
-    /// Puts these faults in force, in place of all that were.
+    /// Puts these faults in effect, in place of all that were.
     ///
     /// # Errors
     /// When it cannot be broken on purpose, or a rule is wrong.
@@ -141,18 +142,19 @@ pub trait Volume: fmt::Debug + Send + Sync {
     fn lose_power(&self) -> anyhow::Result<()>;
 }
 
-/// How full a disk is, as programs on it see it.
+/// The usage of a disk, as programs on it see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// What is in use.
+    /// The bytes in use.
     pub used_bytes: u64,
     /// The size now.
     pub size_bytes: u64,
-    /// How many files and folders there are.
+    /// The number of files and directories.
     pub files: u64,
 }
 
-/// A server's process and its children. Dropping it kills them all at once, as a power cut would, and waits for the end.
+/// A server's process and its children. Dropping it kills them all at once, as a power cut would, and waits
+/// for the end.
 pub trait Process: fmt::Debug + Send + Sync {
     /// The process's id on its host.
     fn id(&self) -> u32;
@@ -160,15 +162,15 @@ pub trait Process: fmt::Debug + Send + Sync {
     /// Sends a signal to it, unless it has ended.
     fn signal(&self, signal: Signal);
 
-    /// How it ended, if it did.
+    /// The exit status, if it has exited.
     fn ended(&self) -> Option<ExitStatus>;
 }
 
-/// What the network does to a host. The default lets everything pass.
+/// The network faults of a host. The default has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Link {
     /// Hosts that nothing reaches from here.
     pub cut_from: Vec<IpAddr>,
-    /// How much leaves the host in a second; what is more waits, and comes late.
+    /// The outgoing bandwidth limit. Excess traffic is delayed.
     pub bytes_per_second: Option<u64>,
 }

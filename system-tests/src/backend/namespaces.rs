@@ -1,7 +1,7 @@
 //! Nodes in network namespaces of their own, whose links can be cut and slowed.
 //!
-//! A bridge connects the nodes with the runner, which moves into a namespace too: nothing of it is seen outside, and
-//! the kernel removes all of it with the last process that is in there.
+//! A bridge connects the nodes with the runner, which moves into a namespace too: nothing of it is seen
+//! outside, and the kernel removes all of it with the last process that is in there.
 
 use std::fs::File;
 use std::io;
@@ -48,7 +48,7 @@ fn address(node: u8) -> IpAddr {
     Ipv4Addr::new(10, 92, 93, node).into()
 }
 
-/// The namespace that the runner's thread is in as long as this lives, and all threads that it starts meanwhile.
+/// The namespace of the runner's thread, and of the threads it starts, until this is dropped.
 #[derive(Debug)]
 struct Hub {
     outside: File,

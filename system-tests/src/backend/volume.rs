@@ -52,7 +52,7 @@ impl Volume for QuotaVolume {
     }
 }
 
-/// A plain folder.
+/// A plain directory.
 #[derive(Debug)]
 pub(super) struct Folder(PathBuf);
 

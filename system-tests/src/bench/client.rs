@@ -30,7 +30,8 @@ impl ProducerContext for Failure {
     }
 }
 
-/// Leaves the processors to the brokers for a moment. The client's own waits spin through their last millisecond.
+/// Leaves the processors to the brokers for a moment. The client's own waits spin through their last
+/// millisecond.
 fn rest(producer: &BaseProducer<Failure>) {
     std::thread::sleep(Duration::from_millis(1));
     producer.poll(Duration::ZERO);

@@ -1,4 +1,4 @@
-//! How long a producer waits when something happens to its partition's leader. Brokers and client have their default timeouts.
+//! Measures a producer's wait when its partition's leader fails, with default timeouts.
 
 use crate::cluster::{Cluster, Layout, MIB, Node};
 use crate::operator::NewTopic;
@@ -31,7 +31,7 @@ pub(super) fn layout() -> Layout {
     Layout { quick: false, ..Layout::new(3, 1) }.directory_bytes(ROOMY_BYTES)
 }
 
-/// Each mishap in each round, to one node after the other: now and then it is the active controller too.
+/// Injects each fault in each round, on one node after another, so that some hit the active controller.
 pub(super) fn measure(cluster: &mut Cluster, rounds: u32) -> anyhow::Result<Vec<(&'static str, f64)>> {
     let mut figures = Vec::new();
     for (_, replicas) in (0..rounds).zip([[1, 2, 3], [2, 3, 1], [3, 1, 2]].into_iter().cycle()) {

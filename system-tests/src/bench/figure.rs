@@ -1,4 +1,4 @@
-//! What was measured, and the table of it.
+//! Benchmark results and their table.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use serde::Serialize;
 pub struct Figure {
     /// The broker.
     pub target: String,
-    /// What was measured.
+    /// The name of the measurement.
     pub name: &'static str,
     /// The middle one.
     pub median: f64,
@@ -48,7 +48,7 @@ fn figure(target: String, name: &'static str, mut values: Vec<f64>) -> Figure {
     }
 }
 
-/// What was measured, in the order of the first time.
+/// The measurement names, in order of first appearance.
 pub(super) fn names(figures: &[Figure]) -> Vec<&'static str> {
     each(figures.iter().map(|figure| figure.name))
 }

@@ -1,4 +1,5 @@
-//! Many consumer groups at once. Their members speak the protocol themselves: thousands of real clients would measure the machine.
+//! Many consumer groups at once. Their members speak the protocol themselves: thousands of real clients would
+//! measure the machine.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -24,15 +25,15 @@ pub(super) const MEMBERS: usize = 5;
 const TOPIC: &str = "shared-out";
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// How often a member reports; the session is nine times as long.
+/// The heartbeat interval. The session timeout is nine times as long.
 const HEARTBEAT: Duration = Duration::from_secs(5);
 const HEARTBEAT_VERSION: i16 = 1;
 const COMMIT_VERSION: i16 = 9;
 
-/// How groups are measured.
+/// The parameters of the group benchmark.
 #[derive(Clone, Copy, Debug)]
 pub struct GroupPlan {
-    /// How many there are.
+    /// The number of groups.
     pub groups: usize,
     /// Offsets that all members together commit in a second.
     pub commits_per_second: u32,
@@ -176,7 +177,8 @@ impl Crew {
         Ok(())
     }
 
-    /// Has one group after the other commit, each member an offset; how long each group waited, in milliseconds.
+    /// Has one group after the other commit, each member an offset; how long each group waited, in
+    /// milliseconds.
     fn commit(mut self, offsets_per_second: f64, time: Duration) -> anyhow::Result<Vec<f64>> {
         let (began, pause) = (Instant::now(), Duration::from_secs_f64(MEMBERS as f64 / offsets_per_second));
         let mut latencies = Vec::new();

@@ -1,6 +1,7 @@
-//! Brokers side by side: the same load on each by turns, so that a noisy machine is noisy for all.
+//! Brokers side by side: the same load on each alternately, so that a noisy machine is noisy for all.
 //!
-//! Two clients make it. librdkafka is what people use, and often the limit itself; the raw one costs next to nothing.
+//! Two clients make it. librdkafka is what people use, and often the limit itself; the raw one costs next to
+//! nothing.
 
 mod client;
 mod echo;
@@ -35,19 +36,19 @@ const BATCH_RECORDS: usize = 64;
 const PACED_RECORDS: u32 = 10_000;
 const PACED_INTERVAL: Duration = Duration::from_micros(500);
 const STARTS: usize = 3;
-/// What a latency is made of that is no broker's.
+/// The baseline: the latency of a server that only echoes.
 const ECHO: &str = "a bare echo";
 
-/// What is measured.
+/// The parameters of a benchmark.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     /// Nodes of each cluster; every partition is on all of them.
     pub nodes: u8,
-    /// How often each broker is measured.
+    /// The number of rounds per broker.
     pub rounds: u32,
-    /// What is written and read in a round, by each client.
+    /// The bytes that each client writes and reads in a round.
     pub round_bytes: u64,
-    /// What is written before, so that a virtual machine has compiled its code.
+    /// The bytes written beforehand, to warm up a JIT compiler.
     pub warm_up_bytes: u64,
     /// The size of a record.
     pub record_bytes: usize,
@@ -59,7 +60,7 @@ struct Subject {
     cluster: Cluster,
 }
 
-/// Measures every target, a round each by turns.
+/// Measures every target, a round each alternately.
 ///
 /// # Errors
 /// When a cluster does not start or a client fails.
@@ -91,12 +92,12 @@ pub fn run(folder: &Path, casts: &[Cast], plan: Plan, say: impl Fn(&str)) -> any
     Ok(samples.into_figures())
 }
 
-/// What is measured on one target after the other: each has a machine's attention to itself.
+/// A benchmark that runs on one target at a time.
 #[derive(Clone, Copy, Debug)]
 pub enum Solo {
     /// Consumer groups that commit.
     Groups(GroupPlan),
-    /// How long producers wait for a new leader.
+    /// The producers' wait for a new leader.
     Failover,
     /// So many partitions.
     Partitions(u32),
@@ -130,7 +131,7 @@ pub fn run_solo(
 }
 
 impl Subject {
-    /// From the start of a process to its first answer, and what memory it has then.
+    /// From the start of a process to its first response, and what memory it has then.
     fn measure_starts(&mut self, samples: &mut Samples) -> anyhow::Result<()> {
         for _ in 0..STARTS {
             let node = self.cluster.nodes_mut().first_mut().context("a cluster without nodes")?;
@@ -199,8 +200,8 @@ impl Subject {
         Ok((mib / took.as_secs_f64(), used_s * 1024.0 / mib))
     }
 
-    /// Makes a topic, does something with it and deletes it again with its files, so that rounds find the same disk and
-    /// nobody else's work beside theirs. `work` is told who leads all partitions.
+    /// Makes a topic, does something with it and deletes it again with its files, so that rounds find the
+    /// same disk and nobody else's work beside theirs. `work` is told who leads all partitions.
     fn on_new_topic(
         &self,
         topic: &str,
@@ -220,7 +221,7 @@ impl Subject {
         })?)
     }
 
-    /// How many folders there are of replicas of `topic`, deleted ones included.
+    /// The number of replica directories of `topic`, including deleted ones.
     fn folders_of(&self, topic: &str) -> anyhow::Result<usize> {
         let mut count = 0;
         for directory in self.cluster.nodes().iter().flat_map(|node| &node.directories) {

@@ -1,4 +1,4 @@
-//! What many partitions cost three nodes that each have a replica of all: to make them, to have them, and to restart with them.
+//! Measures creation, idle cost and restart for many partitions on three nodes that replicate all of them.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::wait::{self, PATIENCE, Probe};
 const NODES: u8 = 3;
 /// Apache Kafka's controller refuses a request that takes more than 10,000 records.
 const TOPIC_PARTITIONS_MAX: u16 = 5_000;
-/// How long an idle cluster is watched.
+/// The duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
 /// To ask about thousands of partitions takes the processors from what is measured.
 const PROBE_PAUSE: Duration = Duration::from_millis(200);

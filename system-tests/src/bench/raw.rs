@@ -1,5 +1,5 @@
-//! A client that costs next to nothing, so that the broker is what is measured: it sends one ready-made batch over and
-//! over, and looks at no record that it reads.
+//! A client that costs next to nothing, so that the broker is what is measured: it sends one ready-made batch
+//! over and over, and looks at no record that it reads.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _, Write as _};
@@ -29,14 +29,15 @@ const FETCH_VERSION: i16 = 12;
 const IN_FLIGHT: usize = 8;
 const PATIENCE: Duration = Duration::from_secs(60);
 const TIMEOUT_MS: i32 = 30_000;
-/// What consumers ask of a partition by default (`max.partition.fetch.bytes`).
+/// The consumers' default `max.partition.fetch.bytes`.
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const RESPONSE_BYTES_MAX: i32 = 50 << 20;
 /// A batch header's bytes up to the last offset's distance from the first.
 const BATCH_LENGTH_AT: usize = 8;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 
-/// Writes `bytes` bytes as requests of one batch of `batch_records` records, [`IN_FLIGHT`] at a time; how long it took.
+/// Writes `bytes` bytes as requests of one batch of `batch_records` records, [`IN_FLIGHT`] at a time; how
+/// long it took.
 pub(super) fn produce(
     broker: SocketAddr,
     topic: &str,
@@ -95,7 +96,8 @@ pub(super) fn paced(
     })
 }
 
-/// Reads a topic to its end, one fetch of all partitions after the other; the bytes of its batches, and how long it took.
+/// Reads a topic to its end, one fetch of all partitions after the other; the bytes of its batches, and how
+/// long it took.
 pub(super) fn consume(broker: SocketAddr, topic: &str, partitions: i32) -> anyhow::Result<(u64, Duration)> {
     let mut connection = Connection::open(broker)?;
     let mut next_offsets: BTreeMap<i32, i64> = (0..partitions).map(|partition| (partition, 0)).collect();
@@ -118,7 +120,7 @@ pub(super) fn consume(broker: SocketAddr, topic: &str, partitions: i32) -> anyho
     Ok((bytes, started.elapsed()))
 }
 
-/// How long it takes from now until `broker` answers a request for metadata.
+/// The time until `broker` responds to a metadata request.
 pub(super) fn first_answer(broker: SocketAddr) -> anyhow::Result<Duration> {
     use kafka_protocol::messages::MetadataRequest;
     const VERSION: i16 = 12;
@@ -141,7 +143,7 @@ pub(super) fn first_answer(broker: SocketAddr) -> anyhow::Result<Duration> {
 struct Connection {
     /// Buffered, so that a small answer takes one call.
     stream: BufReader<TcpStream>,
-    /// Used again for each answer.
+    /// Used again for each response.
     answer: BytesMut,
 }
 
@@ -170,7 +172,8 @@ impl Connection {
         R::Response::decode(&mut answer, version)
     }
 
-    /// Sends each request once, again until it is taken: a new topic's leaders may not know yet that they lead.
+    /// Sends each request once, again until it is taken: a new topic's leaders may not know yet that they
+    /// lead.
     fn write_first(&mut self, frames: &[Bytes]) -> anyhow::Result<()> {
         for frame in frames {
             wait::until(PATIENCE, || {

@@ -1,4 +1,4 @@
-//! What a process uses, from /proc (proc_pid_stat(5), proc_pid_status(5)).
+//! A process's resource usage, from /proc (proc_pid_stat(5), proc_pid_status(5)).
 
 use std::fs;
 

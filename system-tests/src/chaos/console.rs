@@ -1,4 +1,4 @@
-//! What the console knows, and what a key does: no terminal is touched here.
+//! The console's state and key bindings, without terminal I/O.
 
 use ratatui::crossterm::event::KeyCode;
 
@@ -23,7 +23,7 @@ pub(super) struct NodeView {
     pub(super) directories: Vec<DirectoryView>,
 }
 
-/// What a key asks for.
+/// The action of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wish {
     /// Do this to the cluster.
@@ -39,7 +39,7 @@ pub(super) struct Console {
     pub(super) selected: usize,
     pub(super) acknowledged_per_second: u64,
     pub(super) leaderless: usize,
-    /// What was done and what came of it, the newest last.
+    /// The steps and their results, the newest last.
     pub(super) events: Vec<String>,
 }
 
@@ -57,7 +57,7 @@ impl Console {
         })
     }
 
-    /// What a key asks for; moving the selection asks for nothing.
+    /// The action of a key. Moving the selection has none.
     pub(super) fn press(&mut self, key: KeyCode) -> Option<Wish> {
         let rows = self.places().count();
         let (place, size_bytes) =

@@ -19,7 +19,8 @@ use console::{Console, DirectoryView, NodeView, Wish};
 
 const FRAME: Duration = Duration::from_millis(250);
 
-/// Loads the cluster, and does what keys ask for until the person has had enough. The steps are saved in `file`.
+/// Loads the cluster, and does what keys ask for until the person has had enough. The steps are saved in
+/// `file`.
 ///
 /// # Errors
 /// When the topic cannot be made, there is no terminal or the file cannot be written.
@@ -96,7 +97,7 @@ fn look(console: &mut Console, cluster: &Cluster, seen: &Seen) {
     console.nodes = nodes.collect();
 }
 
-/// What brokers say.
+/// The state that the brokers report.
 #[derive(Clone, Default)]
 struct Said {
     /// The leader of each partition.
@@ -105,7 +106,7 @@ struct Said {
     states: HashMap<PathBuf, String>,
 }
 
-/// Asks the brokers beside the console, which one that hangs must not hold up.
+/// Asks the brokers beside the console, which one that hangs must not block.
 struct Seen {
     latest: Arc<Mutex<Said>>,
     stop: Arc<AtomicBool>,

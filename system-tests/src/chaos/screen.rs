@@ -1,4 +1,4 @@
-//! How the console looks.
+//! Draws the console.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout};

@@ -1,4 +1,4 @@
-//! What can be wrong in a history.
+//! The anomalies that a history can have.
 
 use std::time::Duration;
 
@@ -68,7 +68,7 @@ pub enum Anomaly {
         partition: i32,
         /// The offset.
         offset: i64,
-        /// What was found there.
+        /// The records read there.
         records: [RecordId; 2],
     },
     /// An idempotent producer's record that is there several times.

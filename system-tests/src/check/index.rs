@@ -7,7 +7,7 @@ use crate::workload::{History, RecordId, key_of};
 /// Partition and offset.
 type Place = (i32, i64);
 
-/// What the checks look up; made once for a history.
+/// Lookup tables for the checks, built once per history.
 pub(super) struct Index<'a> {
     /// Where each record was read.
     pub(super) places: HashMap<RecordId, BTreeSet<Place>>,

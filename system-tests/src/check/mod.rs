@@ -1,7 +1,7 @@
-//! What must be true of a history, whatever happened to the cluster.
+//! The invariants of a history, under any faults.
 //!
-//! The anomalies are those of Jepsen's Kafka tests, put in the words of an operator. Every check is pure: it looks at a
-//! [`History`] and names the records, partitions, offsets and times of what is wrong in it.
+//! The anomalies are those of Jepsen's Kafka tests, put in the words of an operator. Every check is pure: it
+//! looks at a [`History`] and names the records, partitions, offsets and times of what is wrong in it.
 
 mod anomaly;
 mod index;
@@ -50,7 +50,8 @@ fn lost(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
             must_be_read(history.fate(&sent.stamp)) && !index.places.contains_key(&sent.stamp.id)
         })
         .filter(|(sent, offset)| {
-            // Of a record at an unknown offset nobody can say that retention did not take it, unless it took nothing.
+            // Of a record at an unknown offset nobody can say that retention did not take it, unless it took
+            // nothing.
             offset.unwrap_or(0) >= history.starts.get(&sent.partition).copied().unwrap_or(0)
         })
         .filter(|(sent, _)| !index.is_superseded(sent.partition, sent.stamp.id))
@@ -178,7 +179,7 @@ fn skipped(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
         let (partition, offset) = (read.partition, read.offset);
         let before = last.insert((read.reader, read.assignment, partition), offset);
         let Some(before) = before.filter(|before| *before + 1 < offset) else { continue };
-        // What retention has taken was read by others before.
+        // Records deleted by retention were read earlier by others.
         let before = before.max(history.starts.get(&partition).map_or(-1, |start| start - 1));
         if let Some((place, record)) =
             index.records.range((partition, before + 1)..(partition, offset.max(before + 1))).next()

@@ -1,4 +1,4 @@
-//! What must be true of transactions, besides that aborted ones are not read: they show whole, and only once they are over.
+//! Transaction invariants: a transaction is visible atomically, and only after its commit.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -39,7 +39,8 @@ pub(super) fn torn(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     for (key, sent) in transactional(history) {
         let is_acknowledged = matches!(sent.outcome, Outcome::Acknowledged { .. });
         let start = history.starts.get(&sent.partition).copied().unwrap_or(0);
-        // Of the rest nobody can say that it must be there. What is lost of a committed transaction is told as lost.
+        // Of the rest nobody can say that it must be there. What is lost of a committed transaction is told
+        // as lost.
         if is_acknowledged && start == 0 && history.fate(&sent.stamp) == Fate::Unknown {
             let is_there = index.places.contains_key(&sent.stamp.id);
             if let Some(slot) = records.entry(key).or_default().get_mut(usize::from(is_there)) {

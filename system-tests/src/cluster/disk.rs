@@ -18,7 +18,7 @@ const FILL: &str = r#"
 fill() { LC_ALL=C dd if=/dev/zero bs="$1" status=none 2>&1 >>"$2"; }
 fill 1M "$1"; fill 64K "$1"; fill 4K "$1" | grep -E 'No space left|quota exceeded'"#;
 
-/// A filesystem of a chosen size, unmounted and removed when dropped; or a plain folder, to measure speed.
+/// A filesystem of a chosen size, unmounted and removed when dropped; or a plain directory, to measure speed.
 #[derive(Debug)]
 pub struct Disk {
     /// `data-0` and so on, or `metadata`.
@@ -50,7 +50,7 @@ impl Disk {
         Arc::clone(&self.volume)
     }
 
-    /// How full it is.
+    /// The current usage.
     ///
     /// # Errors
     /// When the filesystem does not say.
@@ -66,7 +66,7 @@ impl Disk {
         self.volume.resize(bytes).with_context(|| format!("resizing {}", self.name))
     }
 
-    /// Puts these faults in force, in place of all that were.
+    /// Puts these faults in effect, in place of all that were.
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -86,7 +86,7 @@ impl Disk {
         self.set_faults([Rule::new("broken", broken).on(writes)])
     }
 
-    /// Has whoever reads or changes a file wait until [`Self::mend`].
+    /// Blocks all reads and changes until [`Self::mend`].
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -104,7 +104,7 @@ impl Disk {
         self.set_faults([Rule::new("slow", Effect::BytesPerSecond(bytes_per_second))])
     }
 
-    /// Takes all faults back; whoever hangs goes on.
+    /// Removes all faults. Blocked calls resume.
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -120,7 +120,8 @@ impl Disk {
         self.volume.lose_power().with_context(|| format!("cutting the power of {}", self.name))
     }
 
-    /// Lets no file be made beyond those that there are and `more`; without a number, as many as anyone likes.
+    /// Lets no file be made beyond those that there are and `more`; without a number, as many as anyone
+    /// likes.
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -145,7 +146,7 @@ impl Disk {
         Ok(files.collect())
     }
 
-    /// Removes files and folders by hand, `names` as a shell on the disk understands them.
+    /// Removes files and directories by hand, `names` as a shell on the disk understands them.
     ///
     /// # Errors
     /// When one cannot be removed.
@@ -153,7 +154,7 @@ impl Disk {
         self.shell(&format!("rm -rf -- {names}"))
     }
 
-    /// Removes everything that is on the disk, while the broker goes on making files.
+    /// Removes everything that is on the disk, while the broker continues making files.
     ///
     /// # Errors
     /// When something cannot be removed.

@@ -1,4 +1,4 @@
-//! What a cluster is to look like.
+//! The layout of a cluster.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +10,13 @@ pub const MIB: u64 = 1 << 20;
 /// The shape of a cluster: nodes that are brokers and controllers in one, each with disks of its own.
 #[derive(Clone, Debug)]
 pub struct Layout {
-    /// How many nodes.
+    /// The number of nodes.
     pub nodes: u8,
     /// The size of each log directory of a node.
     pub directories_bytes: Vec<u64>,
     /// The size of the disk that holds a node's metadata.
     pub metadata_bytes: u64,
-    /// Whether the directories are plain folders, without a size, to measure speed.
+    /// Whether the directories are plain directories, without a size, to measure speed.
     pub plain: bool,
     /// Whether nodes have small segments and short timeouts in place of their defaults.
     pub quick: bool,
@@ -26,7 +26,7 @@ pub struct Layout {
     pub clocks: bool,
     /// Whether the disks can lose their power.
     pub power_loss: bool,
-    /// What of a directory a broker holds in reserve, where it does so.
+    /// The ballast size, for brokers that have one.
     pub ballast_bytes: u64,
     /// Properties for every node, on top of those that the runner sets.
     pub properties: BTreeMap<String, String>,
@@ -64,7 +64,7 @@ impl Layout {
         self
     }
 
-    /// What a disk of `bytes` is made of.
+    /// The backing for a disk of `bytes`.
     pub(super) const fn medium(&self, bytes: u64) -> Medium {
         if self.plain { Medium::Folder } else { Medium::Quota { bytes, power_loss: self.power_loss } }
     }

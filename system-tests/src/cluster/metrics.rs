@@ -1,4 +1,4 @@
-//! What a broker's `/metrics` says of its log directories.
+//! Parses the log directory states from a broker's `/metrics`.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpStream};

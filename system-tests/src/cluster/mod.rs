@@ -34,7 +34,7 @@ use properties::{Addresses, CONTROLLER_ID, Role};
 use wall_clock::WallClock;
 use watch::Watch;
 
-/// How many lines of a dead node's log are shown.
+/// The number of log lines shown for a node that exited.
 const LAST_WORDS: usize = 12;
 
 /// A running cluster. Dropping it ends every process and unmounts every disk.
@@ -132,7 +132,8 @@ impl Cluster {
         Ok(holder.and_then(|holder| disks?.iter().position(|disk| disk.path() == holder.path)))
     }
 
-    /// The state that a broker says each of its log directories is in, such as `saturated`; nothing where it says none.
+    /// The state that a broker says each of its log directories is in, such as `saturated`; nothing where it
+    /// says none.
     pub(crate) fn states_at(broker: IpAddr) -> Vec<(PathBuf, String)> {
         metrics::scrape(broker).map(|metrics| metrics::directory_states(&metrics)).unwrap_or_default()
     }
@@ -145,8 +146,8 @@ impl Cluster {
         Operator::new(nodes)
     }
 
-    /// Cuts these nodes off from the others, in place of those that were: nothing passes between the two sides, while
-    /// clients reach both. Without any, the network is whole.
+    /// Cuts these nodes off from the others, in place of those that were: nothing passes between the two
+    /// sides, while clients reach both. Without any, the network is whole.
     ///
     /// # Errors
     /// When the network cannot be changed (see [`Layout::links`]).
@@ -201,7 +202,7 @@ impl Cluster {
         self.wait_until_ready()
     }
 
-    /// A node that ended though nobody stopped it, with its last words.
+    /// A node that exited unexpectedly, with the end of its log.
     #[must_use]
     pub fn death(&self) -> Option<String> {
         let dead = self.nodes.iter().find(|node| node.has_died())?;
@@ -233,7 +234,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Makes a node's disks and its configuration. What the runner keeps of it lies in `home`.
+/// Makes a node's disks and its configuration. What the runner keeps of it is in `home`.
 fn create_node(
     home: &Path,
     layout: &Layout,
@@ -275,7 +276,8 @@ fn create_node(
     })
 }
 
-/// An id as Kafka writes them: 16 bytes in URL-safe base64. The last character carries only two bits: `A` has none set.
+/// An id as Kafka writes them: 16 bytes in URL-safe base64. The last character carries only two bits: `A` has
+/// none set.
 fn random_id() -> String {
     use rand::distr::{Alphanumeric, SampleString as _};
     Alphanumeric.sample_string(&mut rand::rng(), 21) + "A"

@@ -17,7 +17,7 @@ use crate::backend::{Host, Link, Process};
 use crate::target::Target;
 use crate::wait::PATIENCE;
 
-/// How often to look whether a process has ended.
+/// The interval at which a process is checked for exit.
 const END_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A node of a cluster, running or not.
@@ -92,7 +92,7 @@ impl Node {
         Ok(())
     }
 
-    /// How the process ended, if it did by itself.
+    /// The exit status, if the process exited by itself.
     #[must_use]
     pub fn ended(&self) -> Option<ExitStatus> {
         self.process.as_ref().and_then(|process| process.ended())
@@ -124,7 +124,7 @@ impl Node {
     /// Asks the process to end and waits for it.
     ///
     /// # Errors
-    /// When it has not ended after `patience`; it is killed then.
+    /// When it has not exited within `patience`; it is then killed.
     pub fn stop(&mut self, patience: Duration) -> anyhow::Result<Option<ExitStatus>> {
         let Some(process) = self.process.take() else { return Ok(None) };
         process.signal(Signal::TERM);
@@ -174,7 +174,8 @@ impl Node {
             .set(ahead_s)
     }
 
-    /// Has the running node put deleted files back. One that knows no way to do that is restarted, as its operator would do.
+    /// Has the running node put deleted files back. One that knows no way to do that is restarted, as its
+    /// operator would do.
     ///
     /// # Errors
     /// When not everything could be put back.
@@ -214,7 +215,8 @@ impl Node {
         }
     }
 
-    /// The state that the node's controller reports for its metadata directory, such as `online` or `repairing`.
+    /// The state that the node's controller reports for its metadata directory, such as `online` or
+    /// `repairing`.
     #[must_use]
     pub fn controller_state(&self) -> Option<String> {
         metrics::controller_state(&metrics::scrape(self.address.ip()).ok()?).map(str::to_owned)

@@ -12,7 +12,8 @@ pub(super) const CLIENT_PORT: u16 = 29_092;
 /// Where controllers and brokers speak to each other about metadata.
 pub(super) const CONTROLLER_PORT: u16 = 29_093;
 
-/// Small segments and quick background work, so that a scenario sees within seconds what production sees in hours.
+/// Small segments and quick background work, so that a scenario sees within seconds what production sees in
+/// hours.
 const QUICK: &[(&str, &str)] = &[
     ("log.segment.bytes", "1048576"),
     ("log.retention.check.interval.ms", "500"),
@@ -35,7 +36,7 @@ const QUICK: &[(&str, &str)] = &[
 /// The node that is a controller only, where there is one.
 pub(super) const CONTROLLER_ID: u8 = 100;
 
-/// What a node does.
+/// The roles of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Both,

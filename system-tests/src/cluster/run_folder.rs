@@ -1,4 +1,4 @@
-//! The folder that holds everything a run makes, and its removal, also after a run that was killed.
+//! The directory that holds everything a run makes, and its removal, also after a run that was killed.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -8,7 +8,7 @@ use rustix::mount::{UnmountFlags, unmount};
 
 const PREFIX: &str = "plimsoll-run-";
 
-/// A folder for one run, locked as long as the run lives and removed at its end.
+/// A directory for one run, locked during the run and removed at its end.
 #[derive(Debug)]
 pub struct RunFolder {
     path: PathBuf,
@@ -16,17 +16,18 @@ pub struct RunFolder {
 }
 
 impl RunFolder {
-    /// Removes what dead runs left in the temporary folder, then makes a new one there.
+    /// Removes what dead runs left in the temporary directory, then makes a new one there.
     ///
     /// # Errors
-    /// When no folder can be made or locked.
+    /// When no directory can be made or locked.
     pub fn create() -> io::Result<Self> {
         let parent = std::env::temp_dir();
         clean(&parent);
         loop {
             let path = parent.join(format!("{PREFIX}{:08x}", rand::random::<u32>()));
             fs::create_dir(&path)?;
-            // Another run's cleaning may come between: then the folder is gone by the time the lock is had.
+            // Another run's cleaning may come between: then the directory is gone by the time the lock is
+            // had.
             match File::open(&path) {
                 Ok(lock) => {
                     lock.lock()?;
@@ -53,7 +54,7 @@ impl Drop for RunFolder {
     }
 }
 
-/// Removes the folders of runs that have ended without doing so: nobody holds their locks.
+/// Removes the directories of runs that have ended without doing so: nobody holds their locks.
 fn clean(parent: &Path) {
     let Ok(entries) = fs::read_dir(parent) else { return };
     for entry in entries.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with(PREFIX)) {

@@ -10,8 +10,8 @@ use crate::backend::{Host, Unable};
 
 const FILE: &str = "clock";
 
-/// What Debian's package `libfaketime` answers a process that asks for the time. Timers go on as they are, as they do
-/// when an operator sets the clock.
+/// A process's wall clock, faked by Debian's `libfaketime`. Monotonic timers are unaffected, as when an
+/// operator sets the clock.
 #[derive(Debug)]
 pub(super) struct WallClock {
     host: Arc<dyn Host>,
@@ -35,7 +35,7 @@ impl WallClock {
         Ok(Self { host: Arc::clone(host), library, file, processes: Vec::new() })
     }
 
-    /// Sets it, in force within a second.
+    /// Sets it, in effect within a second.
     pub(super) fn set(&self, ahead_s: i64) -> anyhow::Result<()> {
         // In one step, since the node may read it at any moment.
         let next = self.host.write("clock.next", &ahead(ahead_s))?;

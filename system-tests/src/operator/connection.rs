@@ -1,4 +1,4 @@
-//! Requests to one broker, and their answers.
+//! Requests to one broker, and their responses.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -21,32 +21,32 @@ pub enum CallError {
     Io {
         /// The broker that was asked.
         broker: SocketAddr,
-        /// What the socket said.
+        /// The socket error.
         source: io::Error,
     },
-    /// Bytes that are no answer to the request: a fault of the broker.
+    /// Bytes that are no response to the request: a fault of the broker.
     #[error("{broker} gives a response that cannot be read: {reason}")]
     Malformed {
         /// The broker that was asked.
         broker: SocketAddr,
-        /// What is wrong with the answer.
+        /// The problem with the response.
         reason: String,
     },
 }
 
 impl CallError {
-    /// Whether the broker may have done what it was asked for: one that refuses the connection never heard of it.
+    /// Whether the request may have taken effect. After a refused connection it has not.
     pub(super) fn may_be_done(&self) -> bool {
         !matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
     }
 }
 
-/// A request whose answer can be read.
+/// A request whose response can be read.
 pub(crate) trait Answered: Request<Response: Decodable + HeaderVersion> {}
 
 impl<R: Request<Response: Decodable + HeaderVersion>> Answered for R {}
 
-/// Sends `request` to `broker` and reads its answer.
+/// Sends `request` to `broker` and reads its response.
 ///
 /// # Errors
 /// When the broker does not answer within `timeout`, or not in Kafka's form.
@@ -61,7 +61,7 @@ pub(super) fn call<R: Answered>(
     connection.receive::<R>(version)
 }
 
-/// A connection on which several requests may wait for their answers, which come in order.
+/// A connection on which several requests may wait for their responses, which come in order.
 #[derive(Debug)]
 pub(crate) struct Connection {
     broker: SocketAddr,
@@ -69,7 +69,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects to a broker, which may take `timeout` for each answer.
+    /// Connects to a broker, which may take `timeout` for each response.
     pub(crate) fn open(broker: SocketAddr, timeout: Duration) -> Result<Self, CallError> {
         let open = || {
             let stream = TcpStream::connect_timeout(&broker, timeout)?;
@@ -87,7 +87,7 @@ impl Connection {
         self.stream.write_all(&frame).map_err(|source| self.io(source))
     }
 
-    /// Reads the answer to the oldest request that has none yet.
+    /// Reads the response to the oldest request that has none yet.
     pub(crate) fn receive<R: Answered>(&mut self, version: i16) -> Result<R::Response, CallError> {
         let mut answer = read_frame(&mut self.stream).map_err(|source| self.io(source))?;
         ResponseHeader::decode(&mut answer, R::Response::header_version(version))

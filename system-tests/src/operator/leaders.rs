@@ -61,7 +61,8 @@ impl Operator {
         Ok(response.node_id.0)
     }
 
-    /// The error that `node` returns to a consumer at `offset`. Client libraries retry most of these without reporting them.
+    /// The error that `node` returns to a consumer at `offset`. Client libraries retry most of these without
+    /// reporting them.
     ///
     /// # Errors
     /// When that broker does not respond.

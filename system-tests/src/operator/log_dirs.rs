@@ -1,4 +1,4 @@
-//! What a broker says of its log directories (KIP-113, KIP-827).
+//! DescribeLogDirs results (KIP-113, KIP-827).
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ pub struct LogDir {
     pub error: Option<ResponseError>,
     /// The size of its filesystem.
     pub total_bytes: Option<u64>,
-    /// What a writer still finds there.
+    /// The free bytes.
     pub usable_bytes: Option<u64>,
     /// The size of each replica, by `topic-partition`.
     pub replicas: BTreeMap<String, u64>,

@@ -1,7 +1,8 @@
-//! What an operator does and sees, over Kafka's own protocol: topics, configurations, log directories.
+//! Admin operations over Kafka's protocol: topics, configs and log directories.
 //!
-//! The client library offers no log directories and no reassignments, and hides which broker said what; so these
-//! requests are made directly. Records only ever travel through the real client (see [`crate::workload`]).
+//! The client library offers no log directories and no reassignments, and hides which broker said what; so
+//! these requests are made directly. Records only ever travel through the real client (see
+//! [`crate::workload`]).
 
 mod connection;
 mod leaders;
@@ -22,13 +23,13 @@ pub use leaders::QuorumView;
 pub use log_dirs::LogDir;
 pub use topics::{NewTopic, PartitionView};
 
-/// How long a single request may take; waits for an effect are the caller's.
+/// The timeout of one request. The caller waits for its effect.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Why something that an operator asked for was not done.
 #[derive(Debug, thiserror::Error)]
 pub enum OperatorError {
-    /// The broker, or the last of several, gave no answer.
+    /// The broker, or the last of several, gave no response.
     #[error(transparent)]
     Unreachable(#[from] CallError),
     /// The cluster has no such node.
@@ -37,7 +38,7 @@ pub enum OperatorError {
     /// The cluster refused; the code is the protocol's.
     #[error("{operation} was refused: {code}{}{message}", if message.is_empty() { "" } else { ": " })]
     Refused {
-        /// What was asked for.
+        /// The operation.
         operation: String,
         /// Kafka's error code.
         code: ResponseError,
@@ -109,7 +110,7 @@ impl Operator {
     }
 }
 
-/// Turns an error code of an answer into a refusal.
+/// Turns an error code of a response into a refusal.
 fn accepted(
     operation: impl FnOnce() -> String,
     code: i16,

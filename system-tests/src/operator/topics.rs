@@ -80,8 +80,8 @@ pub struct PartitionView {
 }
 
 impl PartitionView {
-    /// Whether a leader takes records. Plimsoll names the full broker as leader of what has none, so that clients are
-    /// told why; but it is not in sync then.
+    /// Whether a leader takes records. Plimsoll names the full broker as leader of what has none, so that
+    /// clients are told why; but it is not in sync then.
     #[must_use]
     pub fn is_led(&self) -> bool {
         self.leader.is_some_and(|leader| self.in_sync.contains(&leader))
@@ -181,7 +181,7 @@ impl Operator {
         Ok(Some(partitions))
     }
 
-    /// How many brokers are alive as far as `node` knows.
+    /// The number of live brokers that `node` reports.
     ///
     /// # Errors
     /// When that broker does not answer.
@@ -254,7 +254,7 @@ impl Operator {
         Ok(())
     }
 
-    /// Gives a partition other replicas; the move goes on after the answer.
+    /// Gives a partition other replicas; the move continues after the response.
     ///
     /// # Errors
     /// When no broker answers or the cluster refuses.

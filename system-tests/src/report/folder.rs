@@ -1,4 +1,4 @@
-//! The folder that `--report` names.
+//! The directory that `--report` names.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What a run leaves behind for people and machines.
+//! The reports of a run.
 
 mod folder;
 mod html;

@@ -1,4 +1,5 @@
-//! Plots as SVG, laid by hand: every plot of a scenario has the same time axis, and colours come from the page's theme.
+//! Plots as SVG, laid by hand: every plot of a scenario has the same time axis, and colours come from the
+//! page's theme.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -78,8 +79,8 @@ fn step_lines(record: &ScenarioRecord, axis: Axis) -> Markup {
     }
 }
 
-/// A bar for each step, with its number in the list where there is room for it: text cannot be in the plots, which are
-/// stretched to the page.
+/// A bar for each step, with its number in the list where there is room for it: text cannot be in the plots,
+/// which are stretched to the page.
 fn step_bars(record: &ScenarioRecord, axis: Axis) -> Markup {
     html! {
         figure {
@@ -109,7 +110,7 @@ fn disk_caption(disk: &DiskSeries) -> String {
     caption
 }
 
-/// What is in use as an area, the disk's size as a line above it.
+/// Draws the used bytes as an area, and the disk's size as a line above it.
 fn disk_area(disk: &DiskSeries, axis: Axis) -> Markup {
     let largest = disk.samples.iter().map(|(_, used, size)| *used.max(size)).max().unwrap_or(1).max(1) as f64;
     let y = |bytes: u64| PLOT_HEIGHT * (1.0 - 0.95 * bytes as f64 / largest);
@@ -136,7 +137,7 @@ fn disk_area(disk: &DiskSeries, axis: Axis) -> Markup {
     }
 }
 
-/// A lane for each partition, coloured by the node that leads it.
+/// A pool for each partition, coloured by the node that leads it.
 fn leaders(leaders: &BTreeMap<String, Vec<(f64, i32)>>, axis: Axis, behind: &Markup) -> Markup {
     let lanes: Vec<_> = leaders.iter().filter(|(partition, _)| !partition.starts_with(INTERNAL)).collect();
     let height = LANE_HEIGHT * lanes.len() as f64;

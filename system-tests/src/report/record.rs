@@ -1,4 +1,4 @@
-//! What a run leaves for reports: everything on one time axis, in seconds since the scenario began.
+//! The data of a report, on one time axis in seconds since the scenario began.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ pub struct RunRecord {
     pub started_at_ms: u64,
     /// The seed that repeats its choices.
     pub seed: u64,
-    /// What each scenario showed, in the order in which they ran.
+    /// The scenario results, in order.
     pub scenarios: Vec<ScenarioRecord>,
 }
 
@@ -28,7 +28,7 @@ impl RunRecord {
         distinct(self.scenarios.iter().map(|scenario| scenario.target.as_str()))
     }
 
-    /// What a scenario showed on a target, and its place in the run.
+    /// A scenario's result on a target, and its index in the run.
     #[must_use]
     pub fn find(&self, name: &str, target: &str) -> Option<(usize, &ScenarioRecord)> {
         self.scenarios
@@ -52,28 +52,28 @@ fn distinct<'a>(all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
 pub struct ScenarioRecord {
     /// Its name.
     pub name: String,
-    /// What it shows.
+    /// The description.
     pub shows: String,
     /// The brokers that it ran on.
     pub target: String,
-    /// How long it took.
+    /// The duration.
     pub duration_s: f64,
-    /// What came of it.
+    /// The outcome.
     pub verdict: Verdict,
-    /// What was done, and what came of it.
+    /// The steps and their results.
     pub steps: Vec<Step>,
     /// The disks.
     pub disks: Vec<DiskSeries>,
     /// The leader of each partition over time: `[time, node]`, -1 for none.
     pub leaders: BTreeMap<String, Vec<(f64, i32)>>,
-    /// What producers got through.
+    /// The producer throughput.
     pub loads: Vec<LoadSeries>,
-    /// How far each node's clock was ahead of the runner's, in seconds, where they are not one and the same.
+    /// The offset of each remote node's clock from the runner's, in seconds.
     #[serde(default)]
     pub clocks: BTreeMap<i32, f64>,
 }
 
-/// What came of a scenario.
+/// The outcome of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
@@ -82,7 +82,7 @@ pub enum Verdict {
     Held,
     /// It did not, for this reason.
     Failed(String),
-    /// It cannot be played on this machine, for this reason.
+    /// It cannot be run on this machine, for this reason.
     Skipped(String),
 }
 
@@ -97,7 +97,7 @@ impl Verdict {
 /// Something that was done to the cluster, or waited for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Step {
-    /// What.
+    /// The step's name.
     pub name: String,
     /// When it began.
     pub from_s: f64,
@@ -119,7 +119,7 @@ pub struct DiskSeries {
     pub states: Vec<(f64, String)>,
 }
 
-/// What the producers of one topic got through, by the second.
+/// The throughput of one topic's producers, per second.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct LoadSeries {
     /// The topic.

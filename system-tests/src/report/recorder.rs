@@ -136,7 +136,7 @@ impl Recorder {
         }
     }
 
-    /// Takes down the state that a broker says a disk is in, where that is news.
+    /// Records a directory's reported state, if it has changed.
     pub fn state(&self, name: &str, state: &str) {
         let now_s = self.now_s();
         self.view.state(name, state);
@@ -152,13 +152,13 @@ impl Recorder {
         self.metrics.lock().unwrap_or_else(PoisonError::into_inner).insert(node, metrics);
     }
 
-    /// What each node last told Prometheus.
+    /// Each node's last metrics scrape.
     #[must_use]
     pub fn last_metrics(&self) -> BTreeMap<i32, String> {
         self.metrics.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Takes down who leads each partition, where that is news. One that is missing has been deleted.
+    /// Records leader changes. A partition that is missing has been deleted.
     pub fn leaders(&self, leaders: &BTreeMap<String, Option<i32>>) {
         let now_s = self.now_s();
         let mut record = self.record();

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_millis(5);
 
-/// Has every directory hold another file of `bytes`, the ballast's size, as soon as the ballast itself is given up.
+/// Has every directory hold another file of `bytes`, the ballast's size, as soon as the ballast itself is
+/// given up.
 pub(super) fn keep(directories: Vec<PathBuf>, bytes: u64) {
     for directory in directories {
         std::thread::spawn(move || {

@@ -10,7 +10,7 @@ use kafka_protocol::messages::ApiKey;
 use super::Sabotage;
 use super::produce::{Producing, metadata, produced};
 
-/// What becomes of the broker's next response.
+/// The handling of the broker's next response.
 pub(super) enum Expected {
     /// It goes to the client.
     AsItIs,
@@ -27,7 +27,7 @@ pub(super) enum Expected {
 /// Partitions whose directory has been full.
 pub(super) type Lost = Arc<Mutex<HashSet<(String, i32)>>>;
 
-/// Stands in front of `broker` for good.
+/// Stands in front of `broker` permanently.
 pub(super) fn serve(listener: &TcpListener, broker: SocketAddr, sabotage: Sabotage) {
     let lost = Lost::default();
     for client in listener.incoming().flatten() {

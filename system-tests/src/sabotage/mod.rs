@@ -1,7 +1,7 @@
 //! Brokers that are broken on purpose: a check that none of them fails proves nothing.
 //!
-//! The product's code stays as it is. A process stands in front of the real broker, at its port, and does to its
-//! requests and responses what a broker with such a fault would do.
+//! The product's code stays as it is. A process stands in front of the real broker, at its port, and does to
+//! its requests and responses what a broker with such a fault would do.
 
 mod ballast;
 mod connection;
@@ -23,7 +23,7 @@ use crate::target::Target;
 /// The port that the real broker gets.
 const HIDDEN_PORT: u16 = 19_092;
 
-/// What is wrong with a broker.
+/// A deliberate broker bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Sabotage {
     /// It acknowledges some records and drops them.

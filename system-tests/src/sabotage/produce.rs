@@ -1,4 +1,4 @@
-//! What faulty brokers do to records.
+//! Deliberate bugs in the produce path.
 
 use std::sync::PoisonError;
 

@@ -17,11 +17,11 @@ pub use suite::{Options, Suite};
 pub struct Scenario {
     /// Its name on the command line.
     pub name: &'static str,
-    /// What it shows, in a sentence.
+    /// A one-sentence description.
     pub shows: &'static str,
     /// Whether it is in the default run.
     pub tier: Tier,
-    /// What is done and checked.
+    /// The steps and checks.
     pub play: fn(&Stage) -> anyhow::Result<()>,
 }
 

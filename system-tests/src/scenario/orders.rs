@@ -1,4 +1,5 @@
-//! What most scenarios on three nodes disturb: orders that are written at a steady pace, and a consumer group that reads them.
+//! The workload of most three-node scenarios: orders produced at a steady rate, and a consumer group that
+//! reads them.
 
 use super::Stage;
 use crate::cluster::Cluster;
@@ -15,7 +16,7 @@ pub struct Orders {
 }
 
 impl Orders {
-    /// How they are written, where a scenario does not say otherwise.
+    /// The default load.
     #[must_use]
     pub fn load() -> Load {
         Load { records_per_second: Some(300), ..Load::new(ORDERS, 3) }
@@ -45,7 +46,7 @@ impl Orders {
     /// Stops, and checks all that the producers and the group saw.
     ///
     /// # Errors
-    /// When the group is behind for good, or something is wrong in the history.
+    /// When the group is behind permanently, or something is wrong in the history.
     pub fn verify(self, stage: &Stage, cluster: &Cluster) -> anyhow::Result<()> {
         let written = self.producers.stop();
         stage.group_catches_up(&self.group, &written)?;

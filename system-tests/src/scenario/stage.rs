@@ -1,4 +1,4 @@
-//! What a scenario has to work with.
+//! The test context of a scenario.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,10 +15,10 @@ use crate::target::Cast;
 use crate::wait::{self, Probe};
 use crate::workload::{Clock, Group, History, Load, Outcome, Producers, Read, Written, read_all};
 
-/// How many anomalies a failure names; the rest are counted.
+/// The number of anomalies listed in a failure. The rest are counted.
 const ANOMALIES_NAMED: usize = 10;
 
-/// The brokers, the folder and the record of one scenario.
+/// The brokers, the directory and the record of one scenario.
 #[derive(Debug)]
 pub struct Stage {
     pub(super) cast: Cast,
@@ -76,7 +76,7 @@ impl Stage {
     /// Makes a topic, as soon as the cluster takes it: brokers that come back are not yet all there.
     ///
     /// # Errors
-    /// When the cluster goes on refusing.
+    /// When the cluster continues refusing.
     pub fn create(&self, cluster: &Cluster, topic: &NewTopic) -> anyhow::Result<()> {
         let operator = cluster.operator();
         self.until(&format!("create topic {}", topic.name), || {
@@ -110,7 +110,7 @@ impl Stage {
         })
     }
 
-    /// Waits until node 1 has two partitions in different directories; the one that `first` lies in.
+    /// Waits until node 1 has two partitions in different directories; the one that `first` is in.
     ///
     /// # Errors
     /// When they are in one.
@@ -123,13 +123,14 @@ impl Stage {
         })
     }
 
-    /// How long a condition may take to come true.
+    /// The timeout for each awaited condition.
     #[must_use]
     pub const fn patience(&self) -> Duration {
         self.patience
     }
 
-    /// Waits until every log directory of the cluster holds less than `bytes` (the ballast, where there is one, counts).
+    /// Waits until every log directory of the cluster holds less than `bytes` (the ballast, where there is
+    /// one, counts).
     ///
     /// # Errors
     /// When one still holds more.
@@ -191,7 +192,8 @@ impl Stage {
         self.recorder.clock()
     }
 
-    /// Reads the topic to its end and checks everything that clients saw of it, `read` by other readers included.
+    /// Reads the topic to its end and checks everything that clients saw of it, `read` by other readers
+    /// included.
     ///
     /// # Errors
     /// When the topic cannot be read or something is wrong in the history.

@@ -18,14 +18,14 @@ use crate::view::View;
 use crate::wait::WaitError;
 use crate::workload::Clock;
 
-/// How scenarios are run.
+/// The options of a run.
 #[derive(Debug)]
 pub struct Options {
-    /// What clusters are made of.
+    /// The brokers and hosts of the clusters.
     pub cast: Cast,
     /// Repeats the run's choices.
     pub seed: u64,
-    /// How long a condition may take to come true.
+    /// The timeout for each awaited condition.
     pub patience: Duration,
     /// Where the nodes' logs are kept.
     pub report: Option<PathBuf>,
@@ -33,7 +33,7 @@ pub struct Options {
     pub view: View,
 }
 
-/// A run: its folder, and the record of what it has shown so far.
+/// A run: its directory, and the record of what it has shown so far.
 #[derive(Debug)]
 pub struct Suite {
     options: Options,
@@ -46,7 +46,7 @@ impl Suite {
     /// Begins a run.
     ///
     /// # Errors
-    /// When the run's folder cannot be made.
+    /// When the run's directory cannot be made.
     pub fn new(options: Options) -> anyhow::Result<Self> {
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let folder = RunFolder::create().context("making the run's folder")?;
@@ -58,25 +58,27 @@ impl Suite {
         Ok(Self { options, folder, record, failure_report: None })
     }
 
-    /// Names the directory that receives the report and logs once a scenario fails, unless [`Options::report`] is set.
+    /// Names the directory that receives the report and logs once a scenario fails, unless
+    /// [`Options::report`] is set.
     pub fn report_failures_in(&mut self, directory: PathBuf) {
         self.failure_report = Some(directory);
     }
 
-    /// Plays a scenario; whether it held, or could not be played here.
+    /// Runs a scenario; whether it held, or could not be run here.
     ///
     /// # Errors
-    /// When its folder cannot be made.
+    /// When its directory cannot be made.
     pub fn play(&mut self, scenario: &Scenario) -> anyhow::Result<bool> {
         self.play_as(scenario.name, scenario.shows, scenario.play)
     }
 
-    /// Plays anything that can be done on a stage, under this name.
+    /// Runs a function as a scenario of this name.
     ///
-    /// If the scenario or its teardown blocks past its deadline, the report is written and the process exits with code 1.
+    /// If the scenario or its teardown blocks past its deadline, the report is written and the process exits
+    /// with code 1.
     ///
     /// # Errors
-    /// When its folder cannot be made.
+    /// When its directory cannot be made.
     pub fn play_as(
         &mut self,
         name: &str,
@@ -115,7 +117,8 @@ impl Suite {
         Ok(passed)
     }
 
-    /// Runs a scenario beside its watchdog. It stays on this thread, which owns its processes and network namespace.
+    /// Runs a scenario beside its watchdog. It stays on this thread, which owns its processes and network
+    /// namespace.
     fn supervise(
         &mut self,
         stage: &Stage,
@@ -134,7 +137,8 @@ impl Suite {
         })
     }
 
-    /// Reports a blocked scenario and exits. Nodes and mounts end with the process; the next run removes the files.
+    /// Reports a blocked scenario and exits. Nodes and mounts end with the process; the next run removes the
+    /// files.
     fn abort(&mut self, stage: &Stage, failure: String) -> ! {
         self.enable_report();
         if let Err(error) = self.conclude(stage, Verdict::Failed(failure)) {
@@ -168,12 +172,12 @@ impl Suite {
         Ok(())
     }
 
-    /// Plays what follows on other brokers.
+    /// Runs what follows on other brokers.
     pub fn switch_to(&mut self, cast: &Cast) {
         self.options.cast = cast.clone();
     }
 
-    /// What the run has shown.
+    /// The results of the run.
     #[must_use]
     pub const fn record(&self) -> &RunRecord {
         &self.record
@@ -188,7 +192,7 @@ fn verdict(result: anyhow::Result<()>) -> Verdict {
     }
 }
 
-/// Copies each node's log out of the run's folder, and puts its last metrics beside it.
+/// Copies each node's log out of the run's directory, and puts its last metrics beside it.
 fn keep(folder: &Path, metrics: &BTreeMap<i32, String>, kept: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(kept).with_context(|| format!("creating {}", kept.display()))?;
     for node in fs::read_dir(folder).with_context(|| format!("listing {}", folder.display()))?.flatten() {

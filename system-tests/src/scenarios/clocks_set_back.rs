@@ -1,4 +1,4 @@
-//! The time of day jumps, while timers go on.
+//! The time of day jumps, while timers continue.
 
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};

@@ -75,7 +75,7 @@ fn is_whole(stage: &Stage, cluster: &Cluster) -> anyhow::Result<()> {
     stage.partitions("all replicas are in sync again", cluster, "orders", PartitionView::is_whole)
 }
 
-/// What the pipeline has to write: each record that can be read of the orders, once.
+/// The pipeline's expected output: each readable order, once.
 fn invoices(orders: &History) -> Written {
     let copy = |read: &Read| {
         let outcome = Outcome::Acknowledged { offset: None };

@@ -1,4 +1,5 @@
-//! The coordinator of a pipeline's group dies between two transactions, which can block librdkafka indefinitely.
+//! The coordinator of a pipeline's group dies between two transactions, which can block librdkafka
+//! indefinitely.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Processes stand still for longer than anyone waits for them, and then go on as if nothing had been.
+//! Processes stall for longer than anyone waits for them, and then continue as if nothing had been.
 
 use rustix::process::Signal;
 
@@ -16,7 +16,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 fn play(stage: &Stage) -> anyhow::Result<()> {
     let mut cluster = stage.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    // What a silent node has been sent is held up until the client gives it up; by itself it takes a minute.
+    // A request to a paused node blocks until the client's timeout, which is a minute by default.
     let load = Orders::load().client("socket.timeout.ms", "5000");
     let orders = Orders::start(stage, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
 

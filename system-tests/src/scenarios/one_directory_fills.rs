@@ -38,7 +38,8 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     stage.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     stage.space_is_back(&cluster, 24 * MIB)?;
 
-    // A broker spreads new partitions over its healthy directories: this one is among them again when it gets some.
+    // A broker spreads new partitions over its healthy directories: this one is among them again when it gets
+    // some.
     let operator = cluster.operator();
     let mut topics = 0;
     let after = stage.until("new topics go to the directory that was full", || {

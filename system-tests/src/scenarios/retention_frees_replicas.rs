@@ -1,4 +1,4 @@
-//! Every replica of a topic is full, and all its records lie in the segments that were being written.
+//! Every replica of a topic is full, and all its records are in the segments that were being written.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
@@ -45,7 +45,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     })?;
     stage.partitions("every replica is in sync again", &cluster, "flood", PartitionView::is_whole)?;
     let acknowledged = written.acknowledged();
-    // The checks pass over what lies before a log's start.
+    // The checks skip what lies before a log's start.
     let read = stage.verify(&cluster, written, Vec::new())?.read.len() as u64;
     anyhow::ensure!(read == acknowledged, "{read} of {acknowledged} records are there");
     Ok(())

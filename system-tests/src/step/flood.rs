@@ -21,14 +21,16 @@ pub fn flood(nodes: u8) -> NewTopic {
     NewTopic::new(NAME, vec![ids; 3]).config("min.insync.replicas", 1)
 }
 
-/// What fills it. The topic goes and comes back, which idempotent producers do not always live through.
+/// The load that fills it. It is not idempotent, because idempotent producers may fail when the topic is
+/// recreated.
 #[must_use]
 pub fn flooding() -> Load {
     let load = Load { records_per_second: Some(300), ..Load::new(NAME, PARTITIONS) };
     load.client("enable.idempotence", "false")
 }
 
-/// How long to ask for what the cluster may have reasons to refuse, such as that the only replica in sync is away.
+/// The time for which to retry a request that the cluster may refuse, for example while the only in-sync
+/// replica is down.
 const INSISTENCE: Duration = Duration::from_secs(10);
 
 /// Asks until the cluster does it: brokers that are full or on their way back refuse for a while.

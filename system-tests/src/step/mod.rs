@@ -29,16 +29,16 @@ pub struct Place {
 /// Steps with the cluster that they are for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Script {
-    /// How many nodes it has.
+    /// The number of nodes.
     pub nodes: u8,
-    /// How many log directories each has.
+    /// The number of log directories per node.
     pub directories: usize,
     /// The size of each directory.
     pub directory_bytes: u64,
     /// Whether nodes can be cut off.
     #[serde(default)]
     pub links: bool,
-    /// What is done to it.
+    /// The steps.
     pub steps: Vec<Step>,
 }
 
@@ -50,7 +50,7 @@ impl Script {
         Layout { links: self.links, ..layout }
     }
 
-    /// What brings every node and directory back, whatever was done before.
+    /// The steps that restore every node and directory from any state.
     #[must_use]
     pub fn healing(&self) -> Vec<Step> {
         let room =
@@ -124,9 +124,9 @@ pub enum Step {
     Start(i32),
     /// The process ends in good order, and the program that comes next is started.
     Upgrade(i32),
-    /// The process stands still.
+    /// The process stalls.
     Pause(i32),
-    /// And goes on.
+    /// And continues.
     Continue(i32),
     /// The other nodes cannot reach the node, nor it them.
     Cut(i32),
@@ -134,7 +134,7 @@ pub enum Step {
     Rejoin,
 }
 
-/// What a slow disk does in a second.
+/// The throughput of a slow disk.
 const SLOW_BYTES_PER_SECOND: u64 = 500_000;
 /// In how many parts a directory is squeezed, and the time between them.
 const SQUEEZES: u64 = 10;

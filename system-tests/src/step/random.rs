@@ -7,7 +7,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::{Place, Step};
 use crate::cluster::{Layout, MIB};
 
-/// What the steps so far have left a node in.
+/// A node's state after the steps so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NodeState {
     Running,
@@ -72,7 +72,7 @@ impl Iterator for Steps {
             NodeState::Broken(directory) if choice < 16 => {
                 (Step::Mend(Place { directory, ..place }), NodeState::Mended)
             }
-            // Whoever touches the disk would wait for it.
+            // Any access to the disk would block.
             NodeState::Hanging(_) => (Step::Relieve, *state),
             NodeState::Mended => (Step::Kill(*node), NodeState::Down),
             state => (fill_or_free(place, choice, self.directory_bytes), state),

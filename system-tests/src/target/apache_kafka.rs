@@ -14,7 +14,7 @@ const VERSION: &str = "4.3.0";
 const POM: &str = include_str!("apache_kafka.pom.xml");
 const LOGGING: &str = include_str!("apache_kafka.log4j2.properties");
 
-/// Apache Kafka from a folder of jars.
+/// Apache Kafka from a directory of jars.
 #[derive(Clone, Debug)]
 pub struct ApacheKafka {
     class_path: OsString,

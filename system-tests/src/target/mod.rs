@@ -16,14 +16,14 @@ use crate::sabotage::{Sabotage, Sabotaged};
 pub use apache_kafka::ApacheKafka;
 pub use plimsoll::Plimsoll;
 
-/// What the nodes of a cluster are made of, and where they live.
+/// The broker implementation and the hosts of a cluster.
 #[derive(Clone, Debug)]
 pub struct Cast {
     /// The brokers.
     pub brokers: Arc<dyn Target>,
     /// The controller, on a node of its own; without it every broker is a controller too.
     pub controller: Option<Arc<dyn Target>>,
-    /// What brokers are upgraded to; without it, the same program again.
+    /// The target to upgrade to; by default the same one.
     pub next: Option<Arc<dyn Target>>,
     /// The machines.
     pub backend: Arc<dyn Backend>,

@@ -25,7 +25,8 @@ impl Plimsoll {
         Ok(Self { program })
     }
 
-    /// Finds `$PLIMSOLL`, or the binary beside this executable, which cargo first brings up to date, or the installed one.
+    /// Finds `$PLIMSOLL`, or the binary beside this executable, which cargo first brings up to date, or the
+    /// installed one.
     ///
     /// # Errors
     /// When there is none and cargo cannot build it.
@@ -64,7 +65,7 @@ impl Plimsoll {
     }
 }
 
-/// Cargo keeps a lock in each folder that it puts binaries into.
+/// Cargo keeps a lock in each directory that it puts binaries into.
 fn is_cargo_target(folder: &Path) -> bool {
     folder.join(".cargo-lock").exists()
 }
@@ -75,7 +76,8 @@ fn build(manifest: &Path, folder: &Path) -> anyhow::Result<()> {
         Some(profile) => profile,
     };
     let target = folder.parent().context("the target folder")?;
-    // With the features that dependencies have in the whole workspace, so that it is not built again after that.
+    // With the features that dependencies have in the whole workspace, so that it is not built again after
+    // that.
     let status = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
         .args(["build", "--workspace", "--bin", PROGRAM, "--profile", profile, "--manifest-path"])
         .arg(manifest)

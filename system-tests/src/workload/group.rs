@@ -72,7 +72,7 @@ impl Group {
         Ok(Self { shared, members })
     }
 
-    /// How many records the members have read so far.
+    /// The number of records that the members have read.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.shared.count.load(Ordering::Relaxed)

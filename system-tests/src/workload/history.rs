@@ -1,4 +1,4 @@
-//! What clients did to one topic and what came of it.
+//! The client operations on one topic, and their outcomes.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ impl Clock {
     }
 }
 
-/// What a producer knows of a record that it sent.
+/// The outcome of a send, as the producer knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The cluster has it.
@@ -31,9 +31,9 @@ pub enum Outcome {
         /// The offset that the cluster answered with, if it did.
         offset: Option<i64>,
     },
-    /// No answer, or an error: the record may be there or not.
+    /// No response, or an error: the record may be there or not.
     Unknown {
-        /// What the client was told.
+        /// The client's error.
         error: String,
     },
 }
@@ -45,7 +45,7 @@ pub struct Sent {
     pub stamp: Stamp,
     /// Where it was sent to.
     pub partition: i32,
-    /// What came of it.
+    /// The outcome.
     pub outcome: Outcome,
     /// When it was handed to the client.
     pub sent_at: Duration,
@@ -53,7 +53,7 @@ pub struct Sent {
     pub done_at: Duration,
 }
 
-/// How a producer's transaction ended.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// The commit was confirmed.
@@ -64,7 +64,7 @@ pub enum Fate {
     Unknown,
 }
 
-/// How transactions ended, by producer and by the producer's count of them.
+/// Transaction outcomes, by producer and transaction number.
 pub type Fates = BTreeMap<(u32, u32), Fate>;
 
 /// A record that was read.
@@ -91,15 +91,16 @@ pub struct History {
     pub topic: String,
     /// Whether its producers were idempotent, so that nothing may be there twice or out of order.
     pub idempotent: bool,
-    /// What was sent.
+    /// The sent records.
     pub sent: Vec<Sent>,
-    /// How transactions ended.
+    /// The transaction outcomes.
     pub transactions: Fates,
-    /// What was read.
+    /// The records that were read.
     pub read: Vec<Read>,
     /// Where each partition begins after what retention and deletion took: nothing before is missed.
     pub starts: BTreeMap<i32, i64>,
-    /// Whether every partition was read to its end after the last record was sent: only then is anything lost.
+    /// Whether every partition was read to its end after the last record was sent: only then is anything
+    /// lost.
     pub read_to_end: bool,
     /// Whether the topic keeps only the last record of each [key](super::key_of).
     pub compacted: bool,

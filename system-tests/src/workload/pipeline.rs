@@ -1,4 +1,5 @@
-//! Exactly-once copies: workers that read one topic and write what they read to another, offsets and records in one transaction.
+//! Exactly-once copies: workers that read one topic and write what they read to another, offsets and records
+//! in one transaction.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,7 +21,7 @@ use super::threads::join_or_detach;
 use super::{reader, transaction};
 use crate::wait;
 
-/// How long a worker gathers records for a transaction, and how many.
+/// The time and size limits of a transaction's input.
 const POLL: Duration = Duration::from_millis(50);
 const RECORDS_MAX: usize = 50;
 
@@ -32,7 +33,8 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
-    /// Starts `workers` workers of one consumer group that copy `from` to `to`, each record to the partition of the same number.
+    /// Starts `workers` workers of one consumer group that copy `from` to `to`, each record to the partition
+    /// of the same number.
     ///
     /// # Errors
     /// When a thread cannot be started.
@@ -54,7 +56,7 @@ impl Pipeline {
         Ok(Self { stop, copied, workers })
     }
 
-    /// How many records were copied in committed transactions.
+    /// The number of records copied in committed transactions.
     #[must_use]
     pub fn copied(&self) -> u64 {
         self.copied.load(Ordering::Relaxed)
@@ -80,7 +82,7 @@ struct Worker {
 impl Worker {
     fn run(&self) {
         while !self.stop.load(Ordering::Relaxed) {
-            // A worker that cannot go on begins anew, as a process that its supervisor restarts.
+            // A worker that cannot continue begins again, as a process that its supervisor restarts.
             if let Err(error) = self.live() {
                 eprintln!("  restarting copier-{}: {error:#}", self.number);
                 wait::pause(POLL);
@@ -122,7 +124,8 @@ impl Worker {
                 continue;
             }
             producer.begin_transaction()?;
-            // After an error, the next producer's `init_transactions` fences this one and aborts its transaction.
+            // After an error, the next producer's `init_transactions` fences this one and aborts its
+            // transaction.
             self.copy(consumer, &producer, &records)?;
             self.copied.fetch_add(records.len() as u64, Ordering::Relaxed);
         }
@@ -159,24 +162,26 @@ impl Worker {
     }
 }
 
-/// A stopped worker still ends its transaction, so that readers need not wait for it; not so when the run is to end.
+/// A stopped worker still ends its transaction, so that readers need not wait for it; not so when the run is
+/// to end.
 fn patiently(step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(), KafkaError> {
     transaction::patiently(wait::is_interrupted, step)
 }
 
-/// What arrives in a moment, up to a limit.
+/// Polls for a bounded batch of records.
 fn gather(consumer: &BaseConsumer<Assignments>) -> Vec<OwnedMessage> {
     let mut records = Vec::new();
     while records.len() < RECORDS_MAX {
         let assignment = consumer.context().count();
         let polled = consumer.poll(POLL);
         if consumer.context().count() != assignment {
-            // The partitions were revoked: their next owner reads these records again from the committed offsets.
+            // The partitions were revoked: their next owner reads these records again from the committed
+            // offsets.
             records.clear();
         }
         match polled {
             Some(Ok(message)) => records.push(message.detach()),
-            // The client goes on by itself after an error.
+            // The client continues by itself after an error.
             Some(Err(_)) => {}
             None => break,
         }

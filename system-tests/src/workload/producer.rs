@@ -21,12 +21,12 @@ use super::threads::join_or_detach;
 use super::transaction::patiently;
 use crate::wait;
 
-/// How long a client goes on trying with a record: longer than any scenario keeps a disk full.
+/// The delivery timeout, longer than any scenario keeps a disk full.
 const RETRY_FOR: Duration = Duration::from_secs(600);
-/// What a producer holds that is not yet acknowledged.
+/// The size of a producer's buffer of unacknowledged records.
 const QUEUE_KIB: &str = "16384";
 
-/// How many keys a producer uses by turns.
+/// The number of keys that a producer cycles through.
 const KEYS: u64 = 100;
 
 /// A record's key. No two producers share one.
@@ -35,14 +35,14 @@ pub fn key_of(record: RecordId) -> String {
     format!("{}-{}", record.producer, record.sequence % KEYS)
 }
 
-/// How a topic is written to.
+/// The producer load on a topic.
 #[derive(Clone, Debug)]
 pub struct Load {
     /// The topic.
     pub topic: String,
-    /// How many partitions it has; records go round them.
+    /// The number of partitions, which are written round-robin.
     pub partitions: i32,
-    /// How many producers write at once.
+    /// The number of concurrent producers.
     pub producers: u32,
     /// The size of a record's value.
     pub record_bytes: usize,
@@ -147,7 +147,7 @@ impl Load {
     }
 }
 
-/// What the threads of a workload share.
+/// The state shared by a workload's threads.
 struct Shared {
     clock: Clock,
     sent: Mutex<Vec<Sent>>,
@@ -174,18 +174,19 @@ pub struct Producers {
     workers: Vec<JoinHandle<Fates>>,
 }
 
-/// What stopped producers knew.
+/// The results of stopped producers.
 pub struct Written {
-    /// How it was written.
+    /// The load.
     pub load: Load,
     /// Every record that was sent.
     pub sent: Vec<Sent>,
-    /// How each transaction ended.
+    /// The transaction outcomes.
     pub transactions: Fates,
 }
 
 impl Written {
-    /// The longest that a record took until it was acknowledged: for so long producers were refused, or had no leader.
+    /// The longest that a record took until it was acknowledged: for so long producers were refused, or had
+    /// no leader.
     #[must_use]
     pub fn longest_wait(&self) -> Duration {
         let acknowledged =
@@ -193,7 +194,7 @@ impl Written {
         acknowledged.map(|sent| sent.done_at.saturating_sub(sent.sent_at)).max().unwrap_or_default()
     }
 
-    /// How many records were acknowledged and not of an aborted transaction.
+    /// The number of acknowledged records outside aborted transactions.
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
         let committed = |sent: &Sent| {
@@ -207,19 +208,20 @@ impl Written {
 }
 
 impl Producers {
-    /// How many records have been acknowledged so far.
+    /// The number of records acknowledged so far.
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
         self.shared.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// What counts the acknowledged records, also when the producers have stopped.
+    /// A counter of acknowledged records that outlives the producers.
     #[must_use]
     pub fn counter(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.shared.acknowledged)
     }
 
-    /// Stops sending, waits until every record's outcome is known (or its client gives up), and hands over what was seen.
+    /// Stops sending, waits until every record's outcome is known (or its client gives up), and hands over
+    /// what was seen.
     #[must_use]
     pub fn stop(mut self) -> Written {
         self.shared.stop.store(true, Ordering::Relaxed);
@@ -255,7 +257,8 @@ impl ProducerContext for Deliveries {
 
     fn delivery(&self, result: &DeliveryResult<'_>, sent_at_us: usize) {
         let (message, outcome) = match result {
-            // A record that was sent again may be known to be there, but not where: the offset is negative then.
+            // A record that was sent again may be known to be there, but not where: the offset is negative
+            // then.
             Ok(message) => (
                 message,
                 Outcome::Acknowledged { offset: Some(message.offset()).filter(|offset| *offset >= 0) },
@@ -280,7 +283,7 @@ struct Worker {
     shared: Arc<Shared>,
 }
 
-/// How long a stopping producer waits for outcomes before it gives the rest up.
+/// The time that a stopping producer waits for outstanding deliveries.
 const LAST_WAIT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(20);
 

@@ -17,7 +17,7 @@ use crate::wait::{self, WaitError};
 
 const POLL: Duration = Duration::from_millis(100);
 
-/// What a whole topic held.
+/// The contents of a topic.
 #[derive(Debug, Default)]
 pub struct Contents {
     /// Every record, in the order in which it was read.
@@ -28,8 +28,9 @@ pub struct Contents {
     pub unfinished: Vec<i32>,
 }
 
-/// Reads `topic` as far as `ends` says (the offset after the last record that must be there, by partition) and on to
-/// where the cluster says that it ends. Aborted transactions are left out by the client, as the protocol has it.
+/// Reads `topic` as far as `ends` says (the offset after the last record that must be there, by partition)
+/// and on to where the cluster says that it ends. Aborted transactions are left out by the client, as the
+/// protocol has it.
 ///
 /// # Errors
 /// When the client refuses its settings or no broker tells where the partitions begin.
@@ -71,18 +72,19 @@ pub fn read_all(
                     read_at: clock.now(),
                 });
             }
-            // A new leader may for a moment not know how much of its log is committed: its "end" is not ours then.
+            // A new leader may for a moment not know how much of its log is committed: its "end" is not ours
+            // then.
             Some(Err(KafkaError::PartitionEOF(partition))) => {
                 let position = position(&consumer, topic, partition).max(next.get(&partition).copied());
                 if position.unwrap_or(0) >= ends.get(&partition).copied().unwrap_or(0) {
                     contents.unfinished.retain(|unfinished| *unfinished != partition);
                 }
             }
-            // The client goes on by itself after any other error.
+            // The client continues by itself after any other error.
             Some(Err(_)) | None => {}
         }
     }
-    // On the same connection a fetch that waits for records would hold up each question.
+    // On the same connection a fetch that waits for records would block each question.
     consumer.unassign().context("ending the fetches")?;
     for partition in ends.keys().filter(|partition| !contents.unfinished.contains(partition)) {
         let (start, _) = consumer

@@ -37,7 +37,7 @@ impl std::fmt::Display for RecordId {
     }
 }
 
-/// What a record's value says.
+/// The data encoded in a record's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     /// Which record it is.

@@ -10,22 +10,23 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{BaseProducer, Producer as _};
 use rdkafka::util::Timeout;
 
-/// How long a step may take.
+/// The timeout of one transaction operation.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How often to look whether anybody still wants to know.
+/// The interval between checks for cancellation.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The timeout of [`send_offsets`], and the `socket.timeout.ms` of its producer.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longer than the call's timeout plus that of its last request, so that a slow broker shows as the client's own error.
+/// Longer than the call's timeout plus that of its last request, so that a slow broker shows as the client's
+/// own error.
 const SEND_OFFSETS_DEADLINE: Duration = Duration::from_secs(15);
 
 /// Adds consumed offsets to the open transaction. After an error, the producer must be replaced.
 ///
-/// librdkafka 2.16 applies no timeout while this call waits for a connection to the group coordinator (`rdkafka_coord.c`
-/// never reads `creq_ts_timeout`). If the cached coordinator has dropped out of the Metadata response, the client has
-/// decommissioned that broker, and waits until some other connection opens or closes. The call therefore runs on a
-/// thread that can be abandoned.
+/// librdkafka 2.16 applies no timeout while this call waits for a connection to the group coordinator
+/// (`rdkafka_coord.c` never reads `creq_ts_timeout`). If the cached coordinator has dropped out of the
+/// Metadata response, the client has decommissioned that broker, and waits until some other connection opens
+/// or closes. The call therefore runs on a thread that can be abandoned.
 pub(super) fn send_offsets(
     producer: &Arc<BaseProducer>,
     offsets: TopicPartitionList,
@@ -40,8 +41,8 @@ pub(super) fn send_offsets(
     Ok(result.context("librdkafka's send_offsets_to_transaction ignored its timeout")??)
 }
 
-/// Has the client go on with `step` until it is done, takes too long, or `is_over`. The client resumes a step that is called again
-/// after its time was up (librdkafka's `rd_kafka_commit_transaction`).
+/// Has the client continue with `step` until it is done, takes too long, or `is_over`. The client resumes a
+/// step that is called again after its time was up (librdkafka's `rd_kafka_commit_transaction`).
 ///
 /// # Errors
 /// Those of `step`; where time was up, `OperationTimedOut`.

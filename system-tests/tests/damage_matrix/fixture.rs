@@ -1,4 +1,5 @@
-//! A cluster with enough history to have every kind of file, and older versions of them. Node 1 is the one to damage.
+//! A cluster with enough history to have every kind of file, and older versions of them. Node 1 is the one to
+//! damage.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -85,7 +86,8 @@ impl Fixture {
         Ok(())
     }
 
-    /// Writes segments of aborted and committed transactions, and copies the files when each segment is half full.
+    /// Writes segments of aborted and committed transactions, and copies the files when each segment is half
+    /// full.
     fn write_segments(&mut self, segments: Range<u8>) -> anyhow::Result<BaseProducer<Deliveries>> {
         let unrecovered = self.lead_from_node_1()?;
         anyhow::ensure!(unrecovered.is_empty(), "node 1 does not lead {unrecovered:?}");

@@ -14,7 +14,8 @@ use crate::writer::{Partition, Record};
 use crate::{Outcome, TIMEOUT};
 
 const POLL: Duration = Duration::from_millis(20);
-/// A fetch error counts as the outcome once nothing has arrived for this long. Shorter ones occur during start-up.
+/// A fetch error counts as the outcome once nothing has arrived for this long. Shorter ones occur during
+/// start-up.
 const ERROR_DURATION: Duration = Duration::from_secs(3);
 
 /// The partitions without full service.

@@ -26,7 +26,7 @@ pub struct Commit {
     pub generation: i32,
     /// The transaction that the commit is part of.
     pub producer: Option<Producer>,
-    /// What is to be kept.
+    /// The offsets to commit.
     pub offsets: Vec<(TopicPartition, CommittedOffset)>,
 }
 
@@ -38,7 +38,7 @@ impl Commit {
 }
 
 impl Groups {
-    /// OffsetCommit and TxnOffsetCommit. The answer comes when the log has the offsets.
+    /// OffsetCommit and TxnOffsetCommit. The response comes when the log has the offsets.
     pub fn commit(&mut self, commit: Commit, reply: Reply<Result<(), ResponseError>>, now: Millis) {
         let allowed = self.may_commit(&commit, now);
         if allowed.is_err() || commit.offsets.is_empty() {
@@ -81,7 +81,7 @@ impl Groups {
         Ok(())
     }
 
-    /// What a group has committed for `partition`.
+    /// The group's committed offset for `partition`.
     ///
     /// # Errors
     /// With `stable`, when a transaction may yet change it: the asker tries again.
@@ -105,8 +105,8 @@ impl Groups {
         group.map(|group| group.offsets.partitions()).unwrap_or_default()
     }
 
-    /// Ends a producer's transaction here: what it has committed holds from then on, or never will. `is_of_next_epoch` is as in
-    /// [`Content::Marker`].
+    /// Ends a producer's transaction here: what it has committed holds from then on, or never will.
+    /// `is_of_next_epoch` is as in [`Content::Marker`].
     pub fn write_end(
         &mut self,
         producer: Producer,
@@ -145,7 +145,7 @@ impl Groups {
         group.subscribed_topics().ok_or(ResponseError::NonEmptyGroup)
     }
 
-    /// OffsetDelete. The answer comes when the log has it.
+    /// OffsetDelete. The response comes when the log has it.
     pub fn delete_offsets(
         &mut self,
         group_id: &StrBytes,
@@ -158,7 +158,7 @@ impl Groups {
         self.forget(group_id, partitions, Vec::new(), Some(reply));
     }
 
-    /// DeleteGroups, for one group. The answer comes when the log has it.
+    /// DeleteGroups, for one group. The response comes when the log has it.
     pub fn delete(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>, now: Millis) {
         match self.groups.get(group_id) {
             Some(Group { kind: Kind::Share(_), .. }) => {

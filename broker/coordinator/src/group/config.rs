@@ -1,4 +1,4 @@
-//! What the operator decides for groups, by Kafka's names and with its defaults.
+//! Group settings, with Kafka's names and defaults.
 
 use crate::journal::Millis;
 

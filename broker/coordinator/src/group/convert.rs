@@ -1,4 +1,4 @@
-//! How a group of consumers passes from one protocol to the other while its members go on reading.
+//! Online migration of a group between the classic and consumer protocols.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,8 +13,8 @@ use super::{Step, Topics, Turn};
 use crate::journal::Millis;
 
 impl ClassicGroup {
-    /// The group for a first member that speaks the newer protocol. `None` where the members are no consumers, or not
-    /// such that the coordinator understands them.
+    /// The group for a first member that speaks the newer protocol. `None` where the members are no
+    /// consumers, or not such that the coordinator understands them.
     pub(super) fn upgrade(&mut self, turn: &Turn<'_>) -> Option<ConsumerGroup> {
         if self.protocol_type.as_deref() != Some(CONSUMER) {
             return None;
@@ -26,7 +26,7 @@ impl ClassicGroup {
             state.target.insert(member_id.clone(), upgraded.assigned.clone());
             state.members.insert(member_id.clone(), upgraded);
         }
-        // Who waits for the others learns that there is no need to.
+        // Members that wait for the rebalance no longer need to.
         for (member_id, member) in &mut self.members {
             std::mem::take(&mut member.phase).refuse(member_id, ResponseError::RebalanceInProgress);
         }
@@ -63,7 +63,7 @@ impl ClassicGroup {
 }
 
 impl ConsumerGroup {
-    /// The group for members of which none speaks the newer protocol any more: they divide the partitions again.
+    /// Converts the group to a classic one once no member uses the consumer protocol.
     pub(super) fn downgrade(&self, turn: &mut Turn<'_>) -> ClassicGroup {
         let mut group = ClassicGroup::new(self.id.clone(), turn.now);
         group.generation = self.state.epoch;

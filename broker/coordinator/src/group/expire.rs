@@ -16,7 +16,7 @@ impl Groups {
         let due = |(group_id, group): (&_, &Group)| {
             let expired = group.expired(&self.config, now);
             let kept = group.offsets.iter().count() > expired.len() || group.offsets.has_open();
-            // What a share group has read is not lost by time.
+            // A share group's offsets do not expire.
             let is_share = matches!(group.kind, Kind::Share(_));
             let is_over = group.has_no_members() && !kept && !is_share;
             let tombstones = if is_over { group.tombstones() } else { Vec::new() };

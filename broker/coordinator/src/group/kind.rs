@@ -13,7 +13,7 @@ use super::offsets::Offsets;
 use super::share::{ShareGroup, ShareGroupState};
 use super::{Commit, Step, Turn};
 
-/// Who divides the partitions among the members.
+/// The group's type, which decides where partitions are assigned.
 #[derive(Debug)]
 pub(crate) enum Kind {
     /// One of the members.
@@ -146,7 +146,8 @@ impl Group {
                 Kind::Share(_) => Err(ResponseError::GroupIdNotFound),
             };
         }
-        // Who assigns partitions itself has no group; a transaction of an older client does not name its member.
+        // A consumer with manual assignment has no membership, and an older client's transaction names no
+        // member.
         let allowed = commit.producer.is_some() || self.has_no_members();
         match self.kind {
             Kind::Share(_) => Err(ResponseError::GroupIdNotFound),

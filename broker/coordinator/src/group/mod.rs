@@ -1,7 +1,7 @@
 //! Consumer groups: those of one partition of `__consumer_offsets`.
 //!
-//! [`Groups`] is a state machine without I/O. It asks for records to be appended, and what it tells of them is true only
-//! once the log has them.
+//! [`Groups`] is a state machine without I/O. It asks for records to be appended, and what it tells of them
+//! is true only once the log has them.
 
 mod classic;
 mod commit;
@@ -42,7 +42,7 @@ pub use share::{Errand, ErrandKind, Heartbeat as ShareHeartbeat};
 use classic::{Assignments, ClassicGroup};
 use kind::{Group, Kind};
 
-/// What follows once a group's records are in the log. Only [`Groups`] looks inside.
+/// The action to take once a group's records are committed. It is opaque outside [`Groups`].
 #[derive(Debug)]
 pub struct Then(Step);
 
@@ -76,7 +76,7 @@ pub(crate) enum Step {
     },
 }
 
-/// What every step of a group's state machine is given.
+/// The context of each step of a group's state machine.
 pub(crate) struct Turn<'a> {
     pub(crate) now: Millis,
     pub(crate) config: &'a GroupConfig,
@@ -91,7 +91,7 @@ impl Turn<'_> {
         self.errands.push(errand);
     }
 
-    /// Asks for records to be appended; `step` goes on from there.
+    /// Asks for records to be appended; `step` continues from there.
     pub(crate) fn append(&mut self, records: Vec<GroupRecord>, step: Step) {
         self.entries.push(entry(None, records, step));
     }
@@ -134,7 +134,7 @@ impl Groups {
         }
     }
 
-    /// JoinGroup. The answer comes when the group's next generation begins.
+    /// JoinGroup. The response comes when the group's next generation begins.
     pub fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, now: Millis) {
         let request = &join.request;
         let timeouts_ms = self.config.session_timeout_min_ms..=self.config.session_timeout_max_ms;
@@ -161,7 +161,7 @@ impl Groups {
         reply.send(refusal(join.request.member_id, error));
     }
 
-    /// SyncGroup. The answer comes when the log has the leader's assignment.
+    /// SyncGroup. The response comes when the log has the leader's assignment.
     pub fn sync(&mut self, request: SyncGroupRequest, reply: Reply<SyncGroupResponse>, now: Millis) {
         let refused = |error: ResponseError| SyncGroupResponse::default().with_error_code(error.code());
         let group_id = request.group_id.0.clone();
@@ -178,7 +178,7 @@ impl Groups {
     /// Heartbeat.
     ///
     /// # Errors
-    /// What the member must do: go on with the rebalance, or join anew.
+    /// The error that tells the member to continue the rebalance or to rejoin.
     pub fn heartbeat(&mut self, request: &HeartbeatRequest, now: Millis) -> Result<(), ResponseError> {
         let mut outcome = Err(ResponseError::UnknownMemberId);
         self.step(&request.group_id.0, now, |group, turn| {
@@ -212,7 +212,7 @@ impl Groups {
         outcome
     }
 
-    /// ConsumerGroupHeartbeat. The answer comes when the log has what the member has changed.
+    /// ConsumerGroupHeartbeat. The response comes when the log has what the member has changed.
     pub fn consumer_heartbeat(&mut self, heartbeat: ConsumerHeartbeat, now: Millis) {
         let group_id = heartbeat.request.group_id.0.clone();
         if heartbeat.request.member_epoch == 0 {
@@ -246,7 +246,7 @@ impl Groups {
         self.groups.values().map(Group::list)
     }
 
-    /// A topic was deleted: what was committed for it means nothing to one that is made anew under its name.
+    /// A topic was deleted: what was committed for it means nothing to one that is recreated under its name.
     pub fn forget_topic(&mut self, topic: &TopicName) {
         for group_id in self.groups.keys().cloned().collect::<Vec<_>>() {
             let partitions = self.committed_partitions(&group_id);

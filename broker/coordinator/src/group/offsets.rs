@@ -7,7 +7,7 @@ use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicPartition};
 
 use crate::journal::Millis;
 
-/// How far a group has read a partition.
+/// A group's committed offset for a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedOffset {
     /// The next record to read.
@@ -22,7 +22,7 @@ pub struct CommittedOffset {
     pub expires_at: Option<Millis>,
 }
 
-/// An offset and where its record lies in the coordinator's log: of two commits the later record holds.
+/// An offset and where its record is in the coordinator's log: of two commits the later record holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Recorded {
     at: Offset,

@@ -1,4 +1,4 @@
-//! How the log becomes memory again.
+//! Rebuilds the groups from the log.
 
 use wire::ids::{Offset, ProducerId, TopicPartition};
 use wire::records::group::GroupRecord;
@@ -12,7 +12,7 @@ use super::kind::Kind;
 use super::share::{ShareGroup, ShareGroupState};
 
 impl Groups {
-    /// Applies a record that lies in the log at `at`, written by `producer` where it is part of a transaction.
+    /// Applies a record that is in the log at `at`, written by `producer` where it is part of a transaction.
     pub(super) fn replay_record(
         &mut self,
         record: GroupRecord,
@@ -70,7 +70,7 @@ impl Groups {
                 group.kind = Kind::Classic(ClassicGroup::new(group.id.clone(), now));
             }
             Kind::Consumer(group) => group.state.replay(record),
-            // What an empty consumer group leaves behind comes before the records of the classic group after it.
+            // An empty consumer group's tombstones precede the records of the classic group that replaces it.
             Kind::Classic(_) | Kind::Share(_) if is_tombstone => {}
             Kind::Classic(_) | Kind::Share(_) => {
                 let mut state = GroupState::default();

@@ -15,7 +15,7 @@ use super::share::{Errand, ShareGroup};
 use super::{Groups, ShareHeartbeat, Turn};
 
 impl Groups {
-    /// ShareGroupHeartbeat. The answer comes when the log has what the member has changed.
+    /// ShareGroupHeartbeat. The response comes when the log has what the member has changed.
     pub fn share_heartbeat(&mut self, heartbeat: ShareHeartbeat, now: Millis) {
         let group_id = heartbeat.request.group_id.0.clone();
         if heartbeat.request.member_epoch == 0 {
@@ -48,7 +48,7 @@ impl Groups {
         self.share(group_id).map(ShareGroup::kept).ok_or(ResponseError::GroupIdNotFound)
     }
 
-    /// DeleteShareGroupOffsets. The answer comes when the log has it.
+    /// DeleteShareGroupOffsets. The response comes when the log has it.
     pub fn forget_shared(
         &mut self,
         group_id: &StrBytes,
@@ -62,7 +62,8 @@ impl Groups {
         self.step_share(group_id, now, |group, turn| group.forget_topics(topics, reply, turn));
     }
 
-    /// AlterShareGroupOffsets: a share group without members, or one that is yet to be, is to go on from other offsets.
+    /// AlterShareGroupOffsets: a share group without members, or one that is yet to be, is to continue from
+    /// other offsets.
     pub fn reset_shared(
         &mut self,
         group_id: &StrBytes,
@@ -77,12 +78,12 @@ impl Groups {
         });
     }
 
-    /// What the broker is to do for groups since the last time.
+    /// Takes the persister requests queued since the last call.
     pub fn take_errands(&mut self) -> Vec<Errand> {
         std::mem::take(&mut self.errands)
     }
 
-    /// An errand is done, or cannot be done for now.
+    /// Handles the result of a persister request.
     pub fn returned(&mut self, errand: Errand, outcome: Result<(), ResponseError>, now: Millis) {
         self.step_share(&errand.group_id, now, |group, turn| group.returned(errand.kind, outcome, turn));
     }

@@ -1,5 +1,5 @@
-//! What consumers of the classic protocol tell their assignors, in which the coordinator reads along: Kafka's
-//! ConsumerProtocolSubscription and ConsumerProtocolAssignment.
+//! Kafka's ConsumerProtocolSubscription and ConsumerProtocolAssignment, which classic consumers embed in
+//! their requests.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// The protocol type of consumers; Connect and others have their own.
 pub(crate) const CONSUMER: &str = "consumer";
 
-/// What a consumer wants, and what it has.
+/// A consumer's subscribed topics and owned partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Subscription {
     pub(crate) topics: Vec<String>,

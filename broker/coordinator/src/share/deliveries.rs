@@ -1,8 +1,8 @@
-//! The records of one partition as one share group reads them (KIP-932): each is with one member at a time, and comes back
-//! when that member does not finish it.
+//! The records of one partition as one share group reads them (KIP-932): each is with one member at a time,
+//! and comes back when that member does not finish it.
 //!
-//! Which member has which records is known here alone. What has become of records is written down, and true only then:
-//! [`Deliveries::take_write`] says what, and [`Deliveries::written`] is told of the outcome.
+//! Which member has which records is known here alone. What has become of records is written down, and true
+//! only then: [`Deliveries::take_write`] says what, and [`Deliveries::written`] is told of the outcome.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
@@ -13,21 +13,22 @@ use super::delivery::{Delivery, End, GIVEN_UP, Lock, PROCESSED, Standing};
 use super::ranges::Ranges;
 use crate::journal::{Millis, Reply, owned_text};
 
-/// How long to wait before what could not be written is tried again.
+/// The backoff before a failed write is retried.
 const RETRY_MS: Millis = 1_000;
 
-/// What the operator allows.
+/// The configured delivery limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeliveryLimits {
     /// `share.delivery.count.limit`: a record that was delivered so often is given up.
     pub deliveries_max: i16,
-    /// `share.partition.max.record.locks`: how far members may be ahead of the oldest record that is not done with.
+    /// `share.partition.max.record.locks`: how far members may be ahead of the oldest record that is not done
+    /// with.
     pub in_flight_max: i64,
     /// `share.record.lock.duration.ms`: how long a member may take.
     pub lock_ms: Millis,
 }
 
-/// How many records a member wants.
+/// The number of records that a member requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AcquireSize {
     /// At most, but for the last batch.
@@ -45,18 +46,18 @@ pub struct Acquired {
     pub first: Offset,
     /// The last.
     pub last: Offset,
-    /// How often they were delivered, this time included.
+    /// The delivery count, including this delivery.
     pub deliveries: i16,
 }
 
-/// What a member says of records that it has.
+/// A member's acknowledgement of acquired records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acknowledgement {
     /// The first.
     pub first: Offset,
     /// The last.
     pub last: Offset,
-    /// What it says.
+    /// The acknowledge type.
     pub verdict: Verdict,
 }
 
@@ -73,12 +74,12 @@ pub enum Verdict {
     Renew,
 }
 
-/// What is to be written down.
+/// A change to persist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeliveryChange {
     /// Everything before is done with.
     pub start: Offset,
-    /// What has become of others.
+    /// The states of later records.
     pub batches: Vec<StateBatch>,
 }
 
@@ -100,7 +101,7 @@ pub struct Deliveries {
     start: i64,
     /// Everything from here on was never delivered.
     end: i64,
-    /// What lies in between.
+    /// The in-flight records.
     records: Ranges<Delivery>,
     /// The start that was last written.
     start_written: Option<i64>,
@@ -111,7 +112,7 @@ pub struct Deliveries {
 }
 
 impl Deliveries {
-    /// Goes on from what was written, or from `start` where the group is new to the partition.
+    /// Continues from what was written, or from `start` where the group is new to the partition.
     #[must_use]
     pub fn new(limits: DeliveryLimits, start: Offset, is_new: bool, written: &[StateBatch]) -> Self {
         let end = written.iter().map(|batch| batch.last_offset.0 + 1).fold(start.0, i64::max);
@@ -153,8 +154,8 @@ impl Deliveries {
         self.advance();
     }
 
-    /// Gives a member records that wait. A read from `from` up to `upto` has found `batches`, each from its first offset to its
-    /// last; between them there is nothing for members.
+    /// Gives a member records that wait. A read from `from` up to `upto` has found `batches`, each from its
+    /// first offset to its last; between them there is nothing for members.
     pub fn acquire(
         &mut self,
         member: &StrBytes,
@@ -196,14 +197,16 @@ impl Deliveries {
         acquired
     }
 
-    /// The records from `first` to `last` that wait, with how often each will have been delivered with the next time.
+    /// The records from `first` to `last` that wait, with how often each will have been delivered with the
+    /// next time.
     fn waiting(&self, first: i64, last: i64) -> Vec<(i64, i64, i16)> {
         let waits = |delivery: &Delivery| delivery.standing == Standing::Waiting;
         let waiting = self.records.within(first, last).filter(|(.., delivery)| waits(delivery));
         waiting.map(|(first, last, delivery)| (first, last, delivery.count.saturating_add(1))).collect()
     }
 
-    /// Takes a member's word, for all records or, where one is not with it, for none. The answer comes once it is written.
+    /// Takes a member's word, for all records or, where one is not with it, for none. The response comes once
+    /// it is written.
     pub fn acknowledge(
         &mut self,
         member: &StrBytes,
@@ -278,7 +281,7 @@ impl Deliveries {
             || self.records.iter().any(|(.., delivery)| delivery.is_news)
     }
 
-    /// What is to be written next, if there is anything and the last change has arrived.
+    /// The next change to persist, if there is one and no write is pending.
     pub fn take_write(&mut self, now: Millis) -> Option<DeliveryChange> {
         if self.writing.is_some() || now < self.quiet_until || !self.has_news() {
             return None;
@@ -299,7 +302,8 @@ impl Deliveries {
         Some(DeliveryChange { start: Offset(start), batches: batches.collect() })
     }
 
-    /// What was [taken](Self::take_write) is written, or is not: then members have again what they had.
+    /// Completes the write from [`take_write`](Self::take_write). After a failure, members own their records
+    /// again.
     pub fn written(&mut self, outcome: Result<(), ResponseError>, now: Millis) {
         let Some(Writing { start, ranges, replies }) = self.writing.take() else { return };
         for (first, last) in ranges {

@@ -7,7 +7,7 @@ use wire::records::share_state::StateBatch;
 use super::DeliveryLimits;
 use crate::journal::Millis;
 
-/// How records are done with.
+/// The final state of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
     Processed,
@@ -40,9 +40,9 @@ pub(super) struct Lock {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Delivery {
     pub(super) standing: Standing,
-    /// How often it was delivered.
+    /// The delivery count.
     pub(super) count: i16,
-    /// Whoever leads the partition next does not know of it yet.
+    /// The state is not persisted yet.
     pub(super) is_news: bool,
 }
 

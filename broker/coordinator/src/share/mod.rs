@@ -1,8 +1,8 @@
 //! Share groups (KIP-932): the records of a partition, dealt out to members one by one.
 //!
-//! Three parts work together. The group's coordinator knows the members ([`crate::group`]). The leader of a partition deals
-//! out its records ([`Deliveries`]). What has become of them is kept in `__share_group_state` ([`ShareStates`]), so that the
-//! next leader goes on from there.
+//! Three parts work together. The group's coordinator knows the members ([`crate::group`]). The leader of a
+//! partition deals out its records ([`Deliveries`]). What has become of them is kept in `__share_group_state`
+//! ([`ShareStates`]), so that the next leader continues from there.
 
 mod deliveries;
 mod delivery;
@@ -18,7 +18,7 @@ pub use states::{ShareStates, StateWrite};
 
 use wire::records::share_state::SharePartitionKey;
 
-/// What [`partition_of`](crate::partition_of) is asked for a share partition's place in `__share_group_state`, and clients ask
+/// A share partition's key for [`partition_of`](crate::partition_of) in `__share_group_state`, and for
 /// FindCoordinator.
 #[must_use]
 pub fn coordinator_key(key: &SharePartitionKey) -> String {

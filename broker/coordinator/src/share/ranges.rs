@@ -1,4 +1,4 @@
-//! What holds for which offsets.
+//! A map from offset ranges to values.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What is kept of one share partition, and its records in the log.
+//! The persisted state of one share partition, and its log records.
 
 use wire::ids::{LeaderEpoch, Offset};
 use wire::records::share_state::{ShareSnapshotValue, ShareUpdateValue, StateBatch};
@@ -9,16 +9,16 @@ use crate::journal::Millis;
 /// The start of a partition that nobody of the group has read: its leader decides where to begin.
 pub(super) const UNDECIDED: Offset = Offset(-1);
 
-/// How far a share group has come with a partition.
+/// A share group's progress in a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShareState {
-    /// Grows whenever the group begins anew.
+    /// Grows whenever the group begins again.
     pub state_epoch: i32,
     /// The newest leader that has asked.
     pub leader_epoch: LeaderEpoch,
     /// Everything before is done with; -1 where nobody has read yet.
     pub start: Offset,
-    /// What has become of the records from there on: Kafka's number for it, and how often they were delivered.
+    /// The delivery state code and delivery count of the records from there on.
     batches: Ranges<(i8, i16)>,
 }
 
@@ -28,7 +28,7 @@ impl ShareState {
         Self { state_epoch, leader_epoch: LeaderEpoch(0), start, batches: Ranges::default() }
     }
 
-    /// What has become of the records from the start on. What is not named waits for its first delivery.
+    /// The record states from the start offset on. Unlisted records await their first delivery.
     #[must_use]
     pub fn batches(&self) -> Vec<StateBatch> {
         let batch = |(first, last, (delivery_state, delivery_count)): (i64, i64, &(i8, i16))| StateBatch {

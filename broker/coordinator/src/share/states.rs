@@ -1,7 +1,8 @@
 //! The coordinator of share state: that of the share partitions in one partition of `__share_group_state`.
 //!
-//! Every share partition has a snapshot in the log, and the changes since. What lies before the oldest snapshot is of no use:
-//! [`ShareStates::take_redundant`] lets the broker delete it, and a snapshot that has become old is written again.
+//! Every share partition has a snapshot in the log, and the changes since. What lies before the oldest
+//! snapshot is of no use: [`ShareStates::take_redundant`] lets the broker delete it, and a snapshot that has
+//! become old is written again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,11 +13,12 @@ use wire::records::share_state::{SharePartitionKey, ShareStateRecord, StateBatch
 use super::state::{ShareState, UNDECIDED, update_record};
 use crate::journal::{Appended, Content, Entry, Machine, Millis, Record, Reply};
 
-/// After so many changes to a snapshot a new one is written (`share.coordinator.snapshot.update.records.per.snapshot`).
+/// After so many changes to a snapshot a new one is written
+/// (`share.coordinator.snapshot.update.records.per.snapshot`).
 const CHANGES_MAX: u32 = 500;
 
-/// A snapshot that lies so many records back is written again, so that the log can be cut. With many snapshots it may lie
-/// further back, or they would be written again and again.
+/// A snapshot that lies so many records back is written again, so that the log can be cut. With many
+/// snapshots it may lie further back, or they would be written again and again.
 const RECORDS_BEHIND_MAX: usize = 20_000;
 const RECORDS_BEHIND_PER_SNAPSHOT: usize = 4;
 
@@ -25,20 +27,20 @@ const RECORDS_CUT_MIN: i64 = 5_000;
 
 type Answer<T> = Reply<Result<T, ResponseError>>;
 
-/// What the leader of a partition has to write down.
+/// The state that a partition's leader persists.
 #[derive(Clone, Debug)]
 pub struct StateWrite {
-    /// The epoch of the state that it goes on from.
+    /// The epoch of the state that it continues from.
     pub state_epoch: i32,
     /// Its own.
     pub leader_epoch: LeaderEpoch,
     /// Everything before is done with; -1 leaves it as it is.
     pub start: Offset,
-    /// What has become of other records.
+    /// The states of later records.
     pub batches: Vec<StateBatch>,
 }
 
-/// What someone wants of one share partition.
+/// An operation on one share partition.
 #[derive(Debug)]
 enum Wish {
     Initialize { state_epoch: i32, start: Offset, reply: Answer<()> },
@@ -47,7 +49,7 @@ enum Wish {
     Delete { reply: Answer<()> },
 }
 
-/// What follows once the log has a change.
+/// The action to take once a change is committed.
 #[derive(Debug)]
 pub struct Then(SharePartitionKey, Step);
 
@@ -93,7 +95,7 @@ pub struct ShareStates {
 }
 
 impl ShareStates {
-    /// InitializeShareGroupState: a group begins with a partition, or begins anew.
+    /// InitializeShareGroupState: a group begins with a partition, or begins again.
     pub fn initialize(
         &mut self,
         key: SharePartitionKey,
@@ -105,7 +107,7 @@ impl ShareStates {
         self.ask(key, Wish::Initialize { state_epoch, start, reply }, now);
     }
 
-    /// ReadShareGroupState: the leader of `leader_epoch` begins. Whoever led before can write no more.
+    /// ReadShareGroupState for the leader of `leader_epoch`. It fences earlier leaders.
     pub fn read(
         &mut self,
         key: SharePartitionKey,
@@ -141,7 +143,8 @@ impl ShareStates {
         }
     }
 
-    /// Everything before this offset of the log can be deleted, if that is worth the while since the last time.
+    /// Everything before this offset of the log can be deleted, if that is worth the while since the last
+    /// time.
     pub fn take_redundant(&mut self) -> Option<Offset> {
         let is_due = self.has_errands();
         self.cut = if is_due { self.redundant() } else { self.cut };
@@ -206,7 +209,7 @@ impl ShareStates {
 }
 
 impl Slot {
-    /// Answers a wish, or says what the log must have first.
+    /// Completes an operation, or returns the change that must be written first.
     fn carry_out(
         &mut self,
         key: &SharePartitionKey,
@@ -289,7 +292,7 @@ impl Machine for ShareStates {
                 }
             }
             Ok(Some(ShareStateRecord::Update(key, value))) => {
-                // What an update adds to may have been deleted.
+                // The snapshot that an update applies to may have been deleted.
                 let slot = self.slots.get_mut(&key);
                 if let Some((slot, value)) = slot.zip(value)
                     && let Some(state) = &mut slot.state

@@ -1,4 +1,4 @@
-//! What the operator decides for transactions, by Kafka's names and with its defaults.
+//! Transaction settings, with Kafka's names and defaults.
 
 use crate::journal::Millis;
 

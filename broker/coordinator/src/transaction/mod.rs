@@ -1,7 +1,7 @@
 //! Transactions: those whose ids belong to one partition of `__transaction_state` (KIP-98, KIP-890).
 //!
-//! [`Transactions`] is a state machine without I/O. A transactional id changes only once the log has the change; until
-//! then whoever else asks for one is told to come again (CONCURRENT_TRANSACTIONS).
+//! [`Transactions`] is a state machine without I/O. A transactional id changes only once the change is
+//! committed; until then other requests get CONCURRENT_TRANSACTIONS.
 
 mod config;
 mod record;
@@ -23,13 +23,13 @@ pub use state::{Decision, Status, Transaction};
 
 use state::End;
 
-/// How long a change that the log has refused waits before it is tried again, where nobody else asks for it.
+/// The backoff before a failed write that no client will retry is attempted again.
 const RETRY_MS: Millis = 1_000;
 
-/// The producer that may go on, or what the asker must do instead.
+/// The producer that may continue, or what the asker must do instead.
 pub type Answer = Result<Producer, ResponseError>;
 
-/// What follows once the log has a transactional id's next state.
+/// The action to take once a transactional id's next state is committed.
 #[derive(Debug)]
 pub struct Then {
     transactional_id: StrBytes,
@@ -41,13 +41,13 @@ pub struct Then {
 /// A transaction that is decided, and whose partitions are to be told so.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ending {
-    /// Whose it is.
+    /// The transactional id.
     pub transactional_id: StrBytes,
     /// In whose name the markers are written.
     pub producer: Producer,
     /// Whether the transaction itself was of the epoch before.
     pub is_of_next_epoch: bool,
-    /// What they say.
+    /// Commit or abort.
     pub decision: Decision,
     /// Where they belong.
     pub partitions: BTreeSet<TopicPartition>,
@@ -58,9 +58,9 @@ pub struct Ending {
 pub struct Init {
     /// The transactional id.
     pub transactional_id: StrBytes,
-    /// How long its transactions may last.
+    /// The transaction timeout.
     pub timeout_ms: i32,
-    /// Who the asker has been, if it goes on after an error.
+    /// The producer's current id and epoch, if it is recovering from an error.
     pub expected: Option<Producer>,
     /// A producer id that nobody has, should one be needed.
     pub fresh: ProducerId,
@@ -71,11 +71,11 @@ pub struct Init {
 pub struct EndRequest {
     /// The transactional id.
     pub transactional_id: StrBytes,
-    /// Who asks.
+    /// The requesting producer.
     pub producer: Producer,
-    /// What is decided.
+    /// Commit or abort.
     pub decision: Decision,
-    /// Whether the producer takes a new epoch from the answer (since version 5).
+    /// Whether the producer takes a new epoch from the response (since version 5).
     pub new_epoch: bool,
     /// A producer id that nobody has, where [`Transactions::needs_producer_id`] says so.
     pub fresh: Option<ProducerId>,
@@ -86,7 +86,7 @@ struct Slot {
     transaction: Transaction,
     /// A change is on its way to the log.
     writing: bool,
-    /// All partitions have the marker, and the log must hear of it.
+    /// All partitions have the marker, and the completion must be written.
     marked: bool,
     /// Time alone changes nothing before this.
     quiet_until: Millis,
@@ -110,7 +110,7 @@ impl Transactions {
         Self { config, slots, alarms, endings: Vec::new(), entries: Vec::new() }
     }
 
-    /// InitProducerId: the answer is who the producer is from now on.
+    /// InitProducerId: the response is who the producer is from now on.
     pub fn init(&mut self, init: Init, reply: Reply<Answer>, now: Millis) {
         if init.transactional_id.is_empty() {
             return reply.send(Err(ResponseError::InvalidRequest));
@@ -154,7 +154,7 @@ impl Transactions {
     /// Whether `partition` is part of the producer's open transaction: a leader asks before it takes records.
     ///
     /// # Errors
-    /// What the producer is to be told.
+    /// The error for the producer.
     pub fn verify(
         &self,
         transactional_id: &StrBytes,
@@ -173,7 +173,7 @@ impl Transactions {
         self.slots.get(transactional_id).is_some_and(|slot| slot.transaction.is_epoch_spent())
     }
 
-    /// EndTxn. The answer comes with the decision in the log; the markers follow.
+    /// EndTxn. The response comes with the decision in the log; the markers follow.
     pub fn end(&mut self, request: EndRequest, reply: Reply<Answer>, now: Millis) {
         let EndRequest { transactional_id, producer, decision, new_epoch, fresh } = request;
         let known = self.known(&transactional_id);
@@ -189,7 +189,8 @@ impl Transactions {
         }
     }
 
-    /// Transactions that were decided since the last time: every partition must get its marker, however long it takes.
+    /// Transactions that were decided since the last time: every partition must get its marker, however long
+    /// it takes.
     pub fn take_endings(&mut self) -> Vec<Ending> {
         std::mem::take(&mut self.endings)
     }

@@ -32,7 +32,7 @@ impl Transactions {
         };
     }
 
-    /// The whole log has been replayed: what was decided goes on.
+    /// The whole log has been replayed: what was decided continues.
     pub(super) fn begin(&mut self) {
         for id in self.slots.keys().cloned().collect::<Vec<_>>() {
             self.endings.extend(self.slots.get(&id).and_then(|slot| slot.ending(&id)));

@@ -17,7 +17,7 @@ use crate::journal::{Millis, Producer};
 /// | `Ongoing` | its time is over, or InitProducerId | `PrepareAbort`, in a new epoch that fences the producer |
 /// | `PrepareCommit`, `PrepareAbort` | all partitions have the marker | `CompleteCommit`, `CompleteAbort` |
 ///
-/// What `Prepare…` says is final: it holds across any crash, and only the markers are missing.
+/// A `Prepare…` state is final: it survives any crash, and only the markers are missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     /// Known, and without a transaction yet.
@@ -30,7 +30,7 @@ pub enum Status {
     Complete(Decision),
 }
 
-/// How a transaction ends.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// Its records can be read.
@@ -67,7 +67,7 @@ impl Status {
 /// A transactional id, as the log has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// Who may write in its name.
+    /// The producer that owns the transactional id.
     pub producer: Producer,
     /// The epoch before, where the producer itself has asked for a new one: it may ask again.
     pub former_epoch: Option<ProducerEpoch>,
@@ -75,7 +75,7 @@ pub struct Transaction {
     pub former_id: Option<ProducerId>,
     /// Takes the place of `producer` once the transaction is complete, as there are no epochs left.
     pub successor: Option<Producer>,
-    /// How long a transaction may last.
+    /// The transaction timeout.
     pub timeout_ms: i32,
     /// Where it stands.
     pub status: Status,
@@ -89,12 +89,12 @@ pub struct Transaction {
     pub epoch_per_transaction: bool,
 }
 
-/// What EndTxn comes to.
+/// The result of EndTxn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum End {
     /// The decision is to be written.
     Decide(Transaction),
-    /// It was written before: the answer was lost.
+    /// It was written before: the response was lost.
     Already,
 }
 
@@ -120,8 +120,8 @@ impl Transaction {
         self.producer.epoch.0 >= i16::MAX - 1
     }
 
-    /// InitProducerId: a new epoch, so that whoever had the last one is fenced. With `expected` a producer asks for
-    /// itself after an error, and may repeat itself (KIP-360).
+    /// InitProducerId: bumps the epoch, which fences the previous producer. With `expected`, a producer
+    /// recovers from an error and may retry (KIP-360).
     pub(super) fn init(
         &self,
         expected: Option<Producer>,
@@ -161,7 +161,7 @@ impl Transaction {
         Ok(next)
     }
 
-    /// Aborts in a new epoch: the producer cannot go on, and finds out.
+    /// Aborts in a new epoch: the producer cannot continue, and finds out.
     pub(super) fn fence(&self, now: Millis) -> Self {
         let mut next = self.decide(Decision::Abort, now);
         next.producer.epoch.0 = next.producer.epoch.0.saturating_add(1);
@@ -198,8 +198,8 @@ impl Transaction {
         }
     }
 
-    /// EndTxn. With `new_epoch` the producer goes on in an epoch of its own, which the answer names (KIP-890); `fresh`
-    /// is for when none is left.
+    /// EndTxn. With `new_epoch` the producer continues in an epoch of its own, which the response names
+    /// (KIP-890); `fresh` is for when none is left.
     pub(super) fn end(
         &self,
         producer: Producer,
@@ -264,7 +264,7 @@ impl Transaction {
         next
     }
 
-    /// Who writes the next transaction.
+    /// The producer id and epoch of the next transaction.
     pub(super) fn next_producer(&self) -> Producer {
         self.successor.unwrap_or(self.producer)
     }

@@ -162,7 +162,7 @@ impl Consumer {
         self.member_id = answer.member_id;
         self.generation = answer.generation_id;
         let leads = answer.leader == self.member_id && !answer.skip_assignment;
-        // What it has not assigned itself it assigns anew: topics may have grown while it was away.
+        // What it has not assigned itself it assigns again: topics may have grown while it was away.
         let version = if answer.skip_assignment { -1 } else { topics.version() };
         self.assigned = (answer.leader == self.member_id).then_some(version);
         let readers: Vec<_> =
@@ -174,7 +174,7 @@ impl Consumer {
             .with_group_instance_id(self.instance_id.clone())
             .with_generation_id(self.generation)
             .with_assignments(assign(&readers, topics));
-        // The answer may be long on its way: the session counts from the question.
+        // The response may be long on its way: the session counts from the question.
         self.heard_at = now;
         groups.sync(request, reply, now);
         Phase::Syncing(answer)

@@ -1,4 +1,4 @@
-//! A consumer as KIP-848 wants it: it lets go of partitions before it says so, and takes new ones after that.
+//! A consumer as KIP-848 wants it: it releases partitions before it says so, and takes new ones after that.
 
 use std::collections::BTreeMap;
 
@@ -154,7 +154,7 @@ impl super::Consumer for Consumer {
         self.answer = None;
     }
 
-    /// It notices that its answer is lost, and says everything again.
+    /// It notices that its response is lost, and says everything again.
     fn reconnect(&mut self) {}
 
     fn leave(&mut self, groups: &mut Groups, now: Millis) {

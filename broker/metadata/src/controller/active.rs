@@ -30,9 +30,9 @@ pub struct NotController;
 /// When the active controller acts by itself.
 #[derive(Clone, Copy, Debug)]
 pub struct ControllerConfig {
-    /// A broker that is silent for so long is fenced.
+    /// A broker is fenced after this long without a heartbeat.
     pub session_timeout: Duration,
-    /// How often leadership goes back to preferred leaders, if ever.
+    /// The interval of preferred leader elections, if they are enabled.
     pub balance_interval: Option<Duration>,
 }
 
@@ -40,7 +40,7 @@ pub struct ControllerConfig {
 type Reply = Box<dyn FnOnce(Result<(), ProposeError>) + Send>;
 type Request = Box<dyn FnOnce(&mut Draft<'_>) -> Reply + Send>;
 
-/// How far brokers have applied the metadata, as their requests for more of it show.
+/// The metadata offsets that brokers have applied, according to their fetches.
 type Followed = Arc<Mutex<BTreeMap<BrokerId, Offset>>>;
 
 /// The way to the active controller of this process.
@@ -73,13 +73,13 @@ impl Controller {
         Self { requests, followed, stop, task }
     }
 
-    /// Notes that a broker asks for the metadata log from `next` on. Heartbeats say as much, but only every few seconds,
-    /// and a broker that shuts down waits until all others know who leads in its place.
+    /// Notes that a broker asks for the metadata log from `next` on. Heartbeats say as much, but only every
+    /// few seconds, and a broker that shuts down waits until all others know who leads in its place.
     pub fn followed(&self, broker: BrokerId, next: Offset) {
         self.followed.lock().unwrap_or_else(PoisonError::into_inner).insert(broker, next.plus(-1));
     }
 
-    /// Has `decide` make an answer and records, and returns the answer once the records are committed.
+    /// Has `decide` make a response and records, and returns the response once the records are committed.
     ///
     /// # Errors
     /// When this controller does not lead until then.
@@ -90,14 +90,14 @@ impl Controller {
         let (reply, answer) = oneshot::channel();
         let request: Request = Box::new(move |draft| {
             let answer = decide(draft);
-            // Whoever asked may have gone.
+            // The caller may have been cancelled.
             Box::new(move |committed| drop(reply.send(committed.map(|()| answer))))
         });
         self.requests.send(request).await.map_err(|_| NotController)?;
         answer.await.map_err(|_| NotController)?.map_err(|_| NotController)
     }
 
-    /// Decides nothing more; whoever still waits is told to ask another controller.
+    /// Stops processing requests. Waiting callers get NOT_CONTROLLER.
     pub async fn stop(&self) {
         self.stop.cancel();
         self.task.close();
@@ -141,7 +141,8 @@ impl Active {
         let next_producer_id = self.member.first_producer_id();
         self.commit(vec![quietly(move |draft| {
             bootstrap(draft);
-            // Partitions remember the producers of a lost quorum, and would drop a namesake's records as duplicates.
+            // Partitions remember the producers of a lost quorum, and would drop a namesake's records as
+            // duplicates.
             if draft.image().next_producer_id().0 < next_producer_id.0 {
                 draft.push(ProducerIdsRecord {
                     broker_id: BrokerId::NONE,

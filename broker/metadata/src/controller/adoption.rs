@@ -15,9 +15,9 @@ use crate::image::{BrokerImage, ConfigResource};
 /// The tagged field of a CreateTopics topic that holds an [`Adoption`]; far above Kafka's own tags.
 const TAG: i32 = 10_000;
 
-/// An extension of CreateTopics that keeps the identity of existing logs. The first replica of each assignment
-/// has the most complete log and starts as the only in-sync one. An existing topic with this id gains the
-/// assigned partitions.
+/// An extension of CreateTopics that keeps the identity of existing logs. The first replica of each
+/// assignment has the most complete log and starts as the only in-sync one. An existing topic with this id
+/// gains the assigned partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Adoption {
     /// The topic id in the logs' `partition.metadata`.

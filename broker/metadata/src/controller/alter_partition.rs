@@ -13,7 +13,7 @@ use crate::image::PartitionImage;
 /// Takes in new in-sync replicas, as far as the leader and its followers are who it thinks they are.
 ///
 /// # Errors
-/// When the broker that asks has to register anew.
+/// When the broker that asks has to register again.
 pub fn alter_partition(
     draft: &mut Draft<'_>,
     request: AlterPartitionRequest,

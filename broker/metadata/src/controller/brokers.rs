@@ -1,4 +1,4 @@
-//! Brokers that register, live, leave, and fall silent.
+//! Broker registration, heartbeats, controlled shutdown and fencing.
 
 use std::collections::HashSet;
 
@@ -21,8 +21,8 @@ use crate::image::{BrokerImage, PartitionImage};
 /// The lowest ids stand for states such as unassigned and lost (KIP-858).
 const RESERVED_DIRECTORY_IDS: u128 = 100;
 
-/// Takes in a broker's process, or an amended registration of a living one: that keeps its epoch, and brings back
-/// directories that were reported as offline.
+/// Takes in a broker's process, or an amended registration of a living one: that keeps its epoch, and brings
+/// back directories that were reported as offline.
 ///
 /// # Errors
 /// When the broker is not to run, or another process with its id still does.
@@ -35,7 +35,8 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
     check_features(draft, &request)?;
     check_directories(draft, id, &directories)?;
     if let (Some(broker), None) = (&registered, &same_life) {
-        // A directory is locked by the process that uses it: whoever has it shows that the last one is dead.
+        // A process locks its directories, so a new process with the same one proves that the old one has
+        // exited.
         let took_over = directories.iter().any(|directory| broker.directories.contains(directory));
         if draft.sessions.is_alive(id, draft.now) && !broker.in_controlled_shutdown && !took_over {
             let message = format!("another broker with id {id} has an active session");
@@ -126,10 +127,10 @@ fn check_directories(draft: &Draft<'_>, id: BrokerId, directories: &[DirectoryId
     Ok(())
 }
 
-/// Takes in a sign of life: directories that have failed, the wish to serve or to leave.
+/// Handles a heartbeat: offline directories, and requests to be fenced, unfenced or shut down.
 ///
 /// # Errors
-/// When the broker has to register anew.
+/// When the broker has to register again.
 pub fn heartbeat(
     draft: &mut Draft<'_>,
     request: &BrokerHeartbeatRequest,
@@ -170,7 +171,7 @@ fn cordoned(request: &BrokerHeartbeatRequest) -> Option<Vec<DirectoryId>> {
     Option::decode(Layout { version: 2, flexible: true }, &mut field).ok()?
 }
 
-/// Forgets a broker for good.
+/// Forgets a broker permanently.
 ///
 /// # Errors
 /// When it is not known.
@@ -188,7 +189,7 @@ fn unregistered(id: BrokerId) -> Refusal {
 }
 
 impl Draft<'_> {
-    /// Checks that a request comes from the present life of a broker.
+    /// Checks that a request has the broker's current epoch.
     pub(super) fn check_epoch(&self, id: BrokerId, epoch: BrokerEpoch) -> Result<BrokerEpoch, Refusal> {
         let registered = self.image().broker(id).ok_or_else(|| unregistered(id))?.epoch;
         if registered == epoch {
@@ -198,7 +199,7 @@ impl Draft<'_> {
         Err(Refusal::new(ResponseError::StaleBrokerEpoch, message))
     }
 
-    /// Takes every partition away from a broker that has fallen silent or asked for it.
+    /// Fences a broker and moves its leaderships.
     pub fn fence(&mut self, id: BrokerId) {
         let Some(broker) = self.image().broker(id).cloned() else { return };
         if !broker.fenced {
@@ -207,7 +208,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Ends the session of each broker that has been silent for too long.
+    /// Fences every broker whose session has expired.
     pub fn fence_expired(&mut self) {
         for broker in self.sessions.expired(self.now) {
             tracing::info!(%broker, "fencing broker: heartbeat session expired");
@@ -215,7 +216,8 @@ impl Draft<'_> {
         }
     }
 
-    /// Ends the session of a broker whose process is known to have ended, unless another has taken its place since.
+    /// Ends the session of a broker whose process is known to have ended, unless another has taken its place
+    /// since.
     pub fn fence_dead(&mut self, id: BrokerId, epoch: BrokerEpoch) {
         if self.check_epoch(id, epoch).is_ok() {
             tracing::info!(broker = %id, "a broker's process has ended");
@@ -226,7 +228,8 @@ impl Draft<'_> {
     fn end_session(&mut self, id: BrokerId) {
         self.sessions.end(id);
         self.fence(id);
-        // Clients are shown a full broker although it is fenced, for it can say why it refuses. A dead one says nothing.
+        // Clients are shown a full broker although it is fenced, for it can say why it refuses. A dead one
+        // says nothing.
         if let Some(broker) = self.image().broker(id).filter(|broker| broker.is_full()).cloned() {
             self.change_registration(&broker, |change| change.log_dirs = vec![DirectoryId::LOST]);
         }
@@ -246,7 +249,8 @@ impl Draft<'_> {
         self.push(change);
     }
 
-    /// Moves what a broker leads. Says whether it may go: it leads nothing, and the others know where to go instead.
+    /// Moves what a broker leads. Says whether it may go: it leads nothing, and the others know where to go
+    /// instead.
     fn leave(&mut self, broker: &BrokerImage) -> bool {
         if !broker.in_controlled_shutdown {
             self.change_registration(broker, |change| change.in_controlled_shutdown = 1);

@@ -13,7 +13,7 @@ use super::partition::Election;
 /// Takes in where a broker's replicas are. One in a directory that does not work leaves the ISR.
 ///
 /// # Errors
-/// When the broker has to register anew, or its log report is malformed.
+/// When the broker has to register again, or its log report is malformed.
 pub fn assign_replicas(
     draft: &mut Draft<'_>,
     request: AssignReplicasToDirsRequest,
@@ -57,8 +57,8 @@ fn assign(
     }
     let is_registered = |id| draft.image().broker(broker).is_some_and(|broker| broker.has_directory(id));
     let works = is_registered(directory);
-    // A broker that does not report missing logs shows a replaced disk only this way: after an unclean shutdown, the
-    // replica turns up in another directory while the previous one is gone.
+    // A broker that does not report missing logs shows a replaced disk only this way: after an unclean
+    // shutdown, the replica turns up in another directory while the previous one is gone.
     let is_replaced = works
         && !draft.reports_logs(broker)
         && !partition.isr.contains(&broker)

@@ -34,7 +34,7 @@ impl Refusal {
     }
 }
 
-/// What configs there are and what they default to: known to whoever reads `server.properties`.
+/// The known configs and their defaults, supplied by the crate that reads `server.properties`.
 pub trait Rules: Send + Sync + 'static {
     /// Whether a resource takes this value.
     ///
@@ -42,10 +42,10 @@ pub trait Rules: Send + Sync + 'static {
     /// Says what is allowed instead.
     fn check(&self, resource: &ConfigResource, key: &str, value: &str) -> Result<(), String>;
 
-    /// A topic's config in force, whether it is set for the topic, for all brokers, or nowhere.
+    /// A topic's config in effect, whether it is set for the topic, for all brokers, or nowhere.
     fn topic_config(&self, image: &MetadataImage, topic: &str, key: &str) -> Option<String>;
 
-    /// What a config is in force as when nobody has set it while the cluster ran. APPEND and SUBTRACT begin with it.
+    /// A config's value when it has no dynamic one. APPEND and SUBTRACT start from it.
     fn default(&self, resource: &ConfigResource, key: &str) -> Option<String>;
 
     /// The number of partitions and of replicas of a topic whose creator names none.
@@ -57,7 +57,8 @@ pub trait Rules: Send + Sync + 'static {
     }
 }
 
-/// A batch in the making. Each record shows in the image at once, so that what follows is decided with it in mind.
+/// A batch in the making. Each record shows in the image at once, so that what follows is decided with it in
+/// mind.
 pub struct Draft<'a> {
     image: MetadataImage,
     base: Offset,
@@ -120,7 +121,7 @@ impl<'a> Draft<'a> {
         result
     }
 
-    /// Decides on something only to see what the answer would be, if `only` says so.
+    /// Decides on something only to see what the response would be, if `only` says so.
     pub(super) fn validate_only<T>(&mut self, only: bool, action: impl FnOnce(&mut Self) -> T) -> T {
         let (image, length) = (self.image.clone(), self.records.len());
         let answer = action(self);

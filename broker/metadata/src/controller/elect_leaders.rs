@@ -10,8 +10,8 @@ use super::partition::Election;
 use crate::hold::Movement;
 use crate::image::PartitionImage;
 
-/// Elects the preferred leaders, or any living replica where no other way is left. Without a list of partitions all are
-/// meant, and those that need no election are not spoken of.
+/// Elects the preferred leaders, or any living replica where no other way is left. Without a list of
+/// partitions all are meant, and those that need no election are not spoken of.
 pub fn elect_leaders(draft: &mut Draft<'_>, request: ElectLeadersRequest) -> ElectLeadersResponse {
     let election = match request.election_type {
         0 => Election::Preferred,

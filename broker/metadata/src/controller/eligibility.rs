@@ -1,7 +1,7 @@
 //! The eligible leader replicas (ELR) and the last known ELR of a partition (KIP-966).
 //!
-//! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A replica that leaves such
-//! an ISR therefore keeps every committed record, unless it loses data itself.
+//! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A replica that
+//! leaves such an ISR therefore keeps every committed record, unless it loses data itself.
 
 use wire::ids::BrokerId;
 

@@ -16,7 +16,8 @@ const DOWNGRADES: [i8; 2] = [2, 3];
 /// The quorum's version is told by a control record instead.
 const QUORUM_VERSION: &str = "kraft.version";
 
-/// The first records of a controller that has become active. A new cluster gets every feature at its highest level.
+/// The first records of a controller that has become active. A new cluster gets every feature at its highest
+/// level.
 pub fn bootstrap(draft: &mut Draft<'_>) {
     if draft.image().feature(METADATA_VERSION) == 0 {
         for (name, levels) in SUPPORTED_FEATURES.iter().filter(|(name, _)| *name != QUORUM_VERSION) {

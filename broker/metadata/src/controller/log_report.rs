@@ -1,7 +1,7 @@
 //! A broker's report of missing logs, and of the log ends of partitions without a leader.
 //!
-//! The report travels as a tagged field of an otherwise empty AssignReplicasToDirs request, which Apache Kafka's
-//! controller accepts and ignores.
+//! The report travels as a tagged field of an otherwise empty AssignReplicasToDirs request, which Apache
+//! Kafka's controller accepts and ignores.
 
 use kafka_protocol::messages::AssignReplicasToDirsRequest;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId};
@@ -31,7 +31,8 @@ impl LogEnd {
 /// The state of a replica's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogState {
-    /// The log was not found at start-up. This says nothing of its end, since the broker may yet adopt a stray.
+    /// The log was not found at start-up. This says nothing of its end, since the broker may yet adopt a
+    /// stray.
     Missing,
     /// The log may exist, but cannot be opened.
     Unreadable,

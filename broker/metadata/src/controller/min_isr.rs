@@ -1,7 +1,7 @@
 //! `min.insync.replicas` as the controller counts it.
 //!
-//! The ELR is safe only while the controller's value is no higher than the leader's. The controller therefore takes it
-//! from the metadata alone, which both see, and never from a properties file.
+//! The ELR is safe only while the controller's value is no higher than the leader's. The controller therefore
+//! takes it from the metadata alone, which both see, and never from a properties file.
 
 use kafka_protocol::ResponseError;
 use wire::ids::{BrokerId, TopicId, TopicName};
@@ -53,7 +53,8 @@ impl Draft<'_> {
         Err(Refusal::new(ResponseError::InvalidConfig, message))
     }
 
-    /// Makes this controller's static value the cluster-wide one, unless there is one, and removes per-broker values.
+    /// Makes this controller's static value the cluster-wide one, unless there is one, and removes per-broker
+    /// values.
     pub(super) fn unify_min_isr(&mut self) {
         let record = |resource: &ConfigResource, value| ConfigRecord {
             resource_type: resource.kind(),
@@ -89,8 +90,9 @@ impl Draft<'_> {
         }
     }
 
-    /// Demotes the ELRs that an older release derived from a value which their leaders may not have shared. No
-    /// cluster-wide value is made up, because it would override, and could lower, the one in the brokers' files.
+    /// Demotes the ELRs that an older release derived from a value which their leaders may not have shared.
+    /// No cluster-wide value is made up, because it would override, and could lower, the one in the brokers'
+    /// files.
     pub(super) fn review_inherited_min_isr(&mut self) {
         if !has_elr(self.image()) || (self.has_min_isr(&CLUSTER) && self.brokers_with_min_isr().is_empty()) {
             return;

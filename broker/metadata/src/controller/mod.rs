@@ -1,5 +1,5 @@
-//! What the active controller decides: each request is a function from the metadata, and from when which broker was
-//! last heard of, to records and an answer. Nothing here waits, writes or asks for the time.
+//! The active controller's logic. Each request is a function from the metadata and the broker sessions to
+//! records and a response. Nothing here blocks, writes or reads a clock.
 
 mod active;
 mod adoption;

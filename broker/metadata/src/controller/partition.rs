@@ -10,7 +10,7 @@ use super::recovery::Recovery;
 use crate::hold::Movement;
 use crate::image::PartitionImage;
 
-/// Whom an election prefers.
+/// The type of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
     /// The present leader stays if it can; else the first replica that is in sync.
@@ -22,8 +22,9 @@ pub(super) enum Election {
 }
 
 impl Draft<'_> {
-    /// Changes a partition by `edit`, and draws all consequences: a reassignment that is done ends, replicas that drop
-    /// out of a small ISR stay eligible, and a leader is elected if there is need. Says whether anything changed.
+    /// Changes a partition by `edit`, and draws all consequences: a reassignment that is done ends, replicas
+    /// that drop out of a small ISR stay eligible, and a leader is elected if there is need. Says whether
+    /// anything changed.
     pub(super) fn change_partition(
         &mut self,
         topic: TopicId,
@@ -61,7 +62,7 @@ impl Draft<'_> {
         true
     }
 
-    /// Ends the reassignments that have waited for it, once they may go on.
+    /// Ends the reassignments that have waited for it, once they may continue.
     pub(super) fn finish_held_reassignments(&mut self) {
         if self.sessions.has_held_reassignments && !self.is_held(Movement::Reassignment) {
             self.sessions.has_held_reassignments = false;
@@ -135,7 +136,8 @@ impl Draft<'_> {
         Some(leader)
     }
 
-    /// Every new replica must be in sync, and so must every target replica if the replication factor decreases.
+    /// Every new replica must be in sync, and so must every target replica if the replication factor
+    /// decreases.
     fn is_reassignment_complete(&self, partition: &PartitionImage) -> bool {
         let in_sync = |broker: &BrokerId| partition.isr.contains(broker) && self.can_lead(partition, *broker);
         let target = || partition.replicas.iter().filter(|broker| !partition.removing.contains(broker));
@@ -157,7 +159,7 @@ fn finish_reassignment(partition: &mut PartitionImage) {
 /// The record that leads from one state to the other; `None` if they are the same.
 fn difference(before: &PartitionImage, next: &PartitionImage) -> Option<PartitionChangeRecord> {
     let changed = |old: &Vec<BrokerId>, new: &Vec<BrokerId>| (old != new).then(|| new.clone());
-    // A replica that is taken away must not go on as a follower in the same epoch.
+    // A replica that is taken away must not continue as a follower in the same epoch.
     let is_shrunk = before.replicas.iter().any(|broker| !next.replicas.contains(broker));
     let leader = match next.leader == before.leader && !is_shrunk {
         true => PartitionChangeRecord::SAME_LEADER,

@@ -11,9 +11,10 @@ use crate::hold::{Holds, Movement};
 use crate::image::BrokerImage;
 
 impl Draft<'_> {
-    /// Chooses the replicas of `count` new partitions. Each partition's replicas are in different racks as far as there
-    /// are enough, and leaders and followers are spread evenly. Brokers whose directories are all full or
-    /// cordoned (KIP-1066) are left out. Those that are down follow only where too few are up, as during a rolling restart.
+    /// Chooses the replicas of `count` new partitions. Each partition's replicas are in different racks as
+    /// far as there are enough, and leaders and followers are spread evenly. Brokers whose directories are
+    /// all full or cordoned (KIP-1066) are left out. Those that are down follow only where too few are up, as
+    /// during a rolling restart.
     pub(super) fn place(&self, count: i32, replicas: usize) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         if self.is_held(Movement::Placement) {
             let message = format!("replica placement is paused by {}", Holds::KEY);
@@ -35,8 +36,8 @@ impl Draft<'_> {
         Ok(partitions.map(|index| choose(start + index)).collect())
     }
 
-    /// The replicas of one partition: its leader by turns, then others, new racks first. Each full turn of leaders
-    /// pairs them with other followers.
+    /// The replicas of one partition: its leader alternately, then others, new racks first. Each full turn of
+    /// leaders pairs them with other followers.
     fn replicas(&self, brokers: &[BrokerId], turn: usize, count: usize) -> Vec<BrokerId> {
         let (first, shift) =
             (turn % brokers.len(), turn / brokers.len() % brokers.len().max(2).saturating_sub(1));

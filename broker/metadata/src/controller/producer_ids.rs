@@ -13,7 +13,7 @@ const BLOCK: i32 = 1000;
 /// Gives a broker producer ids that no other has.
 ///
 /// # Errors
-/// When the broker has to register anew.
+/// When the broker has to register again.
 pub fn allocate_producer_ids(
     draft: &mut Draft<'_>,
     request: &AllocateProducerIdsRequest,

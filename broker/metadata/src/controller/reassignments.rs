@@ -74,7 +74,8 @@ fn reassign(
         return Err(Refusal::new(ResponseError::InvalidReplicationFactor, message));
     }
     let adding = sorted_difference(&wanted, &settled);
-    // A replica that an earlier target brought in may be the only complete one, so it stays until the end as well.
+    // A replica that an earlier target brought in may be the only complete one, so it stays until the end as
+    // well.
     let removing = sorted_difference(&partition.replicas, &wanted);
     let replicas = wanted.into_iter().chain(removing.iter().copied()).collect();
     draft.change_partition(id, index, Election::Needed, |partition| {
@@ -90,8 +91,8 @@ fn sorted_difference(brokers: &[BrokerId], without: &[BrokerId]) -> Vec<BrokerId
     rest
 }
 
-/// Back to the replicas before. The new ones may be the only ones in sync by now: then they have to stay, unless the
-/// topic allows unclean elections.
+/// Back to the replicas before. The new ones may be the only ones in sync by now: then they have to stay,
+/// unless the topic allows unclean elections.
 fn cancel(
     draft: &mut Draft<'_>,
     id: wire::ids::TopicId,

@@ -74,7 +74,8 @@ impl Recovery<'_> {
         self.partition.directory_of(broker) == Some(DirectoryId::LOST)
     }
 
-    /// The replicas that were last complete. If all of those are wiped or damaged, any other may have the most.
+    /// The replicas that were last complete. If all of those are wiped or damaged, any other may have the
+    /// most.
     fn required(&self) -> impl Iterator<Item = BrokerId> {
         let last_complete = self.complete().chain(self.partition.last_eligible.iter().copied());
         let needs_all = last_complete.clone().all(|broker| self.may_be_damaged(broker));
@@ -118,7 +119,8 @@ impl Draft<'_> {
             partition.is_some_and(|partition| partition.replicas.contains(&broker))
         });
         let is_changed = self.sessions.replace_log_reports(broker, &reports);
-        // A broker reports missing logs before it asks to be unfenced. Later, the report is a delayed duplicate.
+        // A broker reports missing logs before it asks to be unfenced. Later, the report is a delayed
+        // duplicate.
         let is_fenced = self.image().broker(broker).is_some_and(|broker| broker.fenced);
         for LogReport { topic, partition, state, .. } in reports {
             let loss = (is_fenced && state == LogState::Missing).then_some(Loss::Everything(broker));

@@ -1,4 +1,5 @@
-//! When each broker was last heard of. Only the active controller knows; a new one gives every broker a full session.
+//! Broker heartbeat sessions. Only the active controller has them; a new one gives every broker a full
+//! session.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,13 +8,14 @@ use wire::ids::{BrokerId, Offset, TopicId};
 
 use super::log_report::LogReport;
 
-/// What the last heartbeat of a broker said.
+/// The state from a broker's last heartbeat.
 #[derive(Clone, Debug, Default)]
 struct Contact {
     at: Duration,
-    /// How far the broker has applied the metadata.
+    /// The metadata offset that the broker has applied.
     applied: Offset,
-    /// Since when it leads nothing any more: all others must have heard of that before it leaves.
+    /// The offset at which its leaderships were moved. Other brokers must reach it before this one shuts
+    /// down.
     moved: Option<Offset>,
     /// Its latest log reports. They end with the session, since the next process may have other logs.
     logs: BTreeMap<(TopicId, i32), LogReport>,
@@ -24,12 +26,13 @@ struct Contact {
 pub struct Sessions {
     timeout: Duration,
     contacts: BTreeMap<BrokerId, Contact>,
-    /// Some reassignment may be complete but for the word that all hold still. A new controller cannot know, and looks.
+    /// Some reassignment may be complete but for the word that all hold still. A new controller cannot know,
+    /// and looks.
     pub(super) has_held_reassignments: bool,
 }
 
 impl Sessions {
-    /// A broker is fenced when it has been silent for `timeout`.
+    /// A broker is fenced after `timeout` without a heartbeat.
     #[must_use]
     pub fn new(timeout: Duration) -> Self {
         Self { timeout, contacts: BTreeMap::new(), has_held_reassignments: true }
@@ -82,14 +85,14 @@ impl Sessions {
         brokers.all(|broker| self.contacts.get(&broker).is_none_or(|contact| contact.applied >= offset))
     }
 
-    /// The brokers that have been silent for too long.
+    /// The brokers whose sessions have expired.
     #[must_use]
     pub fn expired(&self, now: Duration) -> Vec<BrokerId> {
         let is_late = |contact: &Contact| now.saturating_sub(contact.at) >= self.timeout;
         self.contacts.iter().filter(|(_, contact)| is_late(contact)).map(|(broker, _)| *broker).collect()
     }
 
-    /// When the next session ends, if nobody is heard of until then.
+    /// The time at which the next session expires.
     #[must_use]
     pub fn next_expiry(&self) -> Option<Duration> {
         self.contacts.values().map(|contact| contact.at + self.timeout).min()

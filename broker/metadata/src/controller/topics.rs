@@ -20,7 +20,7 @@ use crate::image::ConfigResource;
 
 /// Kafka's number of a config that is set for the topic itself.
 const FROM_TOPIC: i8 = 1;
-/// The longest name that still leaves room for the partition in its folder's name.
+/// The longest name that still leaves room for the partition in its directory's name.
 const NAME_BYTES_MAX: usize = 249;
 
 /// Creates topics, each wholly or not at all.

@@ -38,14 +38,15 @@ impl BrokerImage {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// Alive when last heard of, but fenced because none of its directories takes records: it serves no partition, yet
-    /// administers itself and can say why producers are refused.
+    /// Whether the broker is fenced because none of its directories accepts records. It serves no partition,
+    /// but handles admin requests and tells producers the cause.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.directories == [DirectoryId::none_usable(self.id)]
     }
 
-    /// Whether a replica in `directory` can be used: one that is not yet assigned is taken to be in a good one.
+    /// Whether a replica in `directory` can be used: one that is not yet assigned is taken to be in a good
+    /// one.
     #[must_use]
     pub fn has_directory(&self, directory: DirectoryId) -> bool {
         match directory {

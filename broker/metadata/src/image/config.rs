@@ -1,11 +1,11 @@
-//! What configs are set, for what.
+//! Dynamic configs by resource.
 
 use wire::ids::{BrokerId, TopicName};
 use wire::records::metadata::ConfigRecord;
 
 use super::MetadataImage;
 
-/// What a config applies to.
+/// The resource that a config applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConfigResource {
     /// A topic.

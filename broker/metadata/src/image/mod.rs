@@ -21,8 +21,9 @@ pub use config::ConfigResource;
 pub use removals::Removals;
 pub use topic::{PartitionImage, TopicImage};
 
-/// Everything that the records up to some offset say. A clone shares all but what is changed after it, so that each
-/// committed batch makes a new image in little time, and two images are compared by their shared parts.
+/// Everything that the records up to some offset say. A clone shares all but what is changed after it, so
+/// that each committed batch makes a new image in little time, and two images are compared by their shared
+/// parts.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MetadataImage {
     topics: OrdMap<TopicName, Arc<TopicImage>>,
@@ -36,7 +37,7 @@ pub struct MetadataImage {
     removals: Removals,
 }
 
-/// Rules, credentials and quotas, as their records say them: carried for whoever enforces them.
+/// ACLs, credentials and quotas from the metadata records. The image only stores them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AccessImage {
     /// Access rules by their id.
@@ -49,7 +50,7 @@ pub struct AccessImage {
     pub quotas: OrdMap<(QuotaTarget, String), f64>,
 }
 
-/// What a quota applies to: pairs of type and name, where no name stands for the default.
+/// A quota's entity: pairs of type and name, where no name means the default.
 pub type QuotaTarget = Vec<(String, Option<String>)>;
 
 impl MetadataImage {
@@ -123,7 +124,7 @@ impl MetadataImage {
         self.controllers.values().map(Arc::as_ref)
     }
 
-    /// What is set for a resource itself, without defaults.
+    /// A resource's own configs, without defaults.
     pub fn configs(&self, resource: &ConfigResource) -> impl Iterator<Item = (&str, &str)> {
         self.configs.get(resource).into_iter().flatten().map(|(key, value)| (key.as_str(), value.as_str()))
     }
@@ -134,7 +135,7 @@ impl MetadataImage {
         self.configs.get(resource)?.get(key).map(String::as_str)
     }
 
-    /// What is set for a topic itself, without defaults.
+    /// A topic's own configs, without defaults.
     pub fn topic_configs(&self, topic: &str) -> impl Iterator<Item = (&str, &str)> {
         let configs = self.configs.get(&ConfigResource::Topic(topic.into()));
         configs.into_iter().flatten().map(|(key, value)| (key.as_str(), value.as_str()))
@@ -174,8 +175,8 @@ impl MetadataImage {
         &self.removals
     }
 
-    /// Takes in the next record of the log. A record about something that is not there changes nothing: the
-    /// controller writes none. Transactions are up to whoever reads the log: their three records change nothing.
+    /// Applies the next record of the log. A record about a missing entity changes nothing; the controller
+    /// writes none. The log's reader handles transactions, so their three records change nothing here.
     pub fn apply(&mut self, record: MetadataRecord) {
         use MetadataRecord as R;
         match record {

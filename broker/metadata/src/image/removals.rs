@@ -1,8 +1,8 @@
 //! Deleted topics and removed replicas: the evidence that a broker needs before it deletes a log.
 //!
-//! A snapshot keeps this evidence as ordinary records, so that Apache Kafka's brokers and earlier releases can
-//! load it. A deleted topic is a `TopicRecord` followed by its `RemoveTopicRecord`. Removed replicas are a
-//! `PartitionRecord` that the partition's current one replaces.
+//! A snapshot keeps this evidence as ordinary records, so that Apache Kafka's brokers and earlier releases
+//! can load it. A deleted topic is a `TopicRecord` followed by its `RemoveTopicRecord`. Removed replicas are
+//! a `PartitionRecord` that the partition's current one replaces.
 
 use imbl::{OrdMap, Vector};
 use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicName};

@@ -28,7 +28,8 @@ pub struct PartitionImage {
     pub isr: Vec<BrokerId>,
     /// Out of sync, yet with every record below the high watermark (KIP-966).
     pub eligible: Vec<BrokerId>,
-    /// The last known ELR: the last leader while there is none, then replicas that were eligible and may still be complete.
+    /// The last known ELR: the last leader while there is none, then replicas that were eligible and may
+    /// still be complete.
     pub last_eligible: Vec<BrokerId>,
     /// Replicas that leave at the end of a reassignment.
     pub removing: Vec<BrokerId>,
@@ -106,7 +107,8 @@ impl PartitionImage {
         !(self.eligible.is_empty() && self.last_eligible.is_empty())
     }
 
-    /// Takes in a change: what it does not name stays. A leader that is named begins a new epoch, even the same one.
+    /// Takes in a change: what it does not name stays. A leader that is named begins a new epoch, even the
+    /// same one.
     pub fn apply(&mut self, change: PartitionChangeRecord) {
         if let Some(replicas) = change.replicas {
             self.set_replicas(replicas);

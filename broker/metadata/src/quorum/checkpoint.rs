@@ -1,4 +1,5 @@
-//! The index of the last applied entry, kept outside the quorum's directory to expose its loss or an older copy of it.
+//! The index of the last applied entry, kept outside the quorum's directory to expose its loss or an older
+//! copy of it.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -9,7 +10,8 @@ use super::format::checksum;
 
 const VERSION: u8 = 0;
 
-/// The file `quorum-checkpoint`. It is only a lower bound, so it is not synced, and is ignored when it is damaged.
+/// The file `quorum-checkpoint`. It is only a lower bound, so it is not synced, and is ignored when it is
+/// damaged.
 #[derive(Clone, Debug)]
 pub struct Checkpoint(PathBuf);
 

@@ -1,4 +1,4 @@
-//! Where a member keeps its files: a folder, or memory in a simulation.
+//! Where a member keeps its files: a directory, or memory in a simulation.
 
 use std::fs::{File, Metadata, OpenOptions};
 use std::io;
@@ -38,7 +38,8 @@ pub trait Disk: Send + Sync + 'static {
         name.into()
     }
 
-    /// Copies the member's files before a repair overwrites them, and returns the copy's location, if it made one.
+    /// Copies the member's files before a repair overwrites them, and returns the copy's location, if it made
+    /// one.
     ///
     /// # Errors
     /// When the copy cannot be written.
@@ -47,8 +48,8 @@ pub trait Disk: Send + Sync + 'static {
     }
 }
 
-/// Does `work` where it may wait for the disk: on a thread of its own, unless the disk answers at once, as a simulated one
-/// does, whose runs a second thread would make differ. Fails where `work` panics.
+/// Does `work` where it may wait for the disk: on a thread of its own, unless the disk answers at once, as a
+/// simulated one does, whose runs a second thread would make differ. Fails where `work` panics.
 pub(super) async fn unblock<T: Send + 'static>(
     is_slow: bool,
     work: impl FnOnce() -> T + Send + 'static,
@@ -69,7 +70,7 @@ pub trait DiskFile: Send {
     fn sync(&self) -> io::Result<()>;
 }
 
-/// A folder that exists.
+/// A directory that exists.
 #[derive(Clone, Debug, Default)]
 pub struct Folder {
     path: PathBuf,
@@ -77,13 +78,14 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// The folder at `path`.
+    /// The directory at `path`.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self { path: path.into(), files: Arc::default() }
     }
 
-    /// Makes the folder, unless it is there. A power loss does not take it away, and what is in it with it.
+    /// Makes the directory, unless it is there. A power loss does not take it away, and what is in it with
+    /// it.
     ///
     /// # Errors
     /// When it cannot be made, or its parent cannot be synced.
@@ -93,8 +95,8 @@ impl Folder {
         Ok(Self::new(path))
     }
 
-    /// Writes those of the open files anew that someone has deleted or replaced, and names them: the next start would
-    /// otherwise know nothing of votes and entries that others count on.
+    /// Writes those of the open files again that someone has deleted or replaced, and names them: the next
+    /// start would otherwise know nothing of votes and entries that others count on.
     ///
     /// # Errors
     /// When one cannot be written.
@@ -118,7 +120,7 @@ impl Disk for Folder {
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
         let path = self.path.join(name);
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
-        // A file whose entry in the folder is lost in a crash is lost with it.
+        // A file whose entry in the directory is lost in a crash is lost with it.
         File::open(&self.path)?.sync_all()?;
         let file = Arc::new(NamedFile { path, file: RwLock::new(file) });
         self.files.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&file));
@@ -190,7 +192,8 @@ impl NamedFile {
         }
     }
 
-    /// Gives the content its name again, if that is gone or stands for another file. Says whether there was need.
+    /// Gives the content its name again, if that is gone or stands for another file. Says whether there was
+    /// need.
     fn mend(&self) -> io::Result<bool> {
         if !self.is_displaced(&self.file())? {
             return Ok(false);

@@ -1,8 +1,9 @@
 //! The timers for heartbeats and elections, and the pre-vote.
 //!
-//! openraft's own timers do not fit. It uses the heartbeat interval as the append timeout, which fails on a slow link. It
-//! draws its election timeout only once, so a split vote can repeat for minutes. And it has no pre-vote (Ongaro's thesis,
-//! section 9.6; KIP-996), so a follower that was stalled or cut off deposes a healthy leader.
+//! openraft's own timers do not fit. It uses the heartbeat interval as the append timeout, which fails on a
+//! slow link. It draws its election timeout only once, so a split vote can repeat for minutes. And it has no
+//! pre-vote (Ongaro's thesis, section 9.6; KIP-996), so a follower that was stalled or cut off deposes a
+//! healthy leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +21,8 @@ use super::{Transport, Vote};
 
 /// A follower becomes a candidate after so many heartbeats without a leader.
 const ELECTION_TIMEOUT_HEARTBEATS: u32 = 10;
-/// The timeout of a request. It is also the leader's lease, which must end before the first candidate asks for votes.
+/// The timeout of a request. It is also the leader's lease, which must end before the first candidate asks
+/// for votes.
 pub(super) const RPC_TIMEOUT_HEARTBEATS: u32 = ELECTION_TIMEOUT_HEARTBEATS - 1;
 /// The longest random delay that keeps followers from becoming candidates at the same moment.
 const JITTER_HEARTBEATS: u32 = 3;

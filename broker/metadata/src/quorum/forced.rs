@@ -39,8 +39,8 @@ pub fn force_new_quorum(directory: &Path) -> io::Result<Option<PathBuf>> {
 
 /// The first producer id of the new quorum, if one is permitted in `directory`.
 ///
-/// It is the time in microseconds. The lost quorum started at 0 or at an earlier time, and would have had to issue a
-/// million ids per second ever since to reach it.
+/// It is the time in microseconds. The lost quorum started at 0 or at an earlier time, and would have had to
+/// issue a million ids per second ever since to reach it.
 #[must_use]
 pub fn forced_quorum(directory: &Path) -> Option<ProducerId> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

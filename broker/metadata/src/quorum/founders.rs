@@ -1,5 +1,5 @@
-//! Who founds a quorum, as `format` records it in the folder of the metadata log: in the file, and the format, of
-//! Kafka's own tool (KIP-853).
+//! The initial voters, as `format` records them in the metadata log directory, in Kafka's file and format
+//! (KIP-853).
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -19,10 +19,10 @@ use crate::image::MetadataImage;
 /// The snapshot before the first record.
 pub(super) const FILE: &str = "00000000000000000000-0000000000.checkpoint";
 
-/// Records who founds the quorum; nobody, where the controller is to wait until it is added to one.
+/// Records the initial voters; none for a controller that waits to be added to a quorum.
 ///
 /// # Errors
-/// When the folder cannot be made or written.
+/// When the directory cannot be made or written.
 pub fn record_founders(folder: &Path, founders: &BTreeMap<BrokerId, Voter>) -> io::Result<()> {
     Folder::create(folder.to_owned())?;
     let voters = control_records(founders.iter().map(|(id, voter)| (*id, voter)));
@@ -35,7 +35,7 @@ pub fn record_founders(folder: &Path, founders: &BTreeMap<BrokerId, Voter>) -> i
     File::open(folder)?.sync_all()
 }
 
-/// Who was recorded to found the quorum; `None` when nothing was recorded.
+/// The recorded initial voters, if any.
 ///
 /// # Errors
 /// When the file cannot be read, or is damaged.
@@ -68,17 +68,18 @@ fn voters_record(bytes: Vec<u8>) -> Option<VotersRecord> {
     None
 }
 
-/// Whether a member of a quorum has been started in this folder: then its own log says who the others are.
+/// Whether a member of a quorum has been started in this directory: then its own log says who the others are.
 #[must_use]
 pub fn has_begun(folder: &Path) -> bool {
     Kind::all_files().any(|name| folder.join(name).exists())
 }
 
-/// Whether a controller of Apache Kafka has kept its metadata log in this folder. It cannot be read here, and a quorum
-/// that is founded beside it would begin with an empty cluster.
+/// Whether a controller of Apache Kafka has kept its metadata log in this directory. It cannot be read here,
+/// and a quorum that is founded beside it would begin with an empty cluster.
 #[must_use]
 pub fn has_kafkas_log(folder: &Path) -> bool {
-    // Segments, indexes and snapshots all start with an offset of 20 digits. Formatting alone writes only `FILE`.
+    // Segments, indexes and snapshots all start with an offset of 20 digits. Formatting alone writes only
+    // `FILE`.
     let is_kafkas = |name: &str| {
         let has_offset = name.bytes().take_while(u8::is_ascii_digit).count() == 20;
         (has_offset && !name.starts_with(FILE))

@@ -10,7 +10,8 @@ use super::instance::{Instance, leads_majority};
 use super::member::raft_id;
 use super::{FORMAT_VERSION, Member, StorageState};
 
-/// The response in the request's version; `None` if the request is malformed or the member is out of the quorum.
+/// The response in the request's version; `None` if the request is malformed or the member is out of the
+/// quorum.
 pub(super) async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
     let (version, request) = rpc::decode(request)?;
     let Some(instance) = member.instance() else {

@@ -18,8 +18,8 @@ use super::{
     Voter,
 };
 
-/// A leader that hears from no majority for so many heartbeats stands down. The others have elected another by then, if
-/// they can; brokers that only reach this one must look for it.
+/// A leader that hears from no majority for so many heartbeats stands down. The others have elected another
+/// by then, if they can; brokers that only reach this one must look for it.
 const UNHEARD_HEARTBEATS_MAX: u32 = 20;
 const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
 const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 10_000;
@@ -130,7 +130,8 @@ impl Instance {
             let voter = seen.membership_config.membership().get_node(&leader)?;
             Some((broker_id(leader), voter.clone()))
         });
-        // openraft lets a leader that starts again go on in its term, from a snapshot that is of that term too.
+        // openraft lets a leader that starts again continue in its term, from a snapshot that is of that term
+        // too.
         let has_all = seen.last_applied.is_some_and(|applied| applied.leader_id.term == seen.current_term)
             && seen.last_applied >= self.initial_last;
         Leadership {
@@ -185,8 +186,8 @@ pub(super) fn leads_majority(seen: &RaftMetrics<u64, Voter>, period: Duration) -
         && seen.millis_since_quorum_ack.is_some_and(|ms| Duration::from_millis(ms) <= period)
 }
 
-/// openraft's timers are off (see `elections`). Its intervals remain as the RPC timeouts and the leader's lease, and it
-/// requires them to be ascending.
+/// openraft's timers are off (see `elections`). Its intervals remain as the RPC timeouts and the leader's
+/// lease, and it requires them to be ascending.
 fn settings(heartbeat: Duration) -> openraft::Config {
     let timeout_ms = u64::try_from((heartbeat * RPC_TIMEOUT_HEARTBEATS).as_millis()).unwrap_or(u64::MAX);
     openraft::Config {

@@ -37,8 +37,9 @@ pub(super) enum Opened {
 }
 
 impl<T: Transport> Supervisor<T> {
-    /// Opens the files. Unless `keeps_leadership`, a former leader must win a new election. That is essential when the
-    /// process starts: if its files are an older copy, it would write different entries under ids that it has used before.
+    /// Opens the files. Unless `keeps_leadership`, a former leader must win a new election. That is essential
+    /// when the process starts: if its files are an older copy, it would write different entries under ids
+    /// that it has used before.
     pub(super) async fn open(&self, keeps_leadership: bool) -> Result<Opened, StartError> {
         let mut found = self.inspect().await?;
         if let Some(stored) = found.vote.as_mut().filter(|stored| stored.vote.voted_for == Some(self.id())) {

@@ -1,8 +1,8 @@
 //! Decides, without I/O, whether a member that has no state may bootstrap a quorum or rejoin one.
 //!
-//! A voter that lost its files has forgotten two promises: not to vote twice in a term, and not to elect a leader that
-//! lacks an entry which it acknowledged. As in the recovery protocol of Viewstamped Replication, it learns an upper bound
-//! of both from the other voters before it takes part again.
+//! A voter that lost its files has forgotten two promises: not to vote twice in a term, and not to elect a
+//! leader that lacks an entry which it acknowledged. As in the recovery protocol of Viewstamped Replication,
+//! it learns an upper bound of both from the other voters before it takes part again.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,8 @@ impl Poll {
             .any(|status| status.vote.elected || status.last.is_some_and(|last| last.term > 0))
     }
 
-    /// Whether a majority of `voters` is new. A controller that has lost state vetoes, unless the operator overrules it.
+    /// Whether a majority of `voters` is new. A controller that has lost state vetoes, unless the operator
+    /// overrules it.
     pub(super) fn permits_bootstrap(&self, voters: &BTreeSet<u64>, is_forced: bool) -> bool {
         let new = self.responses.iter().filter(|status| !status.is_repairing).map(|status| status.id);
         let new = new.chain([self.own_id]).collect();
@@ -47,8 +48,8 @@ impl Poll {
         reporting.max_by_key(|status| status.last).map(|status| &status.membership)
     }
 
-    /// The vote to rejoin with, if enough voters have responded. `old_requests_expired` says that no election in which
-    /// this member voted before its loss could still be open when the poll began.
+    /// The vote to rejoin with, if enough voters have responded. `old_requests_expired` says that no election
+    /// in which this member voted before its loss could still be open when the poll began.
     pub(super) fn rejoin_vote(
         &self,
         presumed_voters: &BTreeSet<u64>,
@@ -65,7 +66,8 @@ impl Poll {
         // A majority that is still forming is known only to its leader or candidate.
         let all_responded = sets.iter().flatten().all(|id| *id == self.own_id || intact.contains(id));
         let covers_present = all_responded || (leader.is_some() && old_requests_expired);
-        // A leader of version 1 cannot handle a follower whose log went back. A higher term forces an election.
+        // A leader of version 1 cannot handle a follower whose log went back. A higher term forces an
+        // election.
         let term = term + u64::from(leader.is_some_and(|leader| leader.version == 1));
         // A vote for itself excludes every other candidate of that term, but not its leader.
         let vote = Vote { term, voted_for: Some(self.own_id), elected: false };

@@ -24,7 +24,8 @@ impl Journal {
         let log = Slots::open(disk, &found.log_files, capacity_bytes)?;
         let floor = found.vote.and_then(|stored| stored.floor);
         let mut journal = Self { log, votes, end: End::start(0), floor };
-        // After a failed sync, what was read may not be on the disk. No entry may be acknowledged that could still be lost.
+        // After a failed sync, what was read may not be on the disk. No entry may be acknowledged that could
+        // still be lost.
         journal.rewrite(found.purged, found.entries.iter().cloned())?;
         journal.log.witness(&journal.votes)?;
         Ok(journal)
@@ -53,7 +54,8 @@ impl Journal {
         self.log.write_mark()
     }
 
-    /// Replaces the log by `entries`, which follow `purged`. Truncation does this too, so that a mark never goes back.
+    /// Replaces the log by `entries`, which follow `purged`. Truncation does this too, so that a mark never
+    /// goes back.
     pub(super) fn rewrite(
         &mut self,
         purged: Option<LogId>,

@@ -25,7 +25,8 @@ use super::{Entry, Types, Vote};
 const JOBS_MAX: usize = 1024;
 /// Purged entries that are kept for replications under way.
 const LATE_MAX: usize = 1024;
-/// An append request takes no further entry beyond this size, so that it crosses a slow link within its timeout.
+/// An append request takes no further entry beyond this size, so that it crosses a slow link within its
+/// timeout.
 const REQUEST_BYTES: usize = 256 << 10;
 
 type Done = oneshot::Sender<io::Result<()>>;
@@ -43,7 +44,8 @@ struct Log {
     vote: Option<Vote>,
     purged: Option<LogId<u64>>,
     entries: BTreeMap<u64, Entry>,
-    /// The newest purged entries. A replication that was delayed may still ask for them, and would wait for ever.
+    /// The newest purged entries. A replication that was delayed may still ask for them, and would wait
+    /// forever.
     late: BTreeMap<u64, Entry>,
 }
 
@@ -79,8 +81,8 @@ enum Writer {
 }
 
 impl LogStore {
-    /// Opens or makes the log on `disk`, in files with room for `capacity_bytes`. The thread that writes it ends with
-    /// the last clone.
+    /// Opens or makes the log on `disk`, in files with room for `capacity_bytes`. The thread that writes it
+    /// ends with the last clone.
     ///
     /// # Errors
     /// When the files are damaged, or cannot be read or written.
@@ -109,8 +111,9 @@ impl LogStore {
         Ok(Self { log: Arc::new(Mutex::new(log)), writer, snapshot: None, size })
     }
 
-    /// Has it give up no entry before a snapshot with it is on disk. openraft purges while the leader's snapshot is still being
-    /// written: a crash between the two would leave neither. `None` where entries are missing already.
+    /// Has it give up no entry before a snapshot with it is on disk. openraft purges while the leader's
+    /// snapshot is still being written: a crash between the two would leave neither. `None` where entries are
+    /// missing already.
     pub(super) fn behind(self, snapshot: watch::Receiver<Kept>) -> Option<Self> {
         let is_whole = matches!(*snapshot.borrow(), Kept::UpTo(last) if last >= self.log().purged);
         is_whole.then_some(Self { snapshot: Some(snapshot), ..self })
@@ -194,7 +197,7 @@ struct Worker {
     journal: Journal,
     /// Appends that wait for a sync.
     flushed: Vec<LogFlushed<Types>>,
-    /// After an error everything is refused: what is on disk is unknown until the journal is opened anew.
+    /// After an error everything is refused: what is on disk is unknown until the journal is opened again.
     failure: Option<String>,
     size: Arc<Size>,
 }

@@ -45,7 +45,8 @@ pub struct StartOptions {
     pub stall_timeout: Option<Duration>,
     /// Addresses of other controllers whose ids are unknown.
     pub bootstrap_servers: Vec<Voter>,
-    /// Evidence that the cluster is not new. With it, blank files are lost state, and no quorum is bootstrapped.
+    /// Evidence that the cluster is not new. With it, blank files are lost state, and no quorum is
+    /// bootstrapped.
     pub prior_state: Option<String>,
     /// The index of an entry that the member has applied before.
     pub applied_index: Option<u64>,
@@ -126,7 +127,8 @@ pub struct Member {
     pub(super) leadership: watch::Sender<Leadership>,
     pub(super) storage: watch::Sender<StorageState>,
     pub(super) applied_index: watch::Sender<Option<u64>>,
-    /// See [`StartOptions::first_producer_id`]. It spreads with status responses, since any initial voter may lead.
+    /// See [`StartOptions::first_producer_id`]. It spreads with status responses, since any initial voter may
+    /// lead.
     pub(super) first_producer_id: AtomicI64,
     /// None while the member is out of the quorum.
     instance: Mutex<Option<Arc<Instance>>>,
@@ -139,8 +141,8 @@ pub struct Member {
 }
 
 impl Member {
-    /// Starts the member. `voters` found the quorum, if this member is one of them and its storage is empty; a member
-    /// without them waits for the leader of an existing quorum to add it.
+    /// Starts the member. `voters` found the quorum, if this member is one of them and its storage is empty;
+    /// a member without them waits for the leader of an existing quorum to add it.
     ///
     /// # Errors
     /// When its storage cannot be used. Once started it comes back by itself from such failures.
@@ -220,7 +222,7 @@ impl Member {
         self.leadership.subscribe()
     }
 
-    /// Has a batch committed, and says where the log goes on.
+    /// Has a batch committed, and says where the log continues.
     ///
     /// # Errors
     /// When this member does not lead, or the log is not where the batch belongs.
@@ -240,7 +242,8 @@ impl Member {
         }
     }
 
-    /// What `work` comes to; `None` where this member does not lead until then. One that is cut off could wait for ever.
+    /// What `work` comes to; `None` where this member does not lead until then. One that is cut off could
+    /// wait forever.
     pub(super) async fn while_leading<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut leadership = self.leadership();
         let epoch = leadership.borrow().epoch;

@@ -11,12 +11,13 @@ use wire::records::metadata::MetadataRecord;
 
 use crate::image::MetadataImage;
 
-/// Batches that a snapshot already covers are kept up to this size, for brokers that are only a little behind.
+/// Batches that a snapshot already covers are kept up to this size, for brokers that are only a little
+/// behind.
 const KEPT_BYTES: usize = 4 << 20;
 /// A snapshot's batches hold this many records each.
 const SNAPSHOT_BATCH_RECORDS: usize = 1024;
 
-/// What the committed log says, and up to where.
+/// The committed image and its offset.
 #[derive(Clone, Debug, Default)]
 pub struct Committed {
     /// The cluster.
@@ -45,7 +46,7 @@ pub struct Snapshot {
     pub bytes: Bytes,
 }
 
-/// What a broker gets that asks for the log from some offset.
+/// The result of reading the log from an offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Read {
     /// Whole batches; none at the log's end.
@@ -101,8 +102,8 @@ impl MetadataLog {
         self.parts().start.end
     }
 
-    /// The batches from `from` on, as far as they fit into `bytes_max`, but one at least. `last` is the epoch of the
-    /// record before `from` as the asking broker has it.
+    /// The batches from `from` on, as far as they fit into `bytes_max`, but one at least. `last` is the epoch
+    /// of the record before `from` as the asking broker has it.
     #[must_use]
     pub fn read(&self, from: Offset, last: LeaderEpoch, bytes_max: usize) -> Read {
         let parts = self.parts();
@@ -149,7 +150,7 @@ impl MetadataLog {
         }
     }
 
-    /// Begins anew behind a snapshot that another controller sent, or that was found at the start.
+    /// Begins again behind a snapshot that another controller sent, or that was found at the start.
     pub(super) fn reset(&self, snapshot: Snapshot, image: Arc<MetadataImage>) {
         let id = snapshot.id;
         *self.parts() = Parts { snapshot, start: id, ..Parts::default() };

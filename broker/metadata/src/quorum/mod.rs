@@ -1,7 +1,7 @@
 //! The controllers' agreement on the metadata log, by openraft.
 //!
-//! The leader proposes batches of records; a batch that a majority has on disk is committed, and becomes the next
-//! part of `__cluster_metadata` on every controller.
+//! The leader proposes batches of records; a batch that a majority has on disk is committed, and becomes the
+//! next part of `__cluster_metadata` on every controller.
 
 mod checkpoint;
 mod disk;
@@ -48,7 +48,7 @@ pub use state_machine::StateMachine;
 pub use voters::{MembershipError, VoterState};
 
 openraft::declare_raft_types!(
-    /// What openraft's types stand for here.
+    /// The type configuration for openraft.
     pub Types:
         D = Proposal,
         R = Verdict,
@@ -63,17 +63,17 @@ type Vote = openraft::Vote<u64>;
 /// A batch of metadata records that the leader wants to commit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Proposal {
-    /// The offset that the batch is meant for. The records were decided on by what the log says up to there: at any
-    /// other place the proposal is void.
+    /// The offset that the batch is meant for. The records were decided on by what the log says up to there:
+    /// at any other place the proposal is void.
     pub base_offset: i64,
     /// A whole record batch.
     pub batch: Bytes,
 }
 
-/// What became of an entry.
+/// The result of applying an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {
-    /// The batch is part of the log, which goes on at this offset.
+    /// The batch is part of the log, which continues at this offset.
     Committed(i64),
     /// The log had gone on since the records were decided on.
     Void,
@@ -93,7 +93,8 @@ pub struct Voter {
 }
 
 impl Voter {
-    /// Whether its log is in that directory. A nil one in either place stands for any: `controller.quorum.voters` names none.
+    /// Whether its log is in that directory. A nil one in either place stands for any:
+    /// `controller.quorum.voters` names none.
     #[must_use]
     pub fn is_in(&self, directory: Uuid) -> bool {
         self.directory.is_nil() || directory.is_nil() || self.directory == directory

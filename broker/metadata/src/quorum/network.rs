@@ -29,14 +29,15 @@ pub enum CallError {
     /// It cannot be reached: it is left alone for a moment.
     #[error("unreachable: {0}")]
     Unreachable(#[source] io::Error),
-    /// The call failed on the way, or its answer makes no sense: it is made again.
+    /// The call failed on the way, or its response makes no sense: it is made again.
     #[error("the call failed: {0}")]
     Failed(#[source] io::Error),
 }
 
 /// Carries a call to another controller, which gives it to [`Member::answer`](super::Member::answer).
 pub trait Transport: Send + Sync + 'static {
-    /// Brings `request` to the controller `to`, and its answer back. There is no timeout: the caller has one.
+    /// Brings `request` to the controller `to`, and its response back. There is no timeout: the caller has
+    /// one.
     fn call(
         &self,
         to: BrokerId,
@@ -85,14 +86,15 @@ pub(super) async fn status(transport: &impl Transport, to: BrokerId, voter: &Vot
     if to == BrokerId::NONE {
         return None;
     }
-    // Version 1 has no status request. A vote request for term 0 changes nothing, and returns the vote and the log end.
+    // Version 1 has no status request. A vote request for term 0 changes nothing, and returns the vote and
+    // the log end.
     let probe = Request::Vote { vote: Vote::default(), last: None };
     let VoteResult { vote, last, .. } = call(transport, to, voter, &probe).await.ok()?;
     Some(Status { id: raft_id(to), version: 1, vote, last, ..Status::default() })
 }
 
-/// Detects a follower that has lost entries which it acknowledged. openraft's leader cannot lower a follower's progress,
-/// so it must not see the conflict, and is restarted instead.
+/// Detects a follower that has lost entries which it acknowledged. openraft's leader cannot lower a
+/// follower's progress, so it must not see the conflict, and is restarted instead.
 #[derive(Default)]
 pub(super) struct Reversions {
     pub(super) metrics: OnceLock<watch::Receiver<RaftMetrics<u64, Voter>>>,

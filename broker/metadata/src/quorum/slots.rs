@@ -1,8 +1,9 @@
 //! A value on disk that can be replaced, and added to, without any free space.
 //!
-//! Two files of the same size are written full of zeros when they are made. A new value goes into the file that does
-//! not hold the current one, and counts once its checksum is whole: a crash leaves the old value or the new one. All
-//! later writes go over blocks that the filesystem has already given, so that a full disk cannot refuse them.
+//! Two files of the same size are written full of zeros when they are made. A new value goes into the file
+//! that does not hold the current one, and counts once its checksum is whole: a crash leaves the old value or
+//! the new one. All later writes go over blocks that the filesystem has already given, so that a full disk
+//! cannot refuse them.
 
 use std::io;
 use std::path::PathBuf;
@@ -60,8 +61,8 @@ pub(super) struct Slots {
 }
 
 impl Slots {
-    /// Opens or creates an undamaged pair, with room for `capacity_bytes` in each file. The value is written again:
-    /// after a failed sync, what a file reads as may not be on the disk.
+    /// Opens or creates an undamaged pair, with room for `capacity_bytes` in each file. The value is written
+    /// again: after a failed sync, what a file reads as may not be on the disk.
     pub(super) fn open(disk: &dyn Disk, found: &Pair, capacity_bytes: u64) -> Result<Self, SlotError> {
         let mut slots = Self::allocate(disk, found, capacity_bytes)?;
         if let Some(value) = &found.value {
@@ -112,7 +113,8 @@ impl Slots {
 
     /// Writes behind the value, `at` bytes after its end. It is on disk after [`sync`](Self::sync).
     pub(super) fn add(&mut self, at: u64, bytes: &[u8]) -> Result<(), SlotError> {
-        // Both files grow, because the next start copies everything into the other one, perhaps on a full disk.
+        // Both files grow, because the next start copies everything into the other one, perhaps on a full
+        // disk.
         self.reserve(self.value_bytes + at + bytes.len() as u64)?;
         self.current.write(HEADER_BYTES + self.value_bytes + at, bytes)
     }
@@ -182,8 +184,8 @@ impl Slot {
         result.map_err(|source| SlotError { operation, path: self.path.clone(), source })
     }
 
-    /// Makes room for a longer value: only this asks the filesystem for space. Zeros are written, as blocks that were
-    /// only promised (fallocate) may need more space once they are used.
+    /// Makes room for a longer value: only this asks the filesystem for space. Zeros are written, as blocks
+    /// that were only promised (fallocate) may need more space once they are used.
     fn ensure(&mut self, capacity_bytes: u64) -> Result<(), SlotError> {
         if capacity_bytes <= self.capacity_bytes && self.capacity_bytes > 0 {
             return Ok(());

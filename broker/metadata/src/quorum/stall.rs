@@ -11,7 +11,8 @@ use tokio::sync::watch;
 
 use super::disk::{Disk, DiskFile};
 
-/// Checks per stall timeout. Counting checks instead of time keeps a paused process from looking like a stalled disk.
+/// Checks per stall timeout. Counting checks instead of time keeps a paused process from looking like a
+/// stalled disk.
 const CHECKS: u32 = 20;
 
 #[derive(Default)]
@@ -44,7 +45,8 @@ impl MonitoredDisk {
         self.until(|operations| operations.stalled.is_some()).await;
     }
 
-    /// Invalidates all open files and waits for running operations, so that no late write lands in reopened files.
+    /// Invalidates all open files and waits for running operations, so that no late write lands in reopened
+    /// files.
     pub(super) async fn fence(&self) {
         self.operations.send_modify(|operations| operations.epoch += 1);
         self.until(|operations| operations.running.is_empty()).await;

@@ -36,7 +36,8 @@ pub(super) enum Kept {
     Failed,
 }
 
-/// What became of the committed entries. Cheap to clone: a snapshot is built from a clone while more is applied.
+/// What became of the committed entries. Cheap to clone: a snapshot is built from a clone while more is
+/// applied.
 #[derive(Clone)]
 pub struct StateMachine {
     applied: Option<LogId<u64>>,
@@ -136,9 +137,10 @@ impl StateMachine {
         Verdict::Committed(self.end.end.0)
     }
 
-    /// Makes room for the next snapshot, which is not larger than the last with all that was logged since. Twice that
-    /// is kept ready as long as there is space. On a full disk what there is must do, and mostly does: much of what is
-    /// logged takes the place of something that the last snapshot says. Says how long the next one may get.
+    /// Makes room for the next snapshot, which is not larger than the last with all that was logged since.
+    /// Twice that is kept ready as long as there is space. On a full disk what there is must do, and mostly
+    /// does: much of what is logged takes the place of something that the last snapshot says. Says how long
+    /// the next one may get.
     pub(super) fn reserve(&self, logged_bytes: u64) -> Result<u64, SlotError> {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         let needed = self.newest().map_or(0, |stored| stored.bytes.len() as u64) + logged_bytes;
@@ -152,7 +154,7 @@ impl StateMachine {
         })
     }
 
-    /// How long a snapshot would be now. A clone of the state machine stays as it was; the log goes on.
+    /// How long a snapshot would be now. A clone of the state machine stays as it was; the log continues.
     fn snapshot_bytes(&self) -> u64 {
         let committed = self.log.committed().borrow().clone();
         Snapshot::new(self.end, &committed.image, &voters_records(&self.membership), 0).bytes.len() as u64

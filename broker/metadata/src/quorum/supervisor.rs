@@ -1,4 +1,5 @@
-//! The task that keeps a member in the quorum: it runs one instance after another, through failures and stalls.
+//! The task that keeps a member in the quorum: it runs one instance after another, through failures and
+//! stalls.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,8 +19,8 @@ use super::join::Opened;
 use super::member::raft_id;
 use super::{Disk as _, Leadership, Member, StartOptions, StorageState, Transport, Voter, network};
 
-/// The backoff after a failure, at first and at most. It doubles while failures repeat, because each return can cost
-/// the others an election.
+/// The backoff after a failure, at first and at most. It doubles while failures repeat, because each return
+/// can cost the others an election.
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// An instance that has run this long resets the backoff.
@@ -148,7 +149,8 @@ impl<T: Transport> Supervisor<T> {
         self.member.disk.fence().await;
     }
 
-    /// Requests the status of other controllers in parallel. One that does not respond within `limit` yields `None`.
+    /// Requests the status of other controllers in parallel. One that does not respond within `limit` yields
+    /// `None`.
     pub(super) fn request_status<'a>(
         &self,
         targets: impl Iterator<Item = (BrokerId, &'a Voter)>,

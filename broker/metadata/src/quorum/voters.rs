@@ -1,4 +1,4 @@
-//! Who is in the quorum, and how that changes while it runs.
+//! Quorum membership and its changes at run time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,9 +23,9 @@ const FINISH_PAUSE: Duration = Duration::from_millis(100);
 pub struct VoterState {
     /// Its `node.id`.
     pub id: BrokerId,
-    /// How it is reached.
+    /// The voter's directory and endpoint.
     pub voter: Voter,
-    /// How much of the log it lacks, as far as this member knows.
+    /// The voter's lag in entries, as far as this member knows.
     pub entries_behind: Option<u64>,
 }
 
@@ -132,7 +132,8 @@ impl Member {
         membership.voter_ids().filter_map(state).collect()
     }
 
-    /// Lets a controller catch up, and then vote. One that has not caught up after `patience` is left out.
+    /// Adds a controller as a learner, then as a voter. It is removed if it has not caught up within
+    /// `patience`.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -166,17 +167,19 @@ impl Member {
     /// See [`MembershipError`].
     pub async fn update_voter(&self, id: BrokerId, voter: Voter) -> Result<(), MembershipError> {
         if self.voter(id, voter.directory)? != voter {
-            // Its vote counts as before: only the way to it changes. The leader may need just that to be heard again.
+            // Only the endpoint changes, not the vote. The leader may need this change to reach a majority
+            // again.
             let nodes = ChangeMembers::SetNodes([(raft_id(id), voter)].into());
             self.raft().ok_or(MembershipError::NotLeading)?.change_membership(nodes, true).await?;
         }
         Ok(())
     }
 
-    /// Takes a controller out of the quorum, if a majority of the others answers within `patience`.
+    /// Removes a voter, if a majority of the others responds within `patience`.
     ///
-    /// The leader resigns instead, and its successor has to be asked. Should it crash as the only one with the entry that
-    /// removes it, it would neither stand again nor vote for a shorter log (Ongaro's thesis, section 4.2.2).
+    /// The leader resigns instead, and its successor has to be asked. Should it crash as the only one with
+    /// the entry that removes it, it would neither stand again nor vote for a shorter log (Ongaro's thesis,
+    /// section 4.2.2).
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -207,7 +210,8 @@ impl Member {
         .await
     }
 
-    /// Whenever this member leads, it ends what a change that was cut short has left. Runs until openraft stops.
+    /// Whenever this member leads, it ends what a change that was cut short has left. Runs until openraft
+    /// stops.
     pub(super) async fn finish_changes(&self, raft: &Raft<Types>) {
         let mut metrics = raft.metrics();
         while metrics
@@ -215,13 +219,14 @@ impl Member {
             .await
             .is_ok()
         {
-            // It is refused while the change goes on by itself.
+            // It is refused while the change continues by itself.
             let _ = self.change(|_| async { Ok(()) }).await;
             tokio::time::sleep(FINISH_PAUSE).await;
         }
     }
 
-    /// Makes one change at a time, for as long as this member leads. One that was cut short is ended in its place.
+    /// Makes one change at a time, for as long as this member leads. One that was cut short is ended in its
+    /// place.
     async fn change<F>(&self, change: impl FnOnce(Raft<Types>) -> F) -> Result<(), MembershipError>
     where
         F: Future<Output = Result<(), MembershipError>>,
@@ -244,8 +249,8 @@ impl Member {
     }
 }
 
-/// What ends a change that has begun: it has left a joint consensus, in which each decision needs two majorities (Raft, section
-/// 6), or a controller that was to catch up.
+/// The step that completes an interrupted change, which left a joint consensus (Raft, section 6) or a
+/// learner.
 fn unfinished(seen: &RaftMetrics<u64, Voter>) -> Option<ChangeMembers<u64, Voter>> {
     let members = seen.membership_config.membership();
     if let [old, new] = members.get_joint_config().as_slice() {

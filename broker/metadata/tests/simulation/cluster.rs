@@ -97,7 +97,7 @@ impl Cluster {
         cluster
     }
 
-    /// Mends a controller's disk, and starts it unless it runs.
+    /// Repairs a controller's disk, and starts it unless it runs.
     pub(crate) async fn revive(&mut self, id: i32) {
         self.try_revive(id).await.unwrap();
     }
@@ -188,8 +188,9 @@ impl Cluster {
         false
     }
 
-    /// All have the same metadata at one offset; an epoch has one leader; and the newest leader has all that was ever
-    /// acknowledged or shown by another. One whose storage failed begins anew from its snapshot, but serves nobody until it leads.
+    /// All have the same metadata at one offset; an epoch has one leader; and the newest leader has all that
+    /// was ever acknowledged or shown by another. One whose storage failed begins again from its snapshot,
+    /// but serves nobody until it leads.
     pub(crate) fn check(&mut self) {
         let newest = self.nodes.values().filter_map(Node::reign).chain(self.reigns.keys().copied()).max();
         for (id, node) in &self.nodes {

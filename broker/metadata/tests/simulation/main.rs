@@ -1,6 +1,6 @@
-//! One, three or five controllers on simulated disks and a simulated network, through crashes that lose unsynced writes, full
-//! and failing disks, damaged files, lost messages and partitions, while voters come and go. What was acknowledged stays, and all come to the
-//! same log.
+//! One, three or five controllers on simulated disks and a simulated network, through crashes that lose
+//! unsynced writes, full and failing disks, damaged files, lost messages and partitions, while voters come
+//! and go. What was acknowledged stays, and all come to the same log.
 //!
 //! A failing seed is run alone by `SEED=n cargo nextest run -p metadata controllers_agree`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test may panic")]

@@ -1,13 +1,14 @@
 //! Runs that a seed repeats exactly.
 //!
-//! tokio draws the order in which `select!` looks and `watch` wakes. It can be seeded only where all of it is compiled with
-//! `tokio_unstable`, the broker's too. Left alone it seeds itself from the standard library's hash keys and from a counter of the
-//! process: so the keys are fixed here, and each seed has a process of its own.
+//! tokio draws the order in which `select!` looks and `watch` wakes. It can be seeded only where all of it is
+//! compiled with `tokio_unstable`, the broker's too. Left alone it seeds itself from the standard library's
+//! hash keys and from a counter of the process: so the keys are fixed here, and each seed has a process of
+//! its own.
 
 use std::ops::Range;
 use std::process::Command;
 
-/// The test that plays `$SEED` alone.
+/// The test that runs `$SEED` alone.
 const TEST: &str = "controllers_agree";
 
 /// Takes the place of getrandom(2), which the standard library calls by a weak symbol for this purpose.
@@ -18,7 +19,7 @@ unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> i
     length.cast_signed()
 }
 
-/// Plays a seed; the story of its run.
+/// Runs a seed; the story of its run.
 pub(crate) fn play(seed: u64) -> String {
     let mut test = Command::new(std::env::current_exe().unwrap());
     let output = test.args([TEST, "--exact", "--nocapture"]).env("SEED", seed.to_string()).output().unwrap();
@@ -31,7 +32,7 @@ pub(crate) fn play(seed: u64) -> String {
     story
 }
 
-/// Plays seeds on all processors.
+/// Runs seeds on all processors.
 pub(crate) fn play_all(seeds: Range<u64>) {
     let processors = std::thread::available_parallelism().unwrap().get();
     std::thread::scope(|threads| {

@@ -1,5 +1,5 @@
-//! Fetches of followers. A follower names its partitions once (KIP-227); from then on a fetch looks only at those that have
-//! changed, so that it costs by what happens and not by how many partitions there are.
+//! Fetches of followers. A follower names its partitions once (KIP-227); from then on a fetch looks only at
+//! those that have changed, so that it costs by what happens and not by how many partitions there are.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -39,12 +39,12 @@ struct Session {
     follower: BrokerId,
     used: Mutex<Instant>,
     news: Arc<News>,
-    /// Held by a request until it is answered. One that comes while the last still waits, on a connection that its follower
-    /// has given up, begins a new session.
+    /// Held by a request until it is answered. One that comes while the last still waits, on a connection
+    /// that its follower has given up, begins a new session.
     state: tokio::sync::Mutex<State>,
 }
 
-/// What a follower wants.
+/// The partitions that a follower fetches.
 #[derive(Debug, Default)]
 struct State {
     next_epoch: i32,
@@ -60,7 +60,7 @@ struct Wanted {
     key: Key,
     asked: FetchPartition,
     replica: Option<Watched>,
-    /// What the follower was last told: high watermark and log start.
+    /// The high watermark and log start offset last sent to the follower.
     told: Option<(i64, i64)>,
     is_pending: bool,
     was_served: bool,
@@ -186,8 +186,8 @@ impl State {
         news.take().into_iter().for_each(|place| self.pend(place));
     }
 
-    /// Notes how far the follower is: it has all before the offset that it asks from. Those that are out of sync are noted
-    /// each time, as what keeps them out may pass.
+    /// Notes how far the follower is: it has all before the offset that it asks from. Those that are out of
+    /// sync are noted each time, as what keeps them out may pass.
     fn note(&mut self, broker: &Broker, follower: Follower, news: &Arc<News>) {
         let eligible = broker.replicas.may_join(follower.id, follower.epoch);
         for place in &self.pending {
@@ -198,7 +198,8 @@ impl State {
         }
     }
 
-    /// Reads what the pending partitions have for the follower. Those that have nothing are pending no longer.
+    /// Reads what the pending partitions have for the follower. Those that have nothing are pending no
+    /// longer.
     async fn look(&mut self, broker: &Broker, fetch: &Fetch, follower: Follower) -> Answers {
         let (mut answers, mut total) = (Answers::new(), 0);
         for place in &self.pending {
@@ -225,7 +226,8 @@ impl State {
         answers
     }
 
-    /// Remembers what the follower is told. Partitions with records are served last the next time, so that none is starved.
+    /// Remembers what the follower is told. Partitions with records are served last the next time, so that
+    /// none is starved.
     fn tell(&mut self, answers: &Answers, throttle: &Throttle) {
         for (key, answer, records) in answers {
             let wanted = self.places.get(key).and_then(|place| self.wanted.get_mut(place));
@@ -291,7 +293,7 @@ impl Wanted {
         };
         let answer = fetch.read(broker, partition, &self.asked, total).await;
         if answer.is_err() {
-            // The next request looks for the replica anew: this one may have been deleted.
+            // The next request looks for the replica again: this one may have been deleted.
             self.replica = None;
         }
         answer

@@ -51,8 +51,8 @@ pub(super) async fn handle(
         let response = FetchResponse::default().with_session_id(context.session_id).with_responses(topics);
         Frame::spliced::<FetchRequest>(&asked, &response, records)
     };
-    // Begun only when its turn has come: half done behind an answer that a slow client does not take, it would keep its
-    // place in the queue of a directory's reads from others.
+    // Begun only when its turn has come: half done behind a response that a slow client does not take, it
+    // would keep its place in the queue of a directory's reads from others.
     Answer::Encoded(Reply::Later(frame.boxed()))
 }
 

@@ -18,7 +18,7 @@ use super::session::{Key, Wanted};
 use crate::broker::Broker;
 use crate::replica::{Awaited, Partition, ReplicaError, Seat};
 
-/// Who reads decides how far.
+/// The kind of reader, which sets the highest readable offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reader {
     /// Another broker: to the end of the log.
@@ -45,10 +45,11 @@ pub(super) struct Fetch {
     pub(super) rack: String,
 }
 
-/// A reader that wants more than there is would otherwise have everything read again with each record that comes.
+/// A reader that wants more than there is would otherwise have everything read again with each record that
+/// comes.
 const GATHERING: Duration = Duration::from_millis(5);
 
-/// What each partition is answered, with a placeholder for its records, and the records.
+/// Each partition's response, with a placeholder for its records, and the records.
 pub(super) type Answers = Vec<(Key, PartitionData, StoredRecords)>;
 
 fn size_bytes(answers: &Answers) -> usize {
@@ -69,7 +70,7 @@ impl Fetch {
         let bell = Arc::new(Notify::new());
         let mut over = false;
         loop {
-            // Seats first, then a look: what arrives in between rings the bell.
+            // Register watchers before reading, so a concurrent append is not missed.
             let _seats: Vec<Seat> = found
                 .iter()
                 .zip(wanted)
@@ -164,7 +165,7 @@ impl Fetch {
         }
         let bytes_max = usize::try_from(asked.partition_max_bytes).unwrap_or_default();
         let bytes_max = bytes_max.min(self.bytes_max.saturating_sub(total));
-        // The first batch of an answer is sent whatever its size, so that a reader always gets on (KIP-74).
+        // The first batch of a response is sent whatever its size, so that a reader always gets on (KIP-74).
         if from >= upto || (bytes_max == 0 && total > 0) {
             return Ok((answer, StoredRecords::default()));
         }

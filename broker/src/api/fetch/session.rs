@@ -36,7 +36,7 @@ impl Key {
 /// A partition that a client wants records of, and from where.
 pub(super) type Wanted = (Key, FetchPartition);
 
-/// What a request asks for, all told.
+/// All partitions of a fetch, including those from its session.
 #[derive(Debug)]
 pub(super) struct Context {
     /// The session that it belongs to, 0 for none.
@@ -61,7 +61,7 @@ struct Session {
 #[derive(Debug)]
 struct Entry {
     wanted: Wanted,
-    /// What the client was last told: high watermark, log start and whether there was an error.
+    /// The high watermark, log start offset and error flag last sent to the client.
     told: Option<(i64, i64, bool)>,
 }
 
@@ -133,7 +133,7 @@ impl Sessions {
         id
     }
 
-    /// Whether an answer has to name this partition: with no session, or when there is anything to tell.
+    /// Whether a response has to name this partition: with no session, or when there is anything to tell.
     /// Partitions with records are served last the next time, so that none is starved.
     pub(super) fn answers<T>(&self, context: &Context, answers: &mut Vec<(Key, PartitionData, T)>) {
         if context.session_id == 0 {
@@ -186,7 +186,7 @@ impl Session {
         self.next_place += 1;
     }
 
-    /// Notes what the client is told. Says whether it is news.
+    /// Records the values sent to the client, and returns whether they changed.
     fn tell(&mut self, key: &Key, answer: &PartitionData) -> bool {
         let has_records = answer.records.as_ref().is_some_and(|records| !records.is_empty());
         let Some(place) = self.places.get_mut(key) else { return true };

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat: all that a member of a consumer group has to say, and to hear (KIP-848).
+//! ConsumerGroupHeartbeat: membership and assignment in a consumer group (KIP-848).
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ pub(in crate::api) async fn handle(
     broker.coordinators.ask_groups(&group_id, step).await.unwrap_or_else(|error| refused(error, ""))
 }
 
-/// What no member may say.
+/// The reason why a request is invalid, if it is.
 fn fault(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Option<&'static str> {
     let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     let owns_nothing = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);

@@ -1,4 +1,4 @@
-//! Heartbeat: a member is alive, and hears whether its group rebalances.
+//! Heartbeat: renews a member's session and reports a rebalance.
 
 use std::sync::Arc;
 

@@ -44,8 +44,8 @@ pub(super) struct GivenOffset {
 /// A partition, and whether its offset can be committed.
 type Checked = (i32, Result<(), ResponseError>);
 
-/// Offsets that are about to be committed, by a consumer or in a transaction, and what each partition is answered. `T` is how
-/// the client names a topic.
+/// Offsets that are about to be committed, by a consumer or in a transaction, and what each partition is
+/// answered. `T` is how the client names a topic.
 pub(super) struct Committing<'a, T> {
     broker: &'a Broker,
     now: Millis,

@@ -51,7 +51,7 @@ pub(in crate::api) async fn handle(
         .with_topics(fetched.topics.into_iter().map(alone).collect())
 }
 
-/// The topic as the answer has it that is about one group.
+/// The topic as the response has it that is about one group.
 fn alone(topic: OffsetFetchResponseTopics) -> OffsetFetchResponseTopic {
     let partition = |partition: OffsetFetchResponsePartitions| {
         OffsetFetchResponsePartition::default()
@@ -65,7 +65,7 @@ fn alone(topic: OffsetFetchResponseTopics) -> OffsetFetchResponseTopic {
     OffsetFetchResponseTopic::default().with_name(topic.name).with_partitions(partitions)
 }
 
-/// How a request wants offsets to be fetched.
+/// The options of an OffsetFetch request.
 struct Fetcher<'a> {
     broker: &'a Broker,
     by_id: bool,

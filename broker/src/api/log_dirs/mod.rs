@@ -1,5 +1,5 @@
-//! What `plimsoll log-dirs` asks a running broker, in two APIs of our own: Kafka's DescribeLogDirs has no place for deleted
-//! files, and Kafka has nothing that restores them. The listener works whatever was deleted on disk.
+//! Private APIs for `plimsoll log-dirs`. Kafka's protocol cannot report or restore deleted files. They use
+//! the broker's listener, which works whatever was deleted on disk.
 
 pub(super) mod damage;
 pub(super) mod report;
@@ -46,7 +46,7 @@ impl Request for RestoreLogDirsRequest {
 }
 
 impl LogDirsReportResponse {
-    /// What the broker says.
+    /// Parses the report.
     ///
     /// # Errors
     /// When it says something that this version does not understand.
@@ -56,7 +56,7 @@ impl LogDirsReportResponse {
 }
 
 impl RestoreLogDirsResponse {
-    /// What the broker has done.
+    /// Parses the result.
     ///
     /// # Errors
     /// When it says something that this version does not understand.
@@ -70,7 +70,7 @@ pub(super) fn to_json(value: &impl Serialize) -> Bytes {
     serde_json::to_vec(value).unwrap_or_default().into()
 }
 
-/// How a broker's files are.
+/// The status of a broker's files.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
     /// The broker's `node.id`.
@@ -84,7 +84,7 @@ pub struct Report {
     pub missing_files: Vec<PathBuf>,
 }
 
-/// How a log directory is.
+/// The status of a log directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Directory {
     /// Its path, as configured.
@@ -95,7 +95,7 @@ pub struct Directory {
     pub reason: Option<String>,
     /// The size of its filesystem.
     pub total_bytes: u64,
-    /// What may still be written there.
+    /// The free bytes available to the broker.
     pub usable_bytes: u64,
     /// Held back for administration.
     pub ballast_bytes: u64,
@@ -118,7 +118,7 @@ pub struct Detached {
     pub reason: String,
 }
 
-/// What became of deleted files.
+/// The result of restoring deleted files.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Restoration {
     /// The broker's `node.id`.
@@ -129,7 +129,7 @@ pub struct Restoration {
     pub files: Vec<(PathBuf, Option<String>)>,
 }
 
-/// What became of a log directory.
+/// The result for one log directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RestoredDirectory {
     /// Its path, as configured.
@@ -140,7 +140,7 @@ pub struct RestoredDirectory {
     pub logs: Vec<RestoredLog>,
 }
 
-/// What became of a replica.
+/// The result for one replica.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RestoredLog {
     /// `topic-0`.

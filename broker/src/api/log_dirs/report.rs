@@ -1,4 +1,4 @@
-//! How the log directories are.
+//! Reports the status of the log directories.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! AlterShareGroupOffsets: a share group without members is to go on from other offsets.
+//! AlterShareGroupOffsets: a share group without members is to continue from other offsets.
 
 use std::sync::Arc;
 

@@ -33,7 +33,7 @@ pub(in crate::api) async fn handle(
     Answer::Later(async move { ShareFetchResponse(fetch(&broker, peer, request).await) }.boxed())
 }
 
-/// What came of one partition.
+/// The result for one partition.
 #[derive(Default)]
 struct Outcome {
     acknowledged: Option<Result<(), ResponseError>>,
@@ -135,7 +135,7 @@ async fn read(
         let (mut told, mut seats, mut left) = (Vec::new(), Vec::new(), wanted);
         let mut opening = broker.shares.open_all(&asked.member.group_id, partitions);
         while left.bytes_max > 0 && left.records_max > 0 {
-            // Who has something to tell does not wait until it is known where the group stands in further partitions.
+            // A response that has content does not wait for further share partitions to initialize.
             let next = if told.is_empty() {
                 next_open(&mut opening, &bell, deadline).await
             } else {
@@ -144,7 +144,7 @@ async fn read(
             let Some((partition, open)) = next else { break };
             let fetched = match open {
                 Ok(open) => {
-                    // A seat first, then a look: what arrives in between rings the bell.
+                    // Register the watcher before reading, so a concurrent append is not missed.
                     seats.push(open.wait(&bell));
                     open.fetch(&broker.shares, &asked.member.member_id, left).await
                 }
@@ -164,7 +164,7 @@ async fn read(
     }
 }
 
-/// The next partition to look into, unless there is news of an earlier one before, or no time left.
+/// The next partition to read, unless an earlier one gets records first or the deadline passes.
 async fn next_open<T>(
     opening: &mut (impl Stream<Item = T> + Unpin),
     bell: &Notify,
@@ -174,7 +174,7 @@ async fn next_open<T>(
         biased;
         next = opening.next() => next,
         () = bell.notified() => {
-            // For whoever waits for it next.
+            // Keep the notification for the next waiter.
             bell.notify_one();
             None
         }

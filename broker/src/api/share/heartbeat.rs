@@ -1,4 +1,4 @@
-//! ShareGroupHeartbeat: all that a member of a share group has to say, and to hear.
+//! ShareGroupHeartbeat: membership and assignment in a share group.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub(in crate::api) async fn handle(
     broker.coordinators.ask_groups(&group_id, step).await.unwrap_or_else(|error| refused(error, None))
 }
 
-/// What no member may say.
+/// The reason why a request is invalid, if it is.
 fn fault(request: &ShareGroupHeartbeatRequest) -> Option<&'static str> {
     let subscribes = request.subscribed_topic_names.as_ref().is_some_and(|names| !names.is_empty());
     if request.group_id.is_empty() {

@@ -23,7 +23,7 @@ use crate::share::{Member, Shared, Turn};
 
 use verdicts::{GivenBatch, verdicts};
 
-/// What a member says of the records of one partition.
+/// A member's acknowledgements for one partition.
 struct Given {
     partition: Shared,
     batches: Vec<GivenBatch>,
@@ -39,7 +39,8 @@ struct Asked {
 }
 
 impl Asked {
-    /// Takes the request for the next of its session, which begins to read what the request names where `reads` is true.
+    /// Takes the request for the next of its session, which begins to read what the request names where
+    /// `reads` is true.
     async fn begin(&self, broker: &Broker, reads: bool) -> Result<Turn, ResponseError> {
         if self.member.group_id.is_empty() || self.member.member_id.is_empty() {
             return Err(ResponseError::InvalidRequest);
@@ -71,7 +72,7 @@ impl Asked {
     }
 }
 
-/// Members whose connection is closed give back what they have: others can go on with it at once.
+/// Members whose connection is closed give back what they have: others can continue with it at once.
 pub(super) fn left(broker: &Arc<Broker>, peer: SocketAddr) {
     let sessions = broker.shares.sessions.left(peer);
     if !sessions.is_empty() {

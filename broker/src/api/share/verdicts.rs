@@ -1,4 +1,4 @@
-//! What a member says of records, as requests have it.
+//! Parses the acknowledgement batches of requests.
 
 use coordinator::share::{Acknowledgement, Verdict};
 use kafka_protocol::ResponseError;
@@ -12,7 +12,7 @@ pub(super) struct GivenBatch {
     pub(super) types: Vec<i8>,
 }
 
-/// The verdicts in batches that follow each other without overlapping.
+/// The acknowledgements in batches that are ascending and do not overlap.
 pub(super) fn verdicts(batches: &[GivenBatch]) -> Result<Vec<Acknowledgement>, ResponseError> {
     let (mut verdicts, mut next) = (Vec::<Acknowledgement>::new(), 0);
     for GivenBatch { first, last, types } in batches {

@@ -1,4 +1,4 @@
-//! InitializeShareGroupState: a share group begins with partitions, or begins anew.
+//! InitializeShareGroupState: a share group begins with partitions, or begins again.
 
 use std::sync::Arc;
 

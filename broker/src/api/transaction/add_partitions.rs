@@ -1,4 +1,5 @@
-//! AddPartitionsToTxn: a producer says where it is about to write, or a partition's leader asks whether it may.
+//! AddPartitionsToTxn: a producer says where it is about to write, or a partition's leader asks whether it
+//! may.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

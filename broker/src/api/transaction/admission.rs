@@ -9,12 +9,13 @@ use wire::ids::{TopicId, TopicPartition};
 use crate::broker::Broker;
 use crate::coordinators::{Admissions, Applicant};
 
-/// Since this version a producer can be told to abort and go on.
+/// Since this version a producer can be told to abort and continue.
 const ABORTABLE: i16 = 11;
 /// Since this version it leaves it to the brokers to tell its coordinator where it writes.
 const ADDS_ITSELF: i16 = 12;
 
-/// The partitions that the request writes to in a transaction: each with the right to do so, or with what the producer is told.
+/// The partitions that the request writes to in a transaction: each with the right to do so, or with what the
+/// producer is told.
 pub(in crate::api) async fn admissions(
     broker: &Broker,
     version: i16,
@@ -47,7 +48,7 @@ pub(in crate::api) async fn admissions(
     admissions.into_iter().map(|(partition, admission)| (partition, told(admission))).collect()
 }
 
-/// What a producer understands: it tries again after NOT_ENOUGH_REPLICAS, whatever its version.
+/// Maps an error for producers. Every version retries after NOT_ENOUGH_REPLICAS.
 fn told(error: ResponseError, version: i16) -> ResponseError {
     match error {
         ResponseError::ConcurrentTransactions

@@ -1,4 +1,5 @@
-//! WriteTxnMarkers: a coordinator has the end of a transaction written into the partitions that this broker leads.
+//! WriteTxnMarkers: a coordinator has the end of a transaction written into the partitions that this broker
+//! leads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,7 +66,7 @@ async fn write(broker: &Broker, asked: WritableTxnMarker) -> WritableTxnMarkerRe
 
 async fn write_to(broker: &Broker, to: TopicPartition, end: End) -> Result<(), ResponseError> {
     let End { producer, marker, is_of_next_epoch } = end;
-    // What is written from here on in the name of the transaction would never end.
+    // A later write in this transaction would leave it open forever.
     broker.coordinators.end_admission(&to, producer.id).await;
     if to.topic.as_str() == OFFSETS_TOPIC {
         // The coordinator must know in which order commits and ends are in its log.

@@ -1,7 +1,8 @@
 //! Checks that a controller's log continues the one that this broker has applied.
 //!
-//! Offsets and epochs repeat when the metadata is restored from a copy or a new quorum is forced. So on each new connection,
-//! the broker fetches a batch that it has already applied, and compares the header, which includes the checksum.
+//! Offsets and epochs repeat when the metadata is restored from a copy or a new quorum is forced. So on each
+//! new connection, the broker fetches a batch that it has already applied, and compares the header, which
+//! includes the checksum.
 
 use bytes::Bytes;
 use wire::batch::{BatchHeader, Batches};

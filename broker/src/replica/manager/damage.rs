@@ -153,7 +153,8 @@ impl ReplicaManager {
         Ok(())
     }
 
-    /// Repairs what the other replicas can supply and drops the rest. Returns the dropped ranges, also on failure.
+    /// Repairs what the other replicas can supply and drops the rest. Returns the dropped ranges, also on
+    /// failure.
     pub(crate) async fn drop_damaged(
         &self,
         partition: &Partition,

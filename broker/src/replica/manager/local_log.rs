@@ -54,7 +54,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The stray that has a replica's topic id and lies in its assigned directory.
+    /// The stray that has a replica's topic id and is in its assigned directory.
     pub(super) fn own_stray(&self, id: &TopicIdPartition, assigned: Option<DirectoryId>) -> Option<Stray> {
         let name = &id.topic_partition;
         let is_unplaced = matches!(assigned, Some(DirectoryId::UNASSIGNED | DirectoryId::LOST));

@@ -1,4 +1,5 @@
-//! Reports missing logs and log ends to the controller, so that it does not elect a replica that has lost records.
+//! Reports missing logs and log ends to the controller, so that it does not elect a replica that has lost
+//! records.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -113,7 +114,8 @@ impl<'a> StoredLogs<'a> {
         self.manager.own_stray(id, Some(assigned)).is_some()
     }
 
-    /// Whether a log that was not found may be in a directory that cannot be listed. No empty log replaces it then.
+    /// Whether a log that was not found may be in a directory that cannot be listed. No empty log replaces it
+    /// then.
     fn may_be_offline(&self, assigned: DirectoryId) -> bool {
         let is_offline = |directory: &DirectoryStatus| directory.state == State::Offline;
         match assigned {
@@ -175,10 +177,12 @@ pub(super) struct LogReporter {
 }
 
 impl LogReporter {
-    /// Waits until the metadata shows this process's registration, then reports missing logs; `None` on shutdown.
+    /// Waits until the metadata shows this process's registration, then reports missing logs; `None` on
+    /// shutdown.
     ///
-    /// Both must precede the first role and the first new log. Older metadata may still name this broker as the leader
-    /// of a log that it has lost, and an empty log in place of a missing one would look intact after another restart.
+    /// Both must precede the first role and the first new log. Older metadata may still name this broker as
+    /// the leader of a log that it has lost, and an empty log in place of a missing one would look intact
+    /// after another restart.
     pub(super) async fn report_start(&mut self) -> Option<()> {
         let epoch = self.standing.wait_for(|standing| standing.epoch.is_some()).await.ok()?.epoch?;
         let mut metadata = self.manager.metadata.clone();

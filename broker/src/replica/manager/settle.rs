@@ -26,7 +26,7 @@ impl ReplicaManager {
         self.settle_changed(&MetadataImage::default(), image);
     }
 
-    /// Settles the partitions of every topic that differs between two images, or is configured otherwise.
+    /// Reconciles the partitions whose state or config differs between two images.
     pub(super) fn settle_changed(self: &Arc<Self>, old: &MetadataImage, new: &MetadataImage) {
         for name in new.changed_topics(old) {
             match (old.topic(name.as_str()), new.topic(name.as_str())) {
@@ -55,7 +55,7 @@ impl ReplicaManager {
         topic.partitions.keys().for_each(|index| self.settle_if_here([topic], *index));
     }
 
-    /// Settles a partition that has, or had, a replica here.
+    /// Reconciles a partition that has, or had, a replica here.
     fn settle_if_here<const N: usize>(self: &Arc<Self>, images: [&TopicImage; N], index: i32) {
         let is_here = |topic: &&TopicImage| {
             let partition = topic.partitions.get(&index);
@@ -70,8 +70,8 @@ impl ReplicaManager {
         self.settling.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has a partition made what the metadata says, in a task of its own, so that one in a directory that hangs
-    /// holds up no other.
+    /// Has a partition made what the metadata says, in a task of its own, so that one in a directory that
+    /// hangs blocks no other.
     pub(super) fn settle(self: &Arc<Self>, partition: TopicPartition) {
         match self.settling().entry(partition.clone()) {
             Entry::Occupied(mut again) => {
@@ -188,7 +188,7 @@ impl ReplicaManager {
 
     pub(in crate::replica) fn topic_config(&self, topic: &str, image: &MetadataImage) -> (LogConfig, usize) {
         let (mut config, mut min_isr) = (self.config.log_defaults.clone(), self.config.min_isr);
-        // What is set for brokers while they run stands between their files and the topic.
+        // Dynamic broker configs override the file, and topic configs override both.
         let dynamic = |key: &str| {
             let mine = ConfigResource::Broker(Some(self.config.node_id));
             image.config(&mine, key).or_else(|| image.config(&ConfigResource::Broker(None), key))

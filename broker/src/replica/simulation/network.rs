@@ -42,7 +42,8 @@ pub(super) enum Answer {
 }
 
 impl World {
-    /// Delivers a message, unless it is lost or its broker is cut off. A leader retries AlterPartition for ever.
+    /// Delivers a message, unless it is lost or its broker is cut off. A leader retries AlterPartition
+    /// forever.
     pub(super) fn transmit(&mut self, message: Message) {
         let is_retried = matches!(message, Message::Alter { .. } | Message::Altered { .. });
         let is_cut = self.cut_off.is_some_and(|id| message.concerns(id));
@@ -82,7 +83,7 @@ impl World {
                 }
                 let result = self.alter(from, broker_epoch, &change);
                 if self.random.random_bool(0.1) {
-                    // The answer is lost: the leader asks again.
+                    // The response is lost: the leader asks again.
                     self.messages.push(Message::Alter { from, incarnation, broker_epoch, change });
                 } else {
                     self.messages.push(Message::Altered { to: from, incarnation, change, result });
@@ -140,7 +141,7 @@ impl World {
             }
         };
         let incarnation = self.brokers[&from].incarnation;
-        // A process that has begun since gets no answer to what the last one asked.
+        // A process that has begun since gets no response to what the last one asked.
         if self.brokers[&from].epoch == broker_epoch {
             self.messages.push(Message::Answer { to: from, incarnation, following, end, answer });
         }

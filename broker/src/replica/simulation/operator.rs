@@ -62,7 +62,7 @@ impl World {
     fn alter_min_isr(&mut self, resource: &ConfigResource) {
         let value = Some(self.random.random_range(0..=3)).filter(|value: &i32| *value > 0);
         self.trace(format_args!("setting {MIN_ISR} of {resource:?} to {value:?}"));
-        // The leader often learns of the change late, and goes on with the old value meanwhile.
+        // The leader often learns of the change late, and continues with the old value meanwhile.
         if let Some(BrokerId(leader)) = self.partition().leader {
             self.broker(leader).has_stale_metadata |= self.random.random_bool(0.5);
         }

@@ -1,7 +1,7 @@
 //! Space held back in every log directory for administration on a full disk, as the KIP asks.
 //!
-//! One file is both the ballast and the marker of a saturated directory. Letting go of it is a rename and a cut, which
-//! need no space at all, so that the marker can always be set:
+//! One file is both the ballast and the marker of a saturated directory. Letting go of it is a rename and a
+//! cut, which need no space at all, so that the marker can always be set:
 //!
 //! | file | meaning |
 //! |---|---|
@@ -52,8 +52,8 @@ impl Ballast {
         }
     }
 
-    /// Writes and syncs the ballast, unless it is there from before. When there is no room for it, what was written of it
-    /// is removed again.
+    /// Writes and syncs the ballast, unless it is there from before. When there is no room for it, what was
+    /// written of it is removed again.
     pub(super) fn hold(&self) -> Result<(), FileError> {
         if self.held_bytes() != self.size_bytes || self.size_bytes == 0 {
             self.write().inspect_err(|_| drop(io::remove(&self.path())))?;

@@ -1,5 +1,5 @@
-//! What a log directory has beside its logs: the folder itself, the lock, the identity and the ballast. Someone may delete
-//! or replace them while the broker runs.
+//! A log directory's own files: the directory itself, the lock, the identity and the ballast. They may be
+//! deleted or replaced while the broker runs.
 
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -29,10 +29,10 @@ pub enum RestoreError {
     File(#[from] FileError),
 }
 
-/// What is kept of a directory's belongings, to know them again or to make them anew.
+/// The state needed to recognize or recreate a directory's own files.
 #[derive(Debug, Default)]
 pub(super) struct Belongings {
-    /// As long as it is open, no other folder can be taken for it.
+    /// As long as it is open, no other directory can be taken for it.
     folder: Option<OwnedFd>,
     identity: Option<MetaProperties>,
 }
@@ -50,7 +50,7 @@ fn open_folder(path: &Path) -> Result<OwnedFd, FileError> {
 }
 
 impl LogDirectory {
-    /// Why the path does not lead to the folder that the directory's files are in, if it does not.
+    /// Why the path does not lead to the directory that the directory's files are in, if it does not.
     pub(crate) fn displacement(&self) -> Result<Option<String>, FileError> {
         let belongings = self.belongings.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(folder) = &belongings.folder else { return Ok(None) };
@@ -63,14 +63,14 @@ impl LogDirectory {
         })
     }
 
-    /// Gives the directory a folder at its path again.
+    /// Gives the directory a directory at its path again.
     pub(crate) fn restore_folder(&self) -> Result<(), RestoreError> {
         let mut belongings = self.belongings.lock().unwrap_or_else(PoisonError::into_inner);
         let old = belongings.folder.as_ref().ok_or(RestoreError::Offline)?;
         let device = Identity::of(old, &self.path)?.device;
         let above = self.path.ancestors().chain([Path::new(".")]);
         let nearest = above.into_iter().find_map(|path| Identity::named(path).transpose());
-        // What is mounted there now, if anything, is another disk.
+        // Anything mounted there now is another disk.
         if nearest.transpose()?.is_none_or(|nearest| nearest.device != device) {
             return Err(RestoreError::OtherFilesystem(self.path.clone()));
         }
@@ -85,7 +85,7 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Makes those of the directory's own files anew that are missing, and names them.
+    /// Makes those of the directory's own files again that are missing, and names them.
     pub(crate) fn mend(&self) -> Result<Vec<&'static str>, RestoreError> {
         let mut mended = Vec::new();
         let mut lock = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
@@ -105,7 +105,7 @@ impl LogDirectory {
             mended.push("meta.properties");
         }
         drop(belongings);
-        // A directory that fills at this moment has let go of it.
+        // A directory that is becoming saturated has released its ballast.
         let _changing = self.changing();
         if self.state() == State::Online && self.ballast.is_missing()? {
             // Without room for it the directory is full, which the next write finds out.

@@ -9,10 +9,11 @@ use wire::ids::{Offset, TopicPartition};
 use crate::FileError;
 use crate::log::{Offsets, io};
 
-/// What a directory's checkpoints say of its logs.
+/// The checkpointed offsets of a directory's logs.
 pub(crate) type Checkpointed = BTreeMap<TopicPartition, Offsets>;
 
-/// Reads all checkpoints of a directory. A damaged one is as good as none: recovery then checks more, and loses nothing.
+/// Reads all checkpoints of a directory. A damaged one is as good as none: recovery then checks more, and
+/// loses nothing.
 pub(crate) fn read(directory: &Path) -> Result<Checkpointed, FileError> {
     read_with(
         directory,
@@ -72,7 +73,8 @@ enum Checkpoint {
     Cleaner,
 }
 
-/// A checkpoint that cannot be used. Its offsets are then as if there were none: recovery takes longer, no record is lost.
+/// A checkpoint that cannot be used. Its offsets are then as if there were none: recovery takes longer, no
+/// record is lost.
 #[derive(Debug, thiserror::Error)]
 enum CheckpointError {
     #[error(transparent)]
@@ -84,7 +86,8 @@ enum CheckpointError {
 const VERSION: &str = "0";
 
 impl Checkpoint {
-    /// A crash may come between two of them. The recovery point is the first to be lowered, and costs only time if it is too low.
+    /// A crash may come between two of them. The recovery point is the first to be lowered, and costs only
+    /// time if it is too low.
     const ALL: [Self; 4] = [Self::RecoveryPoint, Self::Replication, Self::LogStart, Self::Cleaner];
 
     /// The offset that this checkpoint keeps.

@@ -11,8 +11,8 @@ fn path(directory: &Path) -> PathBuf {
     directory.join(".kafka_cleanshutdown")
 }
 
-/// Leaves the marker. `epoch` is what the broker names when it registers again, so that the controller knows that its
-/// replicas have lost nothing (KIP-966).
+/// Leaves the marker. `epoch` is what the broker names when it registers again, so that the controller knows
+/// that its replicas have lost nothing (KIP-966).
 pub(crate) fn mark(directory: &Path, epoch: Option<BrokerEpoch>) -> Result<(), FileError> {
     let epoch = epoch.map_or(-1, |epoch| epoch.0);
     io::replace(&path(directory), format!(r#"{{"version":0,"brokerEpoch":{epoch}}}"#).as_bytes())
@@ -23,7 +23,7 @@ pub(crate) fn is_marked(directory: &Path) -> bool {
     path(directory).exists()
 }
 
-/// What a marker says.
+/// The content of the clean shutdown marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CleanStop {
     /// Unknown where an older Kafka stopped.

@@ -1,4 +1,4 @@
-//! What a log directory does when its state changes.
+//! The side effects of a log directory's state changes.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -10,7 +10,7 @@ use super::{DirectoryStatus, DirectoryUnavailable, Event, LogDirectory, State};
 use crate::FileError;
 use crate::log::io;
 
-/// What an operation wants of its directory.
+/// The kind of access that an operation needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     /// To add records: only online.
@@ -19,7 +19,7 @@ pub(crate) enum Access {
     Administer,
 }
 
-/// How often an operation is tried that fails for lack of space although there is some.
+/// The number of attempts for an operation that gets ENOSPC although there is space.
 const ATTEMPTS: usize = 3;
 
 impl LogDirectory {
@@ -37,7 +37,7 @@ impl LogDirectory {
         if admitted { Ok(()) } else { Err(self.unavailable()) }
     }
 
-    /// The error for whoever asks for more than the directory can do now.
+    /// The error for an operation that the directory's state does not allow.
     pub(crate) fn unavailable(&self) -> DirectoryUnavailable {
         let reason = self.with_status(|status| status.reason.clone());
         DirectoryUnavailable {
@@ -47,8 +47,9 @@ impl LogDirectory {
         }
     }
 
-    /// Does something with the directory's files: every use of them passes here, so that an I/O error always has its
-    /// consequence for the directory's state. `work` must leave no half of itself behind when it fails.
+    /// Does something with the directory's files: every use of them passes here, so that an I/O error always
+    /// has its consequence for the directory's state. `work` must leave no half of itself behind when it
+    /// fails.
     pub(crate) fn attempt<T>(
         &self,
         access: Access,
@@ -71,9 +72,9 @@ impl LogDirectory {
                 return Err(DirectoryUnavailable { path, state, reason });
             }
             let event = self.event_of(&error);
-            // There may be room again already: two directories on one filesystem fill together, and the first gives its
-            // ballast back. Then the next attempt succeeds, or all of them show that the filesystem lies. Only a sync that
-            // succeeds after one that failed shows nothing.
+            // There may be room again already: two directories on one filesystem fill together, and the first
+            // gives its ballast back. Then the next attempt succeeds, or all of them show that the filesystem
+            // lies. Only a sync that succeeds after one that failed shows nothing.
             let may_be_over = event == Event::Failed
                 && error.operation != io::SYNC
                 && Errno::from_io_error(&error.source) == Some(Errno::NOSPC);
@@ -93,7 +94,8 @@ impl LogDirectory {
         }
         match self.ballast.release() {
             Ok(()) => {}
-            // With no ballast there may be no room for the marker either. A restart then finds the disk full by itself.
+            // With no ballast there may be no room for the marker either. A restart then finds the disk full
+            // by itself.
             Err(error) if self.event_of(&error) == Event::NoSpace => {
                 tracing::warn!(%error, "a full log directory could not be marked as saturated");
             }
@@ -102,17 +104,19 @@ impl LogDirectory {
         self.look();
     }
 
-    /// What an I/O error means, now.
+    /// Classifies an I/O error by the current free space.
     pub(super) fn event_of(&self, error: &FileError) -> Event {
         space::event_of(error, self.stall.activity.track(|| Space::of(&self.path)))
     }
 
-    /// Held while the state and the ballast change, for as long as the disk takes: only the directory's threads take it.
+    /// Held while the state and the ballast change, for as long as the disk takes: only the directory's
+    /// threads take it.
     pub(super) fn changing(&self) -> MutexGuard<'_, ()> {
         self.changing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Follows the state machine's table, and tells the log and the watchers. Returns the new state if there is one.
+    /// Follows the state machine's table, and tells the log and the watchers. Returns the new state if there
+    /// is one.
     pub(super) fn enter(
         &self,
         _changing: &MutexGuard<'_, ()>,
@@ -186,12 +190,12 @@ impl LogDirectory {
         self.with_status(|status| status.cordoned).unwrap_or_default()
     }
 
-    /// Tells whoever watches the directories that something about a log has changed.
+    /// Notifies the directory watchers that a log has changed.
     pub(crate) fn announce(&self) {
         self.statuses.send_modify(|_| {});
     }
 
-    /// Notes how many logs have lost files, and tells if that is news.
+    /// Records the number of logs with lost files, and notifies watchers of a change.
     pub(crate) fn note_detached(&self, logs: usize) {
         self.statuses.send_if_modified(|all| {
             let status = all.get_mut(self.index);

@@ -1,4 +1,4 @@
-//! Threads that do a log directory's I/O: a directory that hangs holds up its own threads and no others.
+//! Threads that do a log directory's I/O: a directory that hangs blocks its own threads and no others.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,7 +16,7 @@ pub(crate) type Job = Box<dyn FnOnce() + Send>;
 /// Room for one operation that waits or runs; given back on drop.
 pub(crate) type Slot = OwnedSemaphorePermit;
 
-/// A queue and the threads that take from it, in order. It is bounded by its slots: whoever adds work holds one.
+/// A FIFO queue and its threads. It is bounded by slots, of which each submitter holds one.
 #[derive(Debug)]
 pub(crate) struct Lane {
     queue: Arc<Queue>,
@@ -53,12 +53,12 @@ impl Lane {
         &self.queue.activity
     }
 
-    /// Waits for room; `None` once the lane is closed.
+    /// Waits for room; `None` once the pool is closed.
     pub(crate) async fn slot(&self) -> Option<Slot> {
         Arc::clone(&self.slots).acquire_owned().await.ok()
     }
 
-    /// Queues a job. False when the lane is closed; the job is dropped then.
+    /// Queues a job. False when the pool is closed; the job is dropped then.
     pub(crate) fn push(&self, job: Job) -> bool {
         let mut jobs = self.queue.lock();
         if jobs.closed {
@@ -77,7 +77,7 @@ impl Lane {
         self.queue.added.notify_all();
     }
 
-    /// Waits until a closed lane's threads have ended.
+    /// Waits until a closed pool's threads have ended.
     pub(crate) fn join(&self) {
         let threads = std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
         for thread in threads {
@@ -101,7 +101,7 @@ impl Queue {
 
     fn work(&self) {
         while let Some(job) = self.next() {
-            // Whoever waits for an answer gets none. The thread goes on: there are few.
+            // The caller gets no result. The thread survives, because the pool is small.
             if self.activity.track(|| std::panic::catch_unwind(AssertUnwindSafe(job))).is_err() {
                 tracing::error!("an operation on a log directory panicked");
             }

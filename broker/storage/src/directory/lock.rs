@@ -27,8 +27,8 @@ impl DirectoryLock {
             Mode::from_raw_mode(0o644),
         )
         .map_err(|errno| FileError::needing("open", &path, 1)(errno.into()))?;
-        // Apache Kafka takes a POSIX record lock (Java's FileChannel.lock), which excludes no one in the same process; flock
-        // does.
+        // Apache Kafka takes a POSIX record lock (Java's FileChannel.lock), which excludes no one in the same
+        // process; flock does.
         let locked = rustix::fs::fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
             .and_then(|()| rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive));
         match locked {

@@ -12,7 +12,7 @@ use crate::log::put_aside;
 
 const FILE: &str = "meta.properties";
 
-/// What a formatted log directory says of itself: Kafka's format, version 1.
+/// The identity of a formatted log directory, in Kafka's format version 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
     /// The cluster that its data belongs to.
@@ -36,7 +36,7 @@ pub enum MetaPropertiesError {
         path: PathBuf,
         /// The key in question.
         key: &'static str,
-        /// What is wrong with it.
+        /// The problem with the key.
         reason: &'static str,
     },
 }
@@ -80,8 +80,8 @@ impl MetaProperties {
     }
 }
 
-/// Gives an identity to a full directory whose `meta.properties` has none: the line fits into the block that the file
-/// has.
+/// Gives an identity to a full directory whose `meta.properties` has none: the line fits into the block that
+/// the file has.
 pub(super) fn append_id(directory: &Path, id: DirectoryId) -> Result<(), FileError> {
     let file = DiskFile::open(directory.join(FILE))?;
     let line = format!("\ndirectory.id={id}\n");

@@ -41,7 +41,8 @@ pub use status::{DirectoryStatus, DirectoryUnavailable};
 /// The status of every log directory, each at its directory's index.
 pub(crate) type Statuses = watch::Sender<Vec<DirectoryStatus>>;
 
-/// A log directory of the broker. All use of its files goes through [`attempt`](Self::attempt), which keeps its state.
+/// A log directory of the broker. All use of its files goes through [`attempt`](Self::attempt), which keeps
+/// its state.
 #[derive(Debug)]
 pub(crate) struct LogDirectory {
     pub(crate) path: PathBuf,
@@ -54,9 +55,9 @@ pub(crate) struct LogDirectory {
     pub(crate) stall: stall::Stall,
     index: usize,
     statuses: Arc<Statuses>,
-    /// How many logs lie here, or are about to.
+    /// The number of logs here, including those being created.
     population: AtomicUsize,
-    /// The status's state again, for a look that takes no lock.
+    /// A copy of the state that can be read without a lock.
     state: AtomicU8,
     /// Whether it is anything but online, or about to close: long work that needs space ends.
     pub(crate) is_impaired: AtomicBool,
@@ -68,7 +69,7 @@ pub(crate) struct LogDirectory {
     ballast: Ballast,
     /// Held while the checkpoints are written.
     checkpointing: Mutex<()>,
-    /// The checkpoints on disk may say more of a log than is true: it was deleted, or cut back.
+    /// The checkpoints on disk may say more of a log than is true: it was deleted, or truncated.
     has_old_checkpoints: AtomicBool,
     lock: Mutex<Option<DirectoryLock>>,
     belongings: Mutex<Belongings>,
@@ -107,12 +108,13 @@ impl LogDirectory {
         self.has_old_checkpoints.load(Ordering::Acquire)
     }
 
-    /// Replaces the checkpoints by what `offsets` says then. What cannot be written leaves the old files whole.
+    /// Replaces the checkpoints by what `offsets` says then. What cannot be written leaves the old files
+    /// whole.
     pub(crate) fn write_checkpoints(&self, offsets: impl Fn() -> Checkpointed) -> Result<(), FileError> {
         self.replace_checkpoints(&self.checkpointing(), offsets)
     }
 
-    /// Replaces the checkpoints if they say more of a log than is true, and waits for whoever is doing that already.
+    /// Rewrites the checkpoints if they are stale, and waits for a rewrite in progress.
     pub(crate) fn renew_checkpoints(&self, offsets: impl Fn() -> Checkpointed) -> Result<(), FileError> {
         let checkpointing = self.checkpointing();
         if self.has_old_checkpoints() { self.replace_checkpoints(&checkpointing, offsets) } else { Ok(()) }

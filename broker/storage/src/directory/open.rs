@@ -1,4 +1,4 @@
-//! What happens to a log directory at start-up before its logs are looked at.
+//! Prepares a log directory at start-up, before its logs are loaded.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize};
@@ -24,7 +24,8 @@ const READ_THREADS: usize = 2;
 /// Operations that may wait for a directory; more callers wait for a slot.
 const SLOTS: usize = 1024;
 
-/// Why a log directory keeps the broker from starting. A disk that fails does not: its directory starts offline.
+/// Why a log directory keeps the broker from starting. A disk that fails does not: its directory starts
+/// offline.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenDirectoryError {
     /// Another broker has the directory.
@@ -43,9 +44,9 @@ pub enum OpenDirectoryError {
         path: PathBuf,
         /// `cluster.id` or `node.id`.
         key: &'static str,
-        /// What the directory says.
+        /// The directory's value.
         found: String,
-        /// What the broker says.
+        /// The broker's value.
         expected: String,
     },
     /// There is no room for its ballast.
@@ -59,7 +60,7 @@ pub enum OpenDirectoryError {
         path: PathBuf,
         /// `log.dir.ballast.bytes`.
         needed_bytes: u64,
-        /// What the filesystem has left.
+        /// The filesystem's free bytes.
         free_bytes: u64,
     },
     /// The system gives no more threads.
@@ -133,10 +134,10 @@ impl From<FileError> for Refusal {
     }
 }
 
-/// Who a directory is.
+/// The identity of a directory.
 struct Identity {
     id: DirectoryId,
-    /// What a new directory that is full has no room for yet.
+    /// The `meta.properties` that a new, full directory has no room for yet.
     unwritten: Option<MetaProperties>,
 }
 

@@ -8,8 +8,8 @@ use super::space::{MARGIN_BYTES, Space};
 use super::{Event, LogDirectory, State};
 use crate::FileError;
 
-/// Decides when a saturated directory tries to come back. Space that comes and goes must not make leaders hop: a
-/// directory that fills again soon after its return waits longer each time.
+/// Decides when a saturated directory tries to come back. Space that comes and goes must not make leaders
+/// hop: a directory that fills again soon after its return waits longer each time.
 #[derive(Debug)]
 pub(crate) struct Patience {
     wait: Duration,
@@ -37,7 +37,8 @@ impl Patience {
         now >= not_before
     }
 
-    /// Notes that there was no room after all. Each attempt takes up space for a while that administration may need.
+    /// Notes that there was no room after all. Each attempt takes up space for a while that administration
+    /// may need.
     fn failed(&mut self, now: Instant) {
         self.wait = (self.wait * 2).min(WAIT_MAX);
         self.not_before = Some(now + self.wait);
@@ -49,14 +50,15 @@ impl Patience {
     }
 }
 
-/// What must be free beyond the ballast, so that a directory does not fill again with its first records. It is more than
-/// an operation may lack when the directory [fills](Space::lacks): letting go of the ballast never brings it back.
+/// The free space required beyond the ballast, so that a directory does not fill again at once. It exceeds
+/// the margin at which the directory [fills](Space::lacks), so releasing the ballast never brings it back
+/// online.
 fn return_margin_bytes(ballast_bytes: u64) -> u64 {
     (ballast_bytes / 4).max(4 * MARGIN_BYTES)
 }
 
 impl LogDirectory {
-    /// What must be free before a saturated directory returns.
+    /// The free bytes that a saturated directory needs to come back online.
     pub(super) fn return_bytes(&self) -> u64 {
         self.ballast.size_bytes + return_margin_bytes(self.ballast.size_bytes)
     }
@@ -71,8 +73,9 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Brings a saturated directory back online if there is room: the ballast is written again, then `recover` looks after
-    /// the logs. Until both are done the directory stays saturated. True when it is online again.
+    /// Brings a saturated directory back online if there is room: the ballast is written again, then
+    /// `recover` looks after the logs. Until both are done the directory stays saturated. True when it is
+    /// online again.
     pub(crate) fn try_return(
         &self,
         patience: &mut Patience,

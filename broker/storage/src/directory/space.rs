@@ -9,15 +9,15 @@ use super::Event;
 use crate::FileError;
 use crate::log::io;
 
-/// Free space below an operation's need plus this counts as none: filesystems refuse writes before they report 0 free
-/// (ext4 refuses a large write whole, XFS keeps blocks back for its own trees).
+/// Free space below an operation's need plus this counts as none: filesystems refuse writes before they
+/// report 0 free (ext4 refuses a large write whole, XFS keeps blocks back for its own trees).
 pub(super) const MARGIN_BYTES: u64 = 1024 * 1024;
 
-/// Fewer free inodes than this count as none: an operation that makes several files gives back those that it got when it
-/// fails at the last.
+/// Fewer free inodes than this count as none: an operation that makes several files gives back those that it
+/// got when it fails at the last.
 const INODES_MIN: u64 = 16;
 
-/// What a filesystem has left for the broker.
+/// The space available to the broker on a filesystem.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Space {
     pub(crate) total_bytes: u64,
@@ -50,10 +50,11 @@ impl From<StatVfs> for Space {
     }
 }
 
-/// What a failed operation means for its log directory, given what the filesystem says now.
+/// Classifies a failed operation by the filesystem's current free space.
 ///
-/// Only an operation that takes space can fail for lack of it: a read, a removal or a sync that fails on a full disk is
-/// the sign of a broken one. A failed sync above all, since the kernel may have dropped what it could not write.
+/// Only an operation that takes space can fail for lack of it: a read, a removal or a sync that fails on a
+/// full disk is the sign of a broken one. A failed sync above all, since the kernel may have dropped what it
+/// could not write.
 pub(super) fn event_of(error: &FileError, space: Result<Space, FileError>) -> Event {
     let errno = Errno::from_io_error(&error.source);
     let takes_space = error.needed_bytes > 0 || errno == Some(Errno::NOSPC);

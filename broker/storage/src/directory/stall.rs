@@ -1,8 +1,8 @@
 //! Detects a disk that does not complete an operation.
 //!
-//! A stall is independent of [`State`](super::State): a state changes under a lock that a blocked thread may hold, and a
-//! saturated directory is still saturated when its disk responds again. Operations that are already queued
-//! still run, in order. New ones are refused.
+//! A stall is independent of [`State`](super::State): a state changes under a lock that a blocked thread may
+//! hold, and a saturated directory is still saturated when its disk responds again. Operations that are
+//! already queued still run, in order. New ones are refused.
 
 use std::time::Duration;
 

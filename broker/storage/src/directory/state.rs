@@ -11,21 +11,23 @@ use std::fmt;
 /// | `Offline`   | –               | –             | –              | –              | –            |
 /// | `Detached`  | –               | –             | –              | –              | **`Online`** |
 ///
-/// `–`: the state stays. An offline directory is left only by a restart of the broker, as in Kafka, and is never taken
-/// for a saturated one. A detached one keeps its files open whatever fails, for nobody else has them.
+/// `–`: the state stays. An offline directory is left only by a restart of the broker, as in Kafka, and is
+/// never taken for a saturated one. A detached one keeps its files open whatever fails, for nobody else has
+/// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum State {
-    /// Reads, appends and all background work go on.
+    /// Reads, appends and all background work continue.
     Online = 0,
-    /// The filesystem is full: appends, fetchers and compaction stop; deletion, retention and reads go on.
+    /// The filesystem is full: appends, fetchers and compaction stop; deletion, retention and reads continue.
     Saturated = 1,
     /// An I/O error that is no lack of space: nothing is touched any more.
     Offline = 2,
-    /// Its folder was deleted or replaced, or its filesystem unmounted: nothing is touched until it is back.
+    /// Its directory was deleted or replaced, or its filesystem unmounted: nothing is touched until it is
+    /// back.
     Detached = 3,
 }
 
-/// What a log directory can meet.
+/// An input of the state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
     /// An operation failed, and the filesystem says that it has no space left.
@@ -34,7 +36,7 @@ pub enum Event {
     Failed,
     /// There is room again, the ballast is written and the logs are recovered.
     Relieved,
-    /// The directory's path no longer leads to the folder that is open.
+    /// The directory's path no longer leads to the directory that is open.
     Vanished,
     /// The path leads to the directory's files again.
     Restored,
@@ -101,8 +103,8 @@ mod tests {
     }
 
     proptest! {
-        /// The model knows no states, only what has happened: of what was vanished nothing is heard until it is restored;
-        /// then any failure is for good, and otherwise the last word counts.
+        /// The model knows no states, only what has happened: of what was vanished nothing is heard until it
+        /// is restored; then any failure is permanently, and otherwise the last word counts.
         #[test]
         fn a_failure_is_for_good_and_otherwise_the_last_event_counts(events in events()) {
             let state = events.iter().fold(State::Online, |state, event| state.transition(*event));

@@ -1,4 +1,4 @@
-//! What the rest of the broker is told about a log directory.
+//! The status of a log directory, for the rest of the broker.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,19 +20,20 @@ pub struct DirectoryStatus {
     pub reason: Option<Arc<str>>,
     /// Size of its filesystem, as last seen.
     pub total_bytes: u64,
-    /// What the broker may still write there, as last seen.
+    /// The free bytes available to the broker, as last seen.
     pub usable_bytes: u64,
     /// The space held back for administration: 0 while saturated.
     pub ballast_bytes: u64,
-    /// How often it became saturated since the broker started.
+    /// The number of times it became saturated since start-up.
     pub saturated_count: u64,
-    /// How often it came back from being saturated.
+    /// The number of times it came back online from saturation.
     pub relieved_count: u64,
     /// Logs whose files were deleted or replaced.
     pub detached_logs: usize,
     /// Whether it takes no new replicas (`cordoned.log.dirs`); unknown until the broker's settings are.
     pub cordoned: Option<bool>,
-    /// Whether a disk operation has exceeded `log.dir.stall.timeout.ms`. It then serves nothing, in any state.
+    /// Whether a disk operation has exceeded `log.dir.stall.timeout.ms`. It then serves nothing, in any
+    /// state.
     pub stalled: bool,
 }
 
@@ -87,7 +88,7 @@ pub struct DirectoryUnavailable {
     pub path: PathBuf,
     /// Its state when it was asked.
     pub state: State,
-    /// What brought it there.
+    /// The cause of that state.
     pub reason: Arc<str>,
 }
 

@@ -1,5 +1,6 @@
-//! Aborted transactions, derived from the batches. `.txnindex` has no checksum and is optional, so neither damage
-//! to it nor its loss can be seen in the file. A segment from before the last start is read once, on first use.
+//! Aborted transactions, derived from the batches. `.txnindex` has no checksum and is optional, so neither
+//! damage to it nor its loss can be seen in the file. A segment from before the last start is read once, on
+//! first use.
 
 use std::collections::BTreeMap;
 use std::io::{Error, ErrorKind};
@@ -40,8 +41,8 @@ pub(super) fn between(
     Ok(aborted)
 }
 
-/// Reads a whole segment and caches its aborted transactions. Takes the state at its start if the caller has it,
-/// and returns the state at its end unless `observer` stops it.
+/// Reads a whole segment and caches its aborted transactions. Takes the state at its start if the caller has
+/// it, and returns the state at its end unless `observer` stops it.
 pub(super) fn derive(
     shared: &Shared,
     view: &SegmentView,

@@ -19,7 +19,7 @@ use super::transactions::Transactions;
 use super::{Log, validate};
 use crate::FileError;
 
-/// Who writes: the less it is trusted, the more is checked.
+/// The source of an append, which decides how much is validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// A client's produce request.
@@ -40,7 +40,7 @@ impl Origin {
     }
 }
 
-/// What an append did.
+/// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
     /// The offset that the first record got.
@@ -65,23 +65,23 @@ pub enum AppendError {
     /// A batch is larger than `max.message.bytes`.
     #[error("the batch has {size_bytes} bytes, max.message.bytes allows {max_bytes}")]
     TooLarge {
-        /// What came.
+        /// The actual size.
         size_bytes: usize,
-        /// What is allowed.
+        /// The limit.
         max_bytes: usize,
     },
     /// The batches together are larger than a segment.
     #[error("the batches have {size_bytes} bytes, segment.bytes allows {max_bytes}")]
     MoreThanSegment {
-        /// What came.
+        /// The actual size.
         size_bytes: usize,
-        /// What is allowed.
+        /// The limit.
         max_bytes: u64,
     },
     /// A record's time is too far from now.
     #[error("timestamp {timestamp_ms} is too far from now, {now_ms}")]
     Timestamp {
-        /// What the record has.
+        /// The record's timestamp.
         timestamp_ms: i64,
         /// The leader's time.
         now_ms: i64,
@@ -109,7 +109,7 @@ pub enum AppendError {
 }
 
 impl AppendError {
-    /// What the protocol tells a client.
+    /// The protocol error code.
     #[must_use]
     pub const fn response_error(&self) -> ResponseError {
         match self {
@@ -132,7 +132,7 @@ impl AppendError {
     }
 }
 
-/// What the append of some batches changes beside the log file.
+/// The changes of an append other than to the log file.
 struct Staged {
     changes: Changes,
     transactions: Transactions,
@@ -183,12 +183,12 @@ impl Log {
         Ok(appended(end_offset, next_offset.plus(-1)))
     }
 
-    /// Appends batches fetched from the leader of `epoch`, as they are. A partial batch at the end is left out, and so
-    /// are batches of later epochs: their leader must be asked first.
+    /// Appends batches fetched from the leader of `epoch`, as they are. A partial batch at the end is left
+    /// out, and so are batches of later epochs: their leader must be asked first.
     ///
     /// # Errors
-    /// When a batch is damaged or does not follow the log, or cannot be written. Then nothing of it is in the log, nor of
-    /// those that come after it.
+    /// When a batch is damaged or does not follow the log, or cannot be written. Then nothing of it is in the
+    /// log, nor of those that come after it.
     pub fn append_follower(
         &mut self,
         batches: Bytes,
@@ -227,7 +227,8 @@ impl Log {
         let first_offset = whole.first().map_or(end_offset, |batch| batch.header.base_offset);
         let mut rest = whole.as_slice();
         while let Some(first) = rest.first() {
-            // Compaction may have left so few that a segment's indexes cannot count from the first to the last.
+            // Compaction may have left so few that a segment's indexes cannot count from the first to the
+            // last.
             let base_offset = first.header.base_offset;
             let near = rest.partition_point(|batch| is_countable(base_offset, batch.header.last_offset()));
             let (together, later) = rest.split_at(near.max(1));
@@ -294,13 +295,15 @@ impl Log {
         let (changes, ended) = staged.finish();
         let mut transactions = self.shared.read().transactions.clone();
         changes.open_transactions().for_each(|first_offset| transactions.begin(first_offset));
-        // One that begins and ends within these batches holds back the stable offset of those that end before it.
+        // One that begins and ends within these batches holds back the stable offset of those that end before
+        // it.
         ended.iter().for_each(|ended| transactions.begin(ended.first_offset));
         let aborted = ended.iter().filter_map(|ended: &Ended| transactions.end(ended)).collect();
         Ok(Staged { changes, transactions, aborted })
     }
 
-    /// Writes batches and their index entries, and returns the segment's new size; after an error none of it is left.
+    /// Writes batches and their index entries, and returns the segment's new size; after an error none of it
+    /// is left.
     fn write(&mut self, batches: &[Batch], aborted: &[AbortedTransaction]) -> Result<u64, FileError> {
         let segment = self.shared.read().active.clone();
         let position = segment.size_bytes();
@@ -345,7 +348,7 @@ impl Log {
     }
 }
 
-/// What a batch's control record says of a transaction.
+/// The transaction marker in a control batch.
 pub(super) fn marker(batch: &Batch) -> Result<Option<Marker>, AppendError> {
     if !batch.header.attributes.is_control() || !batch.header.attributes.is_transactional() {
         return Ok(None);

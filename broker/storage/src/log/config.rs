@@ -1,4 +1,4 @@
-//! What a topic can set for its logs.
+//! The topic configs that apply to logs.
 
 use std::str::FromStr;
 
@@ -21,7 +21,7 @@ pub struct LogConfig {
     pub delete: bool,
     /// `cleanup.policy` has `compact`: the last record of each key stays.
     pub compact: bool,
-    /// `retention.ms`; `None` for ever.
+    /// `retention.ms`; `None` forever.
     pub retention_ms: Option<i64>,
     /// `retention.bytes`; `None` for no limit.
     pub retention_bytes: Option<u64>,
@@ -55,7 +55,7 @@ pub struct LogConfig {
     pub flush_messages: i64,
     /// `flush.ms`: time between syncs.
     pub flush_ms: i64,
-    /// The broker's `producer.id.expiration.ms`: silent producers are forgotten.
+    /// The broker's `producer.id.expiration.ms`.
     pub producer_id_expiration_ms: i64,
 }
 
@@ -99,9 +99,9 @@ impl Default for LogConfig {
 pub struct ConfigError {
     /// The property.
     pub name: String,
-    /// What was given.
+    /// The rejected value.
     pub value: String,
-    /// What can be given.
+    /// The allowed values.
     pub allowed: &'static str,
 }
 
@@ -194,7 +194,7 @@ impl LogConfig {
         Ok(true)
     }
 
-    /// How hard `compression` is to try; `None` for those that know one level only.
+    /// The level for `compression`; `None` for a codec with one level.
     pub(super) const fn compression_level(&self, compression: Compression) -> Option<i32> {
         match compression {
             Compression::Gzip => Some(self.compression_gzip_level),
@@ -203,7 +203,8 @@ impl LogConfig {
         }
     }
 
-    /// The age at which a segment is rolled. What must be compacted in time must not stay in the one that is written.
+    /// The age at which a segment is rolled. What must be compacted in time must not stay in the one that is
+    /// written.
     pub(super) const fn segment_ms_max(&self) -> i64 {
         if self.compact && self.max_compaction_lag_ms < self.segment_ms {
             self.max_compaction_lag_ms

@@ -20,19 +20,19 @@ pub(super) struct EpochStart {
 pub(super) struct Epochs(Vec<EpochStart>);
 
 impl Epochs {
-    /// Notes that `epoch` has records from `start_offset` on. True when that is news.
+    /// Records that `epoch` starts at `start_offset`. Returns whether that changed anything.
     pub(super) fn begin(&mut self, epoch: LeaderEpoch, start_offset: Offset) -> bool {
         if epoch < LeaderEpoch(0) || self.0.last().is_some_and(|last| last.epoch == epoch) {
             return false;
         }
-        // What an earlier leader wrote from there on is gone.
+        // An earlier leader's records from there on were truncated.
         self.0.retain(|entry| entry.epoch < epoch && entry.start_offset < start_offset);
         self.0.push(EpochStart { epoch, start_offset });
         true
     }
 
-    /// Holds the epochs against a batch that is found at `offset` and ends before `next_offset`: what the checkpoint says
-    /// else is from before a truncation.
+    /// Holds the epochs against a batch that is found at `offset` and ends before `next_offset`: what the
+    /// checkpoint says else is from before a truncation.
     pub(super) fn confirm(&mut self, epoch: LeaderEpoch, offset: Offset, next_offset: Offset) {
         let inside = offset.plus(1)..next_offset;
         if self.0.iter().any(|entry| inside.contains(&entry.start_offset)) {
@@ -44,7 +44,8 @@ impl Epochs {
         }
     }
 
-    /// The offset from `start_offset` to `end_offset` at which two logs begin to differ; `end_offset` when they do not.
+    /// The offset from `start_offset` to `end_offset` at which two logs begin to differ; `end_offset` when
+    /// they do not.
     pub(super) fn common_end(&self, other: &Self, start_offset: Offset, end_offset: Offset) -> Offset {
         let begins = self.0.iter().chain(&other.0).map(|entry| entry.start_offset).chain([start_offset]);
         let within = begins.filter(|offset| (start_offset..end_offset).contains(offset));
@@ -65,7 +66,8 @@ impl Epochs {
         self.0.iter().rfind(|entry| entry.start_offset <= offset).map(|entry| entry.epoch)
     }
 
-    /// The largest epoch up to `epoch` and the offset after its last record; `None` when that cannot be known.
+    /// The largest epoch up to `epoch` and the offset after its last record; `None` when that cannot be
+    /// known.
     pub(super) fn end_of(&self, epoch: LeaderEpoch, end_offset: Offset) -> Option<(LeaderEpoch, Offset)> {
         if self.latest() == Some(epoch) {
             return Some((epoch, end_offset));
@@ -159,7 +161,7 @@ mod tests {
 
     #[test]
     fn batches_correct_a_checkpoint_from_before_a_truncation() {
-        // Cut at 90, then fetched again: epoch 1 goes on to 120, and 3 follows.
+        // Cut at 90, then fetched again: epoch 1 continues to 120, and 3 follows.
         let mut found = epochs(&[(1, 0), (2, 100)]);
         for (epoch, offset, next_offset) in [(1, 50, 90), (1, 90, 110), (1, 110, 120), (3, 120, 130)] {
             found.confirm(LeaderEpoch(epoch), Offset(offset), Offset(next_offset));

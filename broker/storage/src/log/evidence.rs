@@ -1,5 +1,5 @@
-//! Evidence of the offsets that a log once held. It tells lost records from a torn tail. The checkpoints have no
-//! checksum, so none of them alone makes records count as lost or as deleted.
+//! Evidence of the offsets that a log once held. It tells lost records from a torn tail. The checkpoints have
+//! no checksum, so none of them alone makes records count as lost or as deleted.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -50,8 +50,8 @@ impl EndEvidence {
     }
 }
 
-/// The offset after the batch at the start of a final `hole`, if that batch was written completely: it is then
-/// damaged, not torn.
+/// The offset after the batch at the start of a final `hole`, if that batch was written completely: it is
+/// then damaged, not torn.
 pub(super) fn complete_batch_end(file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
     let mut window = Window::new(file, hole.bytes.end);
     let stored = window.get(hole.bytes.start, HEADER_BYTES)?;
@@ -103,7 +103,8 @@ pub(super) fn lost_start(
 ) -> Option<Offset> {
     let start = last_stop.offsets.start;
     let is_recorded = last_stop.offsets.recovery_point >= first && epochs.starts().next() == Some(start);
-    // Kafka and release 0.1.0 delete segments before they update those files, and may have crashed in between.
+    // Kafka and release 0.1.0 delete segments before they update those files, and may have crashed in
+    // between.
     let is_deleted = |name: &String| {
         name.strip_suffix(DELETED).and_then(Kind::parse).is_some_and(|(base, _)| base < first)
     };
@@ -113,7 +114,8 @@ pub(super) fn lost_start(
 }
 
 impl Log {
-    /// Notes a truncation below the checkpointed recovery point, so that recovery does not take it for a loss.
+    /// Notes a truncation below the checkpointed recovery point, so that recovery does not take it for a
+    /// loss.
     pub(super) fn note_truncation(&mut self, offset: Offset) -> Result<(), FileError> {
         if offset >= self.checkpointed {
             return Ok(());

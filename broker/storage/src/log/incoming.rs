@@ -1,4 +1,4 @@
-//! What a leader is to append.
+//! The batches that a leader is to append.
 
 use bytes::Bytes;
 

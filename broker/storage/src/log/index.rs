@@ -18,7 +18,7 @@ pub(super) trait Entry: Copy + PartialEq + std::fmt::Debug {
     /// Which file holds it.
     const KIND: Kind;
     const SIZE_BYTES: usize;
-    /// What the index is sorted by.
+    /// The sort key.
     fn key(self) -> i64;
     fn write(self, buffer: &mut Vec<u8>);
     /// Reads an entry of `SIZE_BYTES`.
@@ -78,7 +78,7 @@ impl Entry for TimeEntry {
     }
 }
 
-/// What one read brings in: searches near the end, as consumers at the tail make them, take one.
+/// The size of one read. A search near the end, as for a tailing consumer, needs only one.
 const WINDOW_BYTES: usize = 8192;
 
 /// Not counted yet: the file's size tells.
@@ -87,7 +87,8 @@ const UNKNOWN: u32 = u32::MAX;
 /// Entries that wait for each other: a write of 8 bytes takes half as long as one of 16 KiB.
 const PENDING_MAX: usize = 128;
 
-/// An index file. The last entries of the one that is written are in memory only, until there are enough for a write.
+/// An index file. The last entries of the one that is written are in memory only, until there are enough for
+/// a write.
 #[derive(Debug)]
 pub(super) struct Index<E> {
     file: SegmentFile,
@@ -113,8 +114,8 @@ impl<E: Entry> Index<E> {
         &self.file
     }
 
-    /// The last entries, with the number of those before them. Only the log's writer changes them, and never while it waits
-    /// for the disk.
+    /// The last entries, with the number of those before them. Only the log's writer changes them, and never
+    /// while it waits for the disk.
     fn pending(&self) -> Result<(u32, RwLockReadGuard<'_, Vec<E>>), FileError> {
         self.count()?;
         let pending = self.pending.read().unwrap_or_else(PoisonError::into_inner);
@@ -182,8 +183,8 @@ impl<E: Entry> Index<E> {
         Ok(())
     }
 
-    /// Puts `entries` in place of all; only what differs is written. What a full disk has no room for is left out: the
-    /// way to a batch is longer then, but right.
+    /// Puts `entries` in place of all; only what differs is written. What a full disk has no room for is left
+    /// out: the way to a batch is longer then, but right.
     pub(super) fn rewrite(&self, entries: &[E]) -> Result<(), FileError> {
         let written = self.pending()?.0;
         let present = self.read(0, written)?;
@@ -306,7 +307,7 @@ impl<E: Entry> Index<E> {
     }
 }
 
-/// As [`slice::partition_point`], over `count` entries as they lie in the file: few of them are read.
+/// As [`slice::partition_point`], over `count` entries as they are in the file: few of them are read.
 fn partition_point<E: Entry>(content: &[u8], count: u32, before: impl Fn(E) -> bool) -> u32 {
     let (mut low, mut high) = (0, count);
     while low < high {
@@ -321,7 +322,7 @@ fn partition_point<E: Entry>(content: &[u8], count: u32, before: impl Fn(E) -> b
     low
 }
 
-/// The entries as they lie in the file.
+/// The entries as they are in the file.
 pub(super) fn encode<E: Entry>(entries: &[E]) -> Vec<u8> {
     let mut content = Vec::with_capacity(entries.len() * E::SIZE_BYTES);
     entries.iter().for_each(|entry| entry.write(&mut content));

@@ -12,7 +12,8 @@ use super::names::Kind;
 #[derive(Debug)]
 pub(super) struct IndexCheck {
     base_offset: Offset,
-    // Kafka pairs the position of an append's first batch with the offset of its last, so each is matched alone.
+    // Kafka pairs the position of an append's first batch with the offset of its last, so each is matched
+    // alone.
     positions: VecDeque<u32>,
     offsets: VecDeque<u32>,
     times: VecDeque<TimeEntry>,

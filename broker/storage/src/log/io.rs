@@ -49,7 +49,7 @@ pub(crate) fn unless_full(result: Result<(), FileError>) -> Result<(), FileError
 
 /// The operation after whose failure nobody knows what is on disk.
 pub(crate) const SYNC: &str = "sync";
-/// What a new file or a directory entry takes, about.
+/// The approximate size of a new file or directory entry.
 const NEW_FILE_BYTES: u64 = 4096;
 /// The most pieces that one call takes (`IOV_MAX`).
 const PIECES_MAX: usize = 1024;
@@ -117,7 +117,7 @@ impl DiskFile {
         stat.map(|stat| stat.st_mtime * 1000).map_err(|errno| self.error("stat", errno))
     }
 
-    /// What lies at `position`: `max_bytes` of it, less only at the file's end.
+    /// Reads `max_bytes` at `position`; fewer only at the end of the file.
     pub(crate) fn read_at(&self, position: u64, max_bytes: usize) -> Result<Vec<u8>, FileError> {
         let mut content = Vec::with_capacity(max_bytes);
         while content.len() < max_bytes {
@@ -173,7 +173,8 @@ impl DiskFile {
         cut.map_err(|errno| self.error("truncate", errno))
     }
 
-    /// Keeps space for the file to grow to `size_bytes`, which needs none then. Where that cannot be, it grows as it may.
+    /// Keeps space for the file to grow to `size_bytes`, which needs none then. Where that cannot be, it
+    /// grows as it may.
     pub(crate) fn reserve(&self, size_bytes: u64) -> Result<(), FileError> {
         let reserved = fault::check("reserve")
             .and_then(|()| rustix::fs::fallocate(&self.descriptor, FallocateFlags::KEEP_SIZE, 0, size_bytes));
@@ -203,7 +204,7 @@ pub(crate) fn size_bytes(path: &Path) -> Result<u64, FileError> {
     stat.map(|stat| stat.st_size as u64).map_err(|errno| error("stat", path, errno))
 }
 
-/// Makes a folder; one that is there is fine.
+/// Makes a directory; one that is there is fine.
 pub(crate) fn create_folder(path: &Path) -> Result<(), FileError> {
     let made = fault::check("create").and_then(|()| rustix::fs::mkdir(path, Mode::from_raw_mode(0o755)));
     match made {
@@ -212,7 +213,7 @@ pub(crate) fn create_folder(path: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Renames a file in its folder.
+/// Renames a file in its directory.
 pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), FileError> {
     let renamed = fault::check("rename").and_then(|()| rustix::fs::rename(from, to));
     renamed.map_err(|errno| error("rename", from, errno))
@@ -271,13 +272,13 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
         .and_then(|()| rename(&beside, path))
         .and_then(|()| path.parent().map_or(Ok(()), sync_folder));
     if written.is_err() {
-        // The rest of it would only take space; opening removes what stays even so.
+        // The rest of it would only take space; opening removes what stays anyway.
         let _ = remove(&beside);
     }
     written
 }
 
-/// The names in a folder.
+/// The names in a directory.
 pub(crate) fn list(folder: &Path) -> Result<Vec<String>, FileError> {
     fault::check("list").map_err(|errno| error("list", folder, errno))?;
     let mut names = Vec::new();

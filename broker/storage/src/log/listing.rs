@@ -74,7 +74,8 @@ impl Listing {
         Ok(orphans)
     }
 
-    /// The offsets that a missing segment at `base_offset` held, if another one follows and none holds them now.
+    /// The offsets that a missing segment at `base_offset` held, if another one follows and none holds them
+    /// now.
     pub(super) fn lost_range(
         &self,
         folder: &Arc<Path>,

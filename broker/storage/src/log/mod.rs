@@ -1,8 +1,9 @@
-//! One partition's log: a folder of segments in Apache Kafka's format.
+//! One partition's log: a directory of segments in Apache Kafka's format.
 //!
-//! [`Log`] is its one writer; [`LogReader`]s read beside it and see whole batches only. Neither knows of threads or of
-//! the state of the disk: every I/O error goes up as a [`FileError`]. After an append that failed, the files are cut
-//! back to the last whole batch; if even that fails, the log takes no more writes until it is opened again.
+//! [`Log`] is its one writer; [`LogReader`]s read beside it and see whole batches only. Neither knows of
+//! threads or of the state of the disk: every I/O error goes up as a [`FileError`]. After an append that
+//! failed, the files are truncated to the last whole batch; if even that fails, the log takes no more writes
+//! until it is opened again.
 
 mod aborted;
 mod append;
@@ -84,12 +85,12 @@ pub struct Log {
     folder: Arc<Path>,
     topic_id: Option<TopicId>,
     config: LogConfig,
-    /// What readers see.
+    /// The state shared with readers.
     shared: Arc<Shared>,
     tail: Tail,
     producers: Producers,
-    /// The highest recovery point that a checkpoint may name, also after the log was cut below it: what lies before is not
-    /// checked after a crash.
+    /// The highest recovery point that a checkpoint may name, also after the log was cut below it: what lies
+    /// before is not checked after a crash.
     checkpointed: Offset,
     /// The time of the first append that is not synced yet.
     unsynced_ms: i64,
@@ -99,7 +100,8 @@ pub struct Log {
     epochs_changed: bool,
     /// Files of deleted segments, and when they were deleted.
     deleted: Vec<(PathBuf, i64)>,
-    /// The folder was made in this life and not synced yet: a crash may take it, and there is nothing in it that must stay.
+    /// The directory was created by this process and is not synced yet. It holds nothing that must survive a
+    /// crash.
     is_new: bool,
     /// The content of `plimsoll.damage`.
     saved_damage: DamageList,
@@ -110,7 +112,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// The folder that holds the log.
+    /// The directory that holds the log.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
@@ -122,7 +124,7 @@ impl Log {
         self.topic_id
     }
 
-    /// The settings in force.
+    /// The settings in effect.
     #[must_use]
     pub const fn config(&self) -> &LogConfig {
         &self.config
@@ -158,7 +160,8 @@ impl Log {
         self.epochs_changed |= view.epochs.begin(epoch, end_offset);
     }
 
-    /// Whether the files are in order. Otherwise the log must be [reopened](Self::reopen) before it is written again.
+    /// Whether the files are in order. Otherwise the log must be [reopened](Self::reopen) before it is
+    /// written again.
     #[must_use]
     pub const fn is_writable(&self) -> bool {
         self.poisoned.is_none()
@@ -237,7 +240,7 @@ impl Log {
         let Some((active, older)) = segments.split_last() else { return Ok(()) };
         older.iter().try_for_each(|segment| segment.sync())?;
         segments.iter().skip(1).try_for_each(|segment| self.sync_snapshot(segment.base_offset))?;
-        // Recovery writes the indexes of the segment anew that the recovery point lies in.
+        // Recovery writes the indexes of the segment again that the recovery point is in.
         active.log.get()?.sync()?;
         if active.base_offset >= recovery_point { io::sync_folder(&self.folder) } else { Ok(()) }
     }
@@ -250,10 +253,11 @@ impl Log {
         }
     }
 
-    /// Flushes and writes what lets the next [`open`](Self::open) be quick. Only if this succeeds was the stop clean.
+    /// Flushes and writes what lets the next [`open`](Self::open) be quick. Only if this succeeds was the
+    /// stop clean.
     ///
     /// # Errors
-    /// When something cannot be written; the log is whole even so, and is recovered when it is opened.
+    /// When something cannot be written; the log is whole anyway, and is recovered when it is opened.
     pub fn close(mut self) -> Result<Offset, FileError> {
         let end_offset = self.flush()?;
         if self.is_new {

@@ -41,7 +41,8 @@ pub(crate) fn with_unique_suffix(name: &str, suffix: &str) -> String {
     topic.chars().take(NAME_BYTES_MAX.saturating_sub(end.len())).collect::<String>() + &end
 }
 
-/// Whether an interrupted deletion, replacement or compaction left this file. An operator's files never match.
+/// Whether an interrupted deletion, replacement or compaction left this file. An operator's files never
+/// match.
 pub(super) fn is_temporary(name: &str) -> bool {
     let is_of_segment =
         name.get(..20).is_some_and(|digits| digits.bytes().all(|digit| digit.is_ascii_digit()));
@@ -61,7 +62,8 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// A segment's files. The log comes first when they go: what is left then belongs to nothing, and opening drops it.
+    /// A segment's files. The log comes first when they go: what is left then belongs to nothing, and opening
+    /// drops it.
     pub(super) const SEGMENT: [Self; 4] =
         [Self::Log, Self::OffsetIndex, Self::TimeIndex, Self::TransactionIndex];
 

@@ -1,4 +1,5 @@
-//! Opening a log: quick after a clean stop; after any other, what was not synced is checked, and a torn end cut off.
+//! Opening a log: quick after a clean stop; after any other, what was not synced is checked, and a torn end
+//! cut off.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,12 +22,12 @@ use super::view::{Offsets, Shared, View};
 use super::{Log, LogConfig, epoch_rebuild, indexer, partition_metadata};
 use crate::FileError;
 
-/// What the directory's checkpoints say of a log.
+/// A log's state at the last shutdown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LastStop {
     /// Whether the broker closed all logs before it ended (`.kafka_cleanshutdown`).
     pub clean: bool,
-    /// What they say of its offsets; none when a checkpoint was lost, which only costs time.
+    /// The checkpointed offsets; zero if a checkpoint was lost, which only slows recovery.
     pub offsets: Offsets,
 }
 
@@ -43,7 +44,7 @@ pub enum OpenError {
         path: PathBuf,
         /// Where in it.
         position: u64,
-        /// What is wrong.
+        /// The problem.
         reason: String,
     },
 }
@@ -64,7 +65,8 @@ pub(super) enum Purpose {
 }
 
 impl Log {
-    /// Makes a log in a new folder, or opens the one that is there. A log of another topic is renamed `-stray`.
+    /// Makes a log in a new directory, or opens the one that is there. A log of another topic is renamed
+    /// `-stray`.
     ///
     /// # Errors
     /// When a file cannot be made; what was made stays and is used next time.
@@ -96,8 +98,8 @@ impl Log {
         Ok(Self { is_new: known.is_none(), ..opened })
     }
 
-    /// Opens the log in `folder`. After an unclean stop every batch from the recovery point on is checked, and the
-    /// log ends at the first hole there. Holes before the recovery point are [damage](super::Damage).
+    /// Opens the log in `folder`. After an unclean stop every batch from the recovery point on is checked,
+    /// and the log ends at the first hole there. Holes before the recovery point are [damage](super::Damage).
     ///
     /// # Errors
     /// When the disk fails, or a file is damaged in a way that no repair is safe for.
@@ -110,7 +112,8 @@ impl Log {
         Self::open_for(Purpose::Copy, folder, config, last_stop, now_ms)
     }
 
-    /// As [`open`](Self::open), but keeps intact batches behind any hole, and cross-checks the log start offset.
+    /// As [`open`](Self::open), but keeps intact batches behind any hole, and cross-checks the log start
+    /// offset.
     pub(crate) fn open_replica(
         folder: &Path,
         config: LogConfig,
@@ -184,10 +187,11 @@ impl Log {
         Ok(log)
     }
 
-    /// Opens the log again in place, as after a crash; its readers go on.
+    /// Opens the log again in place, as after a crash; its readers continue.
     ///
     /// # Errors
-    /// As [`open`](Self::open), and when someone has deleted files, which are still open here; the log is as it was.
+    /// As [`open`](Self::open), and when someone has deleted files, which are still open here; the log is as
+    /// it was.
     pub fn reopen(&mut self, now_ms: i64) -> Result<(), OpenError> {
         if let Some(path) = self.missing()?.records.first() {
             return Err(FileError::of("open", path)(std::io::ErrorKind::NotFound.into()).into());
@@ -280,7 +284,8 @@ impl Opening<'_> {
         let Offsets { start, high_watermark, recovery_point, first_dirty } = self.last_stop.offsets;
         let end = found.end_offset.max(self.damage.end_offset());
         epoch_rebuild::verify(&mut self.epochs, &segments, start..found.end_offset)?;
-        // A log that retention has emptied keeps the epoch of its last record: a leader tells by it whether it has diverged.
+        // A log that retention has emptied keeps the epoch of its last record: a leader tells by it whether
+        // it has diverged.
         self.epochs.truncate(end.max(start.plus(1)));
         self.epochs.advance_start(start);
         let active = segments.pop().ok_or_else(|| OpenError::damaged(self.folder, 0, "it has no segment"))?;

@@ -1,4 +1,4 @@
-//! `partition.metadata`: which topic a partition's folder belongs to.
+//! `partition.metadata`: which topic a partition's directory belongs to.
 
 use std::path::Path;
 
@@ -39,13 +39,13 @@ pub(crate) fn save(folder: &Path, topic_id: TopicId) -> Result<(), FileError> {
     io::replace(&folder.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
 }
 
-/// Says whose a new folder is. That survives a crash after [`sync`]: thousands of partitions may be made at once, and each
-/// sync takes as long as the disk does.
+/// Says whose a new directory is. That survives a crash after [`sync`]: thousands of partitions may be made
+/// at once, and each sync takes as long as the disk does.
 pub(super) fn begin(folder: &Path, topic_id: TopicId) -> Result<(), FileError> {
     io::write_new(&folder.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
 }
 
-/// Makes a new folder survive a crash, with the name of its topic.
+/// Makes a new directory survive a crash, with the name of its topic.
 pub(super) fn sync(folder: &Path) -> Result<(), FileError> {
     DiskFile::open(folder.join(names::PARTITION_METADATA))?.sync()?;
     io::sync_folder(folder)?;

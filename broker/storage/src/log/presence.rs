@@ -1,5 +1,5 @@
-//! Whether a log's files still go by their names. Someone may delete or replace them while the broker runs: writes would
-//! then go to files that nobody can open again.
+//! Whether a log's files still go by their names. Someone may delete or replace them while the broker runs:
+//! writes would then go to files that nobody can open again.
 
 use std::collections::HashMap;
 use std::os::fd::AsFd;
@@ -47,7 +47,7 @@ pub(crate) struct Missing {
     pub(crate) others: Vec<PathBuf>,
 }
 
-/// The names in a log's folder, with the inode of each.
+/// The names in a log's directory, with the inode of each.
 type Names = HashMap<String, u64>;
 
 fn names(folder: &Path) -> Result<Names, FileError> {
@@ -63,7 +63,8 @@ fn names(folder: &Path) -> Result<Names, FileError> {
 }
 
 impl SegmentFile {
-    /// Whether its name stands for the file that is open here; for one that is not open, whether there is any.
+    /// Whether its name stands for the file that is open here; for one that is not open, whether there is
+    /// any.
     fn is_in_place(&self, names: &Names) -> Result<bool, FileError> {
         let path = self.path();
         let Some(inode) = path.file_name().and_then(|name| names.get(&*name.to_string_lossy())) else {
@@ -75,7 +76,7 @@ impl SegmentFile {
         Ok(open.inode == *inode || Identity::named(&path)? == Some(open))
     }
 
-    /// Whether the file that is open here has any name in the folder.
+    /// Whether the file that is open here has any name in the directory.
     fn has_name(&self, names: &Names) -> Result<bool, FileError> {
         let Some(open) = self.opened() else { return Ok(false) };
         let open = Identity::of(open, &self.path())?;
@@ -91,7 +92,7 @@ impl Segment {
 }
 
 impl Log {
-    /// Compares the names in the log's folder with what it has open.
+    /// Compares the names in the log's directory with what it has open.
     pub(crate) fn missing(&self) -> Result<Missing, FileError> {
         let names = names(&self.folder)?;
         let mut missing = Missing::default();
@@ -100,7 +101,7 @@ impl Log {
         let has_epochs = view.epochs.latest().is_some() && !self.epochs_changed;
         drop(view);
         for segment in segments {
-            // An error half-way through a change of names is mended by opening the log again.
+            // An error half-way through a change of names is repaired by opening the log again.
             let is_renamed = !self.is_writable() && segment.log.has_name(&names)?;
             if !is_renamed && (!segment.log.is_in_place(&names)? || segment.is_shorter_on_disk()?) {
                 missing.records.push(segment.log.path());
@@ -124,7 +125,7 @@ impl Log {
         Ok(missing)
     }
 
-    /// Writes everything anew that follows from the records or from memory, where it is missing.
+    /// Writes everything again that follows from the records or from memory, where it is missing.
     ///
     /// # Errors
     /// When a file cannot be written.
@@ -155,7 +156,7 @@ impl Log {
         let has_aborted =
             Identity::named(&Kind::TransactionIndex.path(&self.folder, old.base_offset))?.is_some();
         let segment = Segment::open(&self.folder, old.base_offset, has_aborted)?;
-        // Whoever deletes the indexes may delete the records next.
+        // If the indexes were deleted, the segments may be next.
         segment.log.share(&old.log)?;
         // The file may be longer: room that was taken beforehand.
         segment.publish(old.size_bytes());
@@ -168,8 +169,8 @@ impl Log {
         Ok(())
     }
 
-    /// Opens the files of records that are not open yet, up to `files_max` in all: as long as they are open, a deleted one
-    /// can be restored. Says how many are.
+    /// Opens the files of records that are not open yet, up to `files_max` in all: as long as they are open,
+    /// a deleted one can be restored. Says how many are.
     pub(crate) fn hold_records(&self, files_max: usize) -> Result<usize, FileError> {
         let segments: Vec<_> = self.shared.read().segments().cloned().collect();
         let mut held = 0;

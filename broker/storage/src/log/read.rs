@@ -29,7 +29,7 @@ pub enum ReadError {
     /// The log has no such offset (any more, or yet).
     #[error("offset {offset} is not within {start_offset} and {end_offset}")]
     OutOfRange {
-        /// What was asked for.
+        /// The requested offset.
         offset: Offset,
         /// The log's start.
         start_offset: Offset,
@@ -77,7 +77,7 @@ pub enum SendError {
     /// The reader is gone.
     #[error("cannot send: {0}")]
     Socket(std::io::Error),
-    /// What was to be sent is not there any more.
+    /// The records were truncated before they were sent.
     #[error("the log was truncated meanwhile")]
     Truncated,
 }
@@ -121,8 +121,8 @@ impl LogReader {
         high_watermark
     }
 
-    /// The first offset of a transaction that is undecided, or the high watermark: readers of committed records stop
-    /// there.
+    /// The first offset of a transaction that is undecided, or the high watermark: readers of committed
+    /// records stop there.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
         let view = self.0.read();
@@ -180,14 +180,14 @@ impl LogReader {
         self.0.write().begin_truncation();
     }
 
-    /// What the directory's checkpoints keep.
+    /// The offsets to checkpoint.
     #[must_use]
     pub fn offsets(&self) -> Offsets {
         self.0.read().offsets()
     }
 
-    /// The offset up to which both logs have the same records, as far as both have any: the leaders of their epochs wrote
-    /// them.
+    /// The offset up to which both logs have the same records, as far as both have any: the leaders of their
+    /// epochs wrote them.
     #[must_use]
     pub fn common_end(&self, other: &Self) -> Offset {
         let known = |reader: &Self| {
@@ -198,15 +198,16 @@ impl LogReader {
         epochs.common_end(&other_epochs, start.max(other_start), end.min(other_end))
     }
 
-    /// The largest epoch up to `epoch` that has records, and the offset after its last one. `None` when the log does
-    /// not know.
+    /// The largest epoch up to `epoch` that has records, and the offset after its last one. `None` when the
+    /// log does not know.
     #[must_use]
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         let view = self.0.read();
         view.epochs.end_of(epoch, view.end_offset)
     }
 
-    /// Syncs the records that may not survive a crash yet, so that the writer's own [flush](super::Log::flush) is short.
+    /// Syncs the records that may not survive a crash yet, so that the writer's own
+    /// [flush](super::Log::flush) is short.
     ///
     /// # Errors
     /// When a sync fails. It must not be tried again.
@@ -222,9 +223,9 @@ impl LogReader {
         Ok(unsynced.iter().try_for_each(|segment| segment.log.get()?.sync())?)
     }
 
-    /// The batches from the one that holds `from` up to `upto`, which must be the offset after a batch. Of more than
-    /// `max_bytes` only the first batch, which may be larger alone: the caller knows whether it wants it even so.
-    /// The batches are verified, and end before any damage.
+    /// The batches from the one that holds `from` up to `upto`, which must be the offset after a batch. Of
+    /// more than `max_bytes` only the first batch, which may be larger alone: the caller knows whether it
+    /// wants it anyway. The batches are verified, and end before any damage.
     ///
     /// # Errors
     /// When `from` is not in the log, or it cannot be read.
@@ -301,7 +302,7 @@ impl LogReader {
         Ok(slice)
     }
 
-    /// What [`read`](Self::read) would find, if it is in memory; else nothing. It never waits for a disk.
+    /// The result of [`read`](Self::read) if it is in the tail cache, or else nothing. It never blocks.
     #[must_use]
     pub fn read_recent(
         &self,
@@ -337,7 +338,8 @@ impl LogReader {
         Ok(None)
     }
 
-    /// Whether records from `timestamp_ms` on may be missing at the end of a segment whose batches are all older.
+    /// Whether records from `timestamp_ms` on may be missing at the end of a segment whose batches are all
+    /// older.
     fn may_end_later(&self, view: &SegmentView, timestamp_ms: i64) -> Result<bool, FileError> {
         let Some(next) = self.0.views_from(view.bounds.offsets.end).next() else { return Ok(true) };
         Ok(next.segment.latest_time()?.is_none_or(|latest| latest.timestamp_ms >= timestamp_ms))
@@ -464,7 +466,7 @@ impl Slice {
                 Ok(0) => return Ok(Err(SendError::Truncated)),
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => break,
-                // What was sent must be told, or it is sent twice. The error comes again.
+                // Report the bytes already sent, or they would be sent twice. The next call gets the error.
                 Err(_) if at > self.position + sent as u64 => break,
                 Err(errno @ (Errno::IO | Errno::STALE)) => {
                     return Err(file.error("send from", errno));

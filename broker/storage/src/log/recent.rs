@@ -1,5 +1,5 @@
-//! The last records, kept in memory until all replicas in sync have them: followers get them at once, without the directory's
-//! threads and its disk.
+//! The last records, kept in memory until all replicas in sync have them: followers get them at once, without
+//! the directory's threads and its disk.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -8,17 +8,17 @@ use bytes::{Bytes, BytesMut};
 use wire::batch::{Batch, HEADER_BYTES};
 use wire::ids::Offset;
 
-/// What all logs together keep.
+/// The total size of all logs' tail caches.
 const KEPT_BYTES_MAX: usize = 64 << 20;
-/// What is larger is not copied: to read it from the disk costs as much.
+/// A larger batch is not copied, because reading it from the file costs the same.
 const COPY_BYTES_MAX: usize = 256 << 10;
-/// What is smaller always is: short requests share their memory with others (`wire::frame`).
+/// A smaller batch is always copied, because short requests share their buffer (`wire::frame`).
 const COPY_BYTES_MIN: usize = 16 << 10;
 
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// Appends that a follower may ask for next. There are some only while somebody does: the first who reads above the high watermark
-/// begins it, and what nobody has read ends it.
+/// Appends that a follower may ask for next. There are some only while somebody does: the first who reads
+/// above the high watermark begins it, and what nobody has read ends it.
 #[derive(Debug, Default)]
 pub(super) struct Recent {
     appends: VecDeque<Append>,
@@ -47,7 +47,8 @@ impl Append {
     pub(super) fn new(batches: &[Batch], held_bytes: usize) -> Option<Self> {
         let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
         let (first, last) = (batches.first()?, batches.last()?);
-        // One batch that is most of its request stays as it came. Others would keep too much else, and are copied.
+        // One batch that is most of its request stays as it came. Others would keep too much else, and are
+        // copied.
         let stays = batches.len() == 1 && size_bytes >= COPY_BYTES_MIN.max(held_bytes / 2);
         let held_bytes = if stays { held_bytes } else { size_bytes };
         if !stays && size_bytes > COPY_BYTES_MAX
@@ -113,8 +114,8 @@ impl Recent {
         self.appends.clear();
     }
 
-    /// The appends from `from` on that end by `upto` and have `max_bytes` together; none where the first of them is not here.
-    /// That may be larger with `at_least_one`.
+    /// The appends from `from` on that end by `upto` and have `max_bytes` together; none where the first of
+    /// them is not here. That may be larger with `at_least_one`.
     pub(super) fn read(
         &self,
         from: Offset,

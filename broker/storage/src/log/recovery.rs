@@ -158,7 +158,8 @@ impl Recovery<'_> {
             Diagnosis::Harmless => Ok(false),
             Diagnosis::Damaged(end) => {
                 hole.offsets.end = end;
-                // The snapshot that a roll left there shows that the next file is missing, not a part of this one.
+                // The snapshot that a roll left there shows that the next file is missing, not a part of this
+                // one.
                 let is_next_file = hole.bytes.is_empty() && self.snapshots.contains(&hole.offsets.start);
                 let damage = if is_next_file {
                     Damage::missing(self.folder, hole.offsets)
@@ -225,7 +226,8 @@ impl Recovery<'_> {
     }
 }
 
-/// Old messages at the start of a log were converted. One behind newer batches is intact, and must not be dropped.
+/// Old messages at the start of a log were converted. One behind newer batches is intact, and must not be
+/// dropped.
 fn refuse_legacy(file: &DiskFile, hole: &Hole) -> Result<(), OpenError> {
     let position = hole.bytes.start;
     if let Fault::Batch(BatchError::Magic(magic)) = hole.fault

@@ -1,5 +1,5 @@
-//! Replaces one hole of a log. The segment is rewritten beside the old one and renamed over it once it is synced,
-//! so no intact batch is ever at risk.
+//! Replaces one hole of a log. The segment is rewritten beside the old one and renamed over it once it is
+//! synced, so no intact batch is ever at risk.
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -181,7 +181,8 @@ impl Patch {
             || self.next_offset > self.hole.offsets.start && self.hole.bytes.end == self.old.bounds.size_bytes
     }
 
-    /// Adds the batches that another replica returned for [`wanted`](Self::wanted), as far as they belong here.
+    /// Adds the batches that another replica returned for [`wanted`](Self::wanted), as far as they belong
+    /// here.
     pub(crate) fn add(&mut self, batches: Bytes, committed: Offset) -> Result<(), FileError> {
         for batch in Batches::new(batches).map_while(Result::ok) {
             let (header, wanted) = (&batch.header, self.wanted());
@@ -216,7 +217,8 @@ impl Patch {
         if self.hole.bytes.is_empty() { 0 } else { self.old.bounds.size_bytes }
     }
 
-    /// Whether a batch is of this log's history: the same leader wrote its offset, or both replicas committed it.
+    /// Whether a batch is of this log's history: the same leader wrote its offset, or both replicas committed
+    /// it.
     fn is_ours(&self, header: &BatchHeader, committed: Offset) -> bool {
         let view = self.shared.read();
         let epoch_at = |offset| view.epochs.epoch_at(offset);
@@ -249,7 +251,8 @@ impl Patch {
         self.fill(dropped.end)
     }
 
-    /// Covers the offsets before `end` with empty batches, as compaction does, so that readers move past them.
+    /// Covers the offsets before `end` with empty batches, as compaction does, so that readers move past
+    /// them.
     fn fill(&mut self, end: Offset) -> Result<(), FileError> {
         while self.next_offset < end {
             let next_epoch = self.old.bounds.epochs.starts().find(|start| *start > self.next_offset);

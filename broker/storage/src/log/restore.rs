@@ -1,8 +1,9 @@
 //! Puts a log's files back under their names, from where they are still open.
 //!
-//! A file that has another name still is linked. One that has none cannot be: the system gives no name to a file that lost
-//! its last. It is cloned where the filesystem shares blocks, else moved piece by piece, each piece leaving its old place
-//! once it is on disk in the new one, so that a full disk has room for the largest log.
+//! A file that has another name still is linked. One that has none cannot be: the system gives no name to a
+//! file that lost its last. It is cloned where the filesystem shares blocks, else moved piece by piece, each
+//! piece leaving its old place once it is on disk in the new one, so that a full disk has room for the
+//! largest log.
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -23,10 +24,10 @@ use super::walk::{Bounds, Walk};
 use super::{Log, io, partition_metadata};
 use crate::FileError;
 
-/// What a piece of a file takes on the disk twice.
+/// The size of the chunk that exists twice on disk during a restore.
 const PIECE_BYTES: usize = 4 << 20;
 
-/// What became of a log whose files were deleted or replaced.
+/// The result of restoring a log's deleted or replaced files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
     /// The size of the files that have their names again.
@@ -37,7 +38,7 @@ pub struct Restored {
     pub put_aside: Vec<PathBuf>,
 }
 
-/// What became of one segment.
+/// The result for one segment.
 enum Fate {
     /// Its file was there.
     InPlace,
@@ -48,11 +49,11 @@ enum Fate {
 }
 
 impl Log {
-    /// Puts the log's files back, and opens it anew as after a crash: every record that was put back is checked, and
-    /// indexes, epochs and producers follow from them.
+    /// Puts the log's files back, and opens it again as after a crash: every record that was put back is
+    /// checked, and indexes, epochs and producers follow from them.
     ///
     /// # Errors
-    /// When a file cannot be written or linked. What is back stays, and another attempt goes on from there.
+    /// When a file cannot be written or linked. What is back stays, and another attempt continues from there.
     pub(crate) fn restore(&mut self, now_ms: i64) -> Result<Restored, OpenError> {
         let mut restored = Restored::default();
         io::create_folder(&self.folder)?;
@@ -109,7 +110,7 @@ impl Log {
         Ok(())
     }
 
-    /// Goes on with the file that has the segment's name now, so that the space of the old one is free.
+    /// Continues with the file that has the segment's name now, so that the space of the old one is free.
     fn let_go(&self, segment: &Arc<Segment>) -> Result<(), FileError> {
         let restored = Segment::open(&self.folder, segment.base_offset, false)?;
         restored.log.get()?;
@@ -127,8 +128,8 @@ impl Log {
         Ok(())
     }
 
-    /// Gives other names to the files of another log, if the folder has none of the files that are open here. Those with
-    /// the name of a segment are left to be compared with it.
+    /// Gives other names to the files of another log, if the directory has none of the files that are open
+    /// here. Those with the name of a segment are left to be compared with it.
     fn clear_strangers(&self, segments: &[Arc<Segment>], restored: &mut Restored) -> Result<(), FileError> {
         let open = segments.iter().filter_map(|segment| Some((segment.log.path(), segment.log.opened()?)));
         let mut any_open = false;
@@ -159,8 +160,8 @@ pub(super) fn read_offset(folder: &Path, name: &str) -> Result<Option<Offset>, F
     Ok(found.map(|text| Offset(String::from_utf8_lossy(&text).trim().parse().unwrap_or(0))))
 }
 
-/// Sees to it that the segment's file has its name. Another file that has the name keeps it only if its batches go
-/// further, which those of a segment that is no longer written cannot.
+/// Sees to it that the segment's file has its name. Another file that has the name keeps it only if its
+/// batches go further, which those of a segment that is no longer written cannot.
 fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result<Fate, FileError> {
     let path = segment.log.path();
     let named = Identity::named(&path)?;
@@ -191,7 +192,7 @@ fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result
     Ok(Fate::Back)
 }
 
-/// How far a file's batches are whole, and which they are.
+/// The extent of a file's valid batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Content {
     epoch: LeaderEpoch,

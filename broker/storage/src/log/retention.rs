@@ -7,7 +7,7 @@ use super::segment::Segment;
 use super::{Log, io};
 use crate::FileError;
 
-/// What retention took from a log.
+/// The data that retention deleted from a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reclaimed {
     /// Whole segments.
@@ -17,8 +17,8 @@ pub struct Reclaimed {
 }
 
 impl Log {
-    /// Moves the log's start up to `offset`, at most to the high watermark; returns where it is now. Records before it
-    /// cannot be read any more, and whole segments go with the next [`reclaim`](Self::reclaim).
+    /// Moves the log's start up to `offset`, at most to the high watermark; returns where it is now. Records
+    /// before it cannot be read any more, and whole segments go with the next [`reclaim`](Self::reclaim).
     pub fn set_start_offset(&mut self, offset: Offset) -> Offset {
         let mut view = self.shared.write();
         let start_offset = offset.min(view.high_watermark).max(view.start_offset);
@@ -27,7 +27,8 @@ impl Log {
         start_offset
     }
 
-    /// As [`set_start_offset`](Self::set_start_offset), and writes the epochs, which confirm the start after a crash.
+    /// As [`set_start_offset`](Self::set_start_offset), and writes the epochs, which confirm the start after
+    /// a crash.
     pub(crate) fn save_start_offset(&mut self, offset: Offset) -> Result<Offset, FileError> {
         let start_offset = self.set_start_offset(offset);
         if let Err(error) = self.save_epochs() {
@@ -38,9 +39,10 @@ impl Log {
         Ok(start_offset)
     }
 
-    /// Moves the log's start past the segments that no setting keeps, committed or not. For a log in a full directory: it
-    /// neither leads nor follows, so its high watermark stands still, mostly within the last segment, which could never go.
-    /// Records that a later leader does not have are told by the last epoch, which stays.
+    /// Moves the log's start past the segments that no setting keeps, committed or not. For a log in a full
+    /// directory: it neither leads nor follows, so its high watermark stalls, mostly within the last segment,
+    /// which could never go. Records that a later leader does not have are told by the last epoch, which
+    /// stays.
     ///
     /// # Errors
     /// When a segment's time cannot be read.
@@ -53,10 +55,10 @@ impl Log {
         Ok(())
     }
 
-    /// Deletes the segments that no setting keeps, up to the high watermark, and forgets silent producers.
+    /// Deletes the segments that retention allows, up to the high watermark, and expires inactive producers.
     ///
-    /// When none is left, a new one must be made. `delete_first` turns the order round and takes no space at all, for a
-    /// disk that has none (`log.roll.delete.first`).
+    /// When none is left, a new one must be made. `delete_first` turns the order round and takes no space at
+    /// all, for a disk that has none (`log.roll.delete.first`).
     ///
     /// # Errors
     /// When a file cannot be renamed or made.
@@ -82,7 +84,8 @@ impl Log {
                 self.shared.write().epochs.advance_start(end_offset);
                 self.epochs_changed = true;
                 if let Err(error) = self.save_producers(end_offset).and_then(|()| self.save_epochs()) {
-                    // It is tried again at the next roll. Only a crash before it costs producers their sequences.
+                    // It is tried again at the next roll. Only a crash before it costs producers their
+                    // sequences.
                     tracing::warn!(%error, "cannot write the producer snapshot or the leader epoch checkpoint");
                 }
                 return Ok(reclaimed);

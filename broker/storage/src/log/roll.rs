@@ -11,7 +11,7 @@ use super::segment::Segment;
 use super::{Log, LogConfig};
 use crate::FileError;
 
-/// What the writer keeps in mind of the active segment.
+/// The writer's state of the active segment.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tail {
     /// The bytes since the last entry of the offset index.
@@ -24,7 +24,7 @@ pub(super) struct Tail {
     pub(super) first_timestamp_ms: Option<i64>,
     /// When the segment was made or opened.
     pub(super) created_ms: i64,
-    /// How much earlier than others it is rolled.
+    /// The roll jitter.
     pub(super) jitter_ms: i64,
 }
 
@@ -42,7 +42,8 @@ impl Tail {
         }
     }
 
-    /// Takes in a batch that lies at `position` of the segment at `base_offset`; returns the index entries that are due.
+    /// Takes in a batch that lies at `position` of the segment at `base_offset`; returns the index entries
+    /// that are due.
     pub(super) fn add(
         &mut self,
         base_offset: Offset,
@@ -112,14 +113,14 @@ impl Log {
     /// Ends the active segment and begins a new one at the log's end. An empty one stays.
     ///
     /// # Errors
-    /// When a file cannot be made; the log goes on in the old segment.
+    /// When a file cannot be made; the log continues in the old segment.
     pub fn roll(&mut self, now_ms: i64) -> Result<(), FileError> {
         self.check_writable()?;
         let end_offset = self.shared.read().end_offset;
         self.roll_at(end_offset, now_ms)
     }
 
-    /// As [`roll`](Self::roll), with a gap up to `base_offset`, where the log goes on.
+    /// As [`roll`](Self::roll), with a gap up to `base_offset`, where the log continues.
     pub(super) fn roll_at(&mut self, base_offset: Offset, now_ms: i64) -> Result<(), FileError> {
         let (active, end_offset) = {
             let view = self.shared.read();
@@ -134,7 +135,7 @@ impl Log {
         self.finish_indexes()?;
         self.save_producers(base_offset)?;
         if self.config.preallocate {
-            // What the last one did not take is free again.
+            // Release the space that the previous segment reserved but did not use.
             active.log.get()?.truncate(active.size_bytes())?;
         }
         let segment = Arc::new(Segment::create(&self.folder, base_offset, &self.config)?);
@@ -146,8 +147,8 @@ impl Log {
         Ok(())
     }
 
-    /// Gives the time index the segment's latest time, which retention and searches by time go by, and writes what waits of
-    /// both indexes.
+    /// Gives the time index the segment's latest time, which retention and searches by time go by, and writes
+    /// what waits of both indexes.
     pub(super) fn finish_indexes(&mut self) -> Result<(), FileError> {
         let active = self.shared.read().active.clone();
         let mut tail = self.tail;

@@ -1,4 +1,5 @@
-//! Scrubs one segment: verifies all its batches, and rebuilds the files derived from them where they are wrong.
+//! Scrubs one segment: verifies all its batches, and rebuilds the files derived from them where they are
+//! wrong.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -29,8 +30,8 @@ impl Scrubbed {
 }
 
 impl LogReader {
-    /// Scrubs the segment that holds `offset`; `None` at the log's end. `pace` gets each batch's size, and may
-    /// sleep or end the scrub.
+    /// Scrubs the segment that holds `offset`; `None` at the log's end. `pace` gets each batch's size, and
+    /// may sleep or end the scrub.
     pub(crate) fn scrub(
         &self,
         offset: Offset,

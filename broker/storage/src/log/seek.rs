@@ -98,7 +98,8 @@ impl Segment {
         })
     }
 
-    /// Reads the latest timestamp from the batches. Retention goes by it, so the time index only says where to start.
+    /// Reads the latest timestamp from the batches. Retention goes by it, so the time index only says where
+    /// to start.
     pub(super) fn read_latest_time(&self) -> Result<Option<TimeEntry>, FileError> {
         let (indexed, bounds) = (self.times.last()?, self.bounds());
         let from = self.offset_of(indexed)?;
@@ -125,7 +126,7 @@ impl Segment {
     }
 }
 
-/// Whether the last entry of either index lies in `hole`. Entries of zeros are Kafka's preallocation.
+/// Whether the last entry of either index is in `hole`. Entries of zeros are Kafka's preallocation.
 pub(super) fn names_batch_in(
     hole: &Hole,
     base_offset: Offset,

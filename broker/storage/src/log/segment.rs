@@ -25,13 +25,13 @@ pub(super) struct Segment {
     pub(super) times: Index<TimeEntry>,
     pub(super) transactions: TransactionIndex,
     size_bytes: AtomicU64,
-    /// How often its end was cut. What a reader found before that may have given way to other records.
+    /// The number of truncations. A position found before one may now hold other records.
     cuts: AtomicU64,
-    /// Held by whoever reads what was found; a cut waits for them.
+    /// Held by readers of a slice. Truncation waits for them.
     reading: RwLock<()>,
     /// The outer `None` stands for "not read yet".
     latest: Mutex<Option<Option<TimeEntry>>>,
-    /// How much of its records lies in another file by now, and no longer in this one: see [`restore`](super::restore).
+    /// The bytes that [`restore`](super::restore) has already moved to the new file.
     moved_bytes: AtomicU64,
 }
 
@@ -58,7 +58,8 @@ impl Segment {
         })
     }
 
-    /// Makes an empty one, with the files that Kafka expects of every segment. After an error none of them is there.
+    /// Makes an empty one, with the files that Kafka expects of every segment. After an error none of them is
+    /// there.
     pub(super) fn create(
         folder: &Arc<Path>,
         base_offset: Offset,
@@ -158,7 +159,8 @@ impl Segment {
         Ok(None)
     }
 
-    /// The last index entry up to `offset` whose batch readers may see: a writer indexes a batch before it shows it.
+    /// The last index entry up to `offset` whose batch readers may see: a writer indexes a batch before it
+    /// shows it.
     pub(super) fn entry_up_to(&self, offset: Offset) -> Result<Option<OffsetEntry>, FileError> {
         let shown_bytes = self.size_bytes();
         let mut relative = offset.0.saturating_sub(self.base_offset.0);
@@ -217,7 +219,7 @@ impl Segment {
         [self.offsets.file(), self.times.file()].into_iter().chain(self.transactions.file())
     }
 
-    /// Opens every file, before any of them gets another name: readers go on with them.
+    /// Opens every file, before any of them gets another name: readers continue with them.
     pub(super) fn hold_open(&self) -> Result<(), FileError> {
         self.log.get()?;
         self.offsets.hold_open()?;

@@ -23,7 +23,8 @@ impl SegmentFile {
         Self { folder, offset, kind, file: OnceLock::new() }
     }
 
-    /// Makes it empty, also when it is there already. It is closed again: thousands of partitions may be made at once.
+    /// Makes it empty, also when it is there already. It is closed again: thousands of partitions may be made
+    /// at once.
     pub(super) fn create(folder: Arc<Path>, offset: Offset, kind: Kind) -> Result<Self, FileError> {
         let this = Self::new(folder, offset, kind);
         DiskFile::create(this.path())?;
@@ -51,8 +52,8 @@ impl SegmentFile {
         Ok(())
     }
 
-    /// The open file. Before the writer renames a file it opens it here: who comes late finds it open, and never
-    /// another one that has its name by then.
+    /// The open file. Before the writer renames a file it opens it here: who comes late finds it open, and
+    /// never another one that has its name by then.
     pub(super) fn get(&self) -> Result<&DiskFile, FileError> {
         if let Some(file) = self.file.get() {
             return Ok(file);

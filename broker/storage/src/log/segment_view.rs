@@ -27,7 +27,7 @@ pub(super) struct SegmentView {
 }
 
 impl View {
-    /// The segment that `offset` lies in.
+    /// The segment that `offset` is in.
     pub(super) fn view_at(&self, offset: Offset) -> SegmentView {
         let (segment, end) = self.segment_at(offset);
         let cuts = segment.cuts();
@@ -43,7 +43,7 @@ impl View {
 }
 
 impl Shared {
-    /// The segment that `offset` lies in and those after it, each as it is when the iteration reaches it.
+    /// The segment that `offset` is in and those after it, each as it is when the iteration reaches it.
     pub(super) fn views_from(&self, mut offset: Offset) -> impl Iterator<Item = SegmentView> {
         std::iter::from_fn(move || {
             let view = self.read();

@@ -16,7 +16,7 @@ use crate::FileError;
 /// A transaction that was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// Whose it was.
+    /// The producer id.
     pub producer_id: ProducerId,
     /// Its first record.
     pub first_offset: Offset,
@@ -69,7 +69,8 @@ impl TransactionIndex {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that the segment ends at `offset`, so that all later entries pass through [`append`](Self::append).
+    /// Notes that the segment ends at `offset`, so that all later entries pass through
+    /// [`append`](Self::append).
     pub(super) fn track_from(&self, offset: Offset) {
         let mut known = self.known();
         known.from = known.from.min(offset);
@@ -200,7 +201,7 @@ impl TransactionIndex {
     }
 }
 
-/// The transactions as they lie in the file.
+/// The transactions as they are in the file.
 pub(super) fn encode(transactions: &[AbortedTransaction]) -> Vec<u8> {
     let mut content = Vec::with_capacity(transactions.len() * ENTRY_BYTES);
     for transaction in transactions {

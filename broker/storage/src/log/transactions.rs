@@ -1,5 +1,5 @@
-//! The transactions that hold back the last stable offset: those still open, and those that ended above the high
-//! watermark.
+//! The transactions that hold back the last stable offset: those still open, and those that ended above the
+//! high watermark.
 
 use std::collections::BTreeMap;
 

@@ -15,8 +15,8 @@ use super::{Log, io, recovery};
 use crate::FileError;
 
 impl Log {
-    /// Cuts the log so that it ends at `offset`, or before it where `offset` lies inside of a batch; returns the end.
-    /// Takes no space.
+    /// Cuts the log so that it ends at `offset`, or before it where `offset` lies inside of a batch; returns
+    /// the end. Takes no space.
     ///
     /// # Errors
     /// When a file cannot be cut. The log then takes no more writes until it is opened again.
@@ -27,7 +27,8 @@ impl Log {
             (view.end_offset, view.segments().next().map(|segment| segment.base_offset))
         };
         if offset >= end_offset {
-            // A leader that was replaced before it wrote anything has begun an epoch that nobody else knows of.
+            // A leader that was replaced before it wrote anything has begun an epoch that nobody else knows
+            // of.
             self.epochs_changed |= self.shared.write().epochs.truncate(end_offset);
             return Ok(end_offset);
         }
@@ -42,7 +43,8 @@ impl Log {
         let (position, end_offset) = segment.intact_end_before(offset)?;
         self.note_truncation(end_offset)?;
         self.shared.write().begin_truncation();
-        // Readers stop at the new end before the files do. The newest segment goes first: what is left has no hole.
+        // Readers stop at the new end before the files do. The newest segment goes first: what is left has no
+        // hole.
         let dropped = self.shared.write().keep_up_to(offset);
         for segment in dropped.iter().rev() {
             self.discard(segment, now_ms)?;
@@ -72,7 +74,7 @@ impl Log {
         Ok(end_offset)
     }
 
-    /// Drops all records, and all that is known of them, and goes on at `offset`. Takes no space.
+    /// Drops all records, and all that is known of them, and continues at `offset`. Takes no space.
     ///
     /// # Errors
     /// When a file cannot be renamed or cut. The log then takes no more writes until it is opened again.
@@ -87,7 +89,8 @@ impl Log {
         Ok(())
     }
 
-    /// Drops all segments and goes on at `offset`, with the files of the active one used again: no space is taken.
+    /// Drops all segments and continues at `offset`, with the files of the active one used again: no space is
+    /// taken.
     pub(super) fn drop_segments(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
         self.try_drop_segments(offset, now_ms).inspect_err(|error| self.poison(error))
     }
@@ -115,7 +118,8 @@ impl Log {
         if offset < active.base_offset {
             io::truncate(&Kind::Log.path(&self.folder, active.base_offset))?;
         }
-        // The log comes first. After a crash its name says where it goes on, and recovery drops what is from before.
+        // The log comes first. After a crash its name says where it continues, and recovery drops what is
+        // from before.
         if offset != active.base_offset {
             io::rename(&Kind::Log.path(&self.folder, active.base_offset), &log)?;
         }

@@ -1,4 +1,4 @@
-//! What a leader checks of the batches that it is sent. They stay opaque unless the topic demands a look inside.
+//! A leader's validation of produced batches. Records are decoded only if the topic requires it.
 
 use bytes::Bytes;
 use wire::batch::{Batch, Batches, NO_SEQUENCE, NO_TIMESTAMP, RecordError, TimestampType, legacy};
@@ -9,7 +9,8 @@ use super::{AppendError, LogConfig, Origin};
 /// The most that a batch may inflate to where its records must be looked at.
 const INFLATED_BYTES_MAX: usize = 128 << 20;
 
-/// Checks `batches` by the rules of the protocol and the topic; returns them, compressed as the topic wants it.
+/// Checks `batches` by the rules of the protocol and the topic; returns them, compressed as the topic wants
+/// it.
 pub(super) fn check(
     batches: Bytes,
     config: &LogConfig,

@@ -1,4 +1,4 @@
-//! What the writer shows to readers.
+//! The state that the writer publishes to readers.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -12,7 +12,7 @@ use super::recent::Recent;
 use super::segment::Segment;
 use super::transactions::Transactions;
 
-/// What a directory's checkpoints keep of a log.
+/// A log's checkpointed offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Offsets {
     /// Everything before it survives a crash: `recovery-point-offset-checkpoint`.
@@ -128,7 +128,7 @@ impl View {
         self.older.iter().chain([&self.active])
     }
 
-    /// The segment that `offset` lies in, and those after it.
+    /// The segment that `offset` is in, and those after it.
     pub(super) fn segments_from(&self, offset: Offset) -> Vec<Arc<Segment>> {
         let before = self.older.partition_point(|segment| segment.base_offset <= offset);
         if self.active.base_offset <= offset {
@@ -137,7 +137,7 @@ impl View {
         self.segments().skip(before.saturating_sub(1)).cloned().collect()
     }
 
-    /// The segment that `offset` lies in, and the first offset that it cannot have.
+    /// The segment that `offset` is in, and the first offset that it cannot have.
     pub(super) fn segment_at(&self, offset: Offset) -> (Arc<Segment>, Offset) {
         let after = self.older.partition_point(|segment| segment.base_offset <= offset);
         let next = self.older.get(after).unwrap_or(&self.active);

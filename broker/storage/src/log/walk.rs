@@ -1,7 +1,8 @@
-//! Verifying iteration over a segment file. It continues behind damage, so that intact batches stay reachable.
+//! Verifying iteration over a segment file. It continues behind damage, so that intact batches stay
+//! reachable.
 //!
-//! The CRC does not cover a batch's base offset, length and leader epoch. A wrong length fails the CRC, and the
-//! other two are checked against the neighbouring batches.
+//! The CRC does not cover a batch's base offset, length and leader epoch. A wrong length fails the CRC, and
+//! the other two are checked against the neighbouring batches.
 
 use std::ops::Range;
 
@@ -94,7 +95,8 @@ impl<'a> Walk<'a> {
         Ok(BatchHeader::parse(&self.window.get(position, HEADER_BYTES)?))
     }
 
-    /// Skips to the batch that holds `offset` by headers alone. False unless all offsets up to it are consecutive.
+    /// Skips to the batch that holds `offset` by headers alone. False unless all offsets up to it are
+    /// consecutive.
     pub(super) fn skip_to(&mut self, offset: Offset) -> Result<bool, FileError> {
         while let Ok(header) = self.header_at(self.position)?
             && header.base_offset == self.next_offset
@@ -200,7 +202,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// A record's value may itself contain a batch. It is one of the log only if the damaged batch ends before it.
+    /// A record's value may itself contain a batch. It is one of the log only if the damaged batch ends
+    /// before it.
     fn is_payload_of(&mut self, damaged: Option<BatchHeader>, position: u64) -> Result<bool, FileError> {
         match damaged {
             Some(header) if position < self.position + header.size_bytes() as u64 => {

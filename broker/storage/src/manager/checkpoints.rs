@@ -12,7 +12,8 @@ pub(super) fn write(directory: &Arc<LogDirectory>, logs: &Logs) -> Result<(), Di
     directory.attempt(Access::Administer, || directory.write_checkpoints(|| offsets(directory, logs)))
 }
 
-/// The offsets of all logs, also of those that a full disk has no room to open: what is known of them must not be forgotten.
+/// The offsets of all logs, also of those that a full disk has no room to open: what is known of them must
+/// not be forgotten.
 pub(super) fn offsets(directory: &Arc<LogDirectory>, logs: &Logs) -> Checkpointed {
     // In this order a log that is opened meanwhile is not missed.
     let mut offsets: Checkpointed =

@@ -1,4 +1,5 @@
-//! Which log of a directory is compacted next. While the directory is full, none is: a compaction needs room for its result.
+//! Which log of a directory is compacted next. While the directory is full, none is: a compaction needs room
+//! for its result.
 
 use std::collections::HashSet;
 use std::panic::AssertUnwindSafe;
@@ -84,8 +85,8 @@ impl Compactor {
         Outcome::Compacted
     }
 
-    /// Writes the new segments beside the log; none when the directory takes no more, or the log was deleted or moved
-    /// meanwhile: its files are gone then, and no disk has failed.
+    /// Writes the new segments beside the log; none when the directory takes no more, or the log was deleted
+    /// or moved meanwhile: its files are gone then, and no disk has failed.
     fn write(&self, place: &Partition, compaction: Compaction) -> Result<Option<Compacted>, CompactionError> {
         let (mut compaction, stop) = (Some(compaction), &self.directory.is_impaired);
         let write = || -> Result<_, FileError> {

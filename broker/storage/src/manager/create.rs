@@ -48,7 +48,7 @@ pub enum CreateError {
 /// Ids that stand for no directory.
 const RESERVED: [DirectoryId; 3] = [DirectoryId::UNASSIGNED, DirectoryId::LOST, DirectoryId::MIGRATING];
 
-/// The partitions whose logs are being made or moved: a folder has one writer.
+/// The partitions whose logs are being made or moved: a directory has one writer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct InProgress(Arc<Mutex<HashSet<TopicPartition>>>);
 
@@ -104,7 +104,8 @@ impl LogManager {
         }
         let (target, logs) = (Arc::clone(&directory), Arc::clone(&self.logs));
         let create = move || {
-            // They may have offsets of a deleted log with this name, which recovery would take for this one's.
+            // They may have offsets of a deleted log with this name, which recovery would take for this
+            // one's.
             target.renew_checkpoints(|| checkpoints::offsets(&target, &logs))?;
             Log::create(&folder, topic_id, Offset(0), config.clone(), now_ms()).map_err(FileError::from)
         };
@@ -131,7 +132,7 @@ impl LogManager {
                     .directories
                     .iter()
                     .filter(|directory| directory.state() == State::Online && !directory.is_stalled());
-                // Whoever has chosen a broker whose directories are all cordoned has a reason.
+                // An explicit assignment to a broker whose directories are all cordoned is honoured.
                 let emptiest =
                     online.min_by_key(|directory| (directory.is_cordoned(), directory.population()));
                 emptiest.cloned().ok_or(CreateError::NoneOnline)

@@ -15,8 +15,8 @@ use crate::log::io;
 use crate::{DirectoryUnavailable, FileError};
 
 impl LogManager {
-    /// Deletes a replica's log: its folder is renamed now and removed after `file.delete.delay.ms`; in a saturated directory
-    /// it is removed before this returns. Says whether there was one.
+    /// Deletes a replica's log: its directory is renamed now and removed after `file.delete.delay.ms`; in a
+    /// saturated directory it is removed before this returns. Says whether there was one.
     ///
     /// # Errors
     /// When its directory is offline. After a restart the log is gone, or is there and can be deleted.
@@ -67,8 +67,8 @@ impl LogManager {
     }
 }
 
-/// Removes a deleted log's folder, if it is there. Its files are emptied first: whoever still has one open would keep its
-/// space from the disk.
+/// Removes a deleted log's directory, if it exists. Its files are truncated first, because an open descriptor
+/// would keep their space allocated.
 pub(super) fn remove_folder(path: &Path) -> Result<(), FileError> {
     let is_gone = |error: &FileError| error.source.kind() == ErrorKind::NotFound;
     match io::list(path) {

@@ -1,4 +1,4 @@
-//! The names of the folders in a log directory.
+//! The names of the directories in a log directory.
 
 use std::path::Path;
 
@@ -7,14 +7,14 @@ use wire::ids::{TopicName, TopicPartition};
 use crate::FileError;
 use crate::log::{io, is_log_file, with_unique_suffix};
 
-/// What a folder in a log directory is.
+/// The kind of a subdirectory of a log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Folder {
     /// A partition's log: `topic-0`.
     Log(TopicPartition),
     /// A copy that will take a log's place: `topic-0.ID-future`.
     Future(TopicPartition),
-    /// What waits for its removal: `topic-0.ID-delete`.
+    /// A deleted log that awaits removal: `topic-0.ID-delete`.
     Deleted,
     /// A log that the metadata does not account for: `topic-0.ID-stray`.
     Stray(TopicPartition),

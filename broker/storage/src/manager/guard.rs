@@ -1,5 +1,5 @@
-//! Notices when someone deletes or replaces files under the running broker. Writes to such a log end at once: what would be
-//! acknowledged from then on would be in files that nobody can open again.
+//! Notices when someone deletes or replaces files under the running broker. Writes to such a log end at once:
+//! what would be acknowledged from then on would be in files that nobody can open again.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -17,13 +17,13 @@ use crate::directory::{Access, LogDirectory, State, checkpoint};
 use crate::log::Log;
 use crate::partition::Condition;
 
-/// How often it is asked what has been touched.
+/// The interval at which inotify is polled.
 const TICK: Duration = Duration::from_millis(200);
-/// How often all names are compared with the open files, touched or not.
+/// The interval at which all paths are compared with the open files.
 const ROUND: Duration = Duration::from_secs(2);
 /// A comparison that takes long takes place less often: at most this part of the time.
 const SHARE: u32 = 50;
-/// How many logs a message names.
+/// The number of logs listed in a message.
 const NAMED: usize = 5;
 
 /// Watches over the files of one directory, on a thread of its own.
@@ -35,13 +35,13 @@ pub(super) struct Guard {
     pub(super) directories: usize,
 }
 
-/// What the guard remembers from one look to the next.
+/// The watcher's state between checks.
 struct Memory {
     watches: Watches,
-    /// What could not be written anew, and is not tried again.
+    /// Files that could not be rebuilt and are not retried.
     given_up: HashMap<TopicPartition, Vec<PathBuf>>,
     has_checkpoints: bool,
-    /// How many more files with records may be kept open.
+    /// The remaining budget of open segment files.
     files_left: usize,
 }
 
@@ -61,7 +61,7 @@ impl Guard {
             if !touched.all && touched.logs.is_empty() {
                 continue;
             }
-            // Whoever puts files back leaves all in order.
+            // A restore in progress leaves the files consistent.
             let restoring = self.directory.restoring.try_lock();
             if self.directory.state() == State::Offline || matches!(restoring, Err(TryLockError::WouldBlock))
             {
@@ -76,7 +76,7 @@ impl Guard {
 
     fn look(&self, touched: &Touched, memory: &mut Memory) {
         match self.directory.displacement() {
-            // The disk fails: whoever uses it next draws the consequence.
+            // The disk is failing. The next operation on it changes the directory's state.
             Err(error) => return tracing::debug!(%error, "cannot check the files of a log directory"),
             Ok(Some(reason)) => return self.directory.note_path(Some(&reason)),
             Ok(None) => self.directory.note_path(None),
@@ -130,7 +130,7 @@ impl Guard {
         memory.has_checkpoints = has_checkpoints;
     }
 
-    /// Compares one log with its files. Returns one that is missing, if that is news.
+    /// Compares one log with its files. Returns a newly missing one.
     fn look_at(&self, log: &PartitionLog, memory: &mut Memory) -> Option<PathBuf> {
         let place = log.place();
         let mut writer = place.log();

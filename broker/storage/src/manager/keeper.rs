@@ -1,5 +1,5 @@
-//! What has to be done in a log directory from time to time, on a thread of its own: a look at the free space, the way
-//! back from a full disk, retention, removal, checkpoints.
+//! A log directory's periodic maintenance, on its own thread: free space checks, recovery from saturation,
+//! retention, file removal and checkpoints.
 
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
@@ -18,19 +18,19 @@ use crate::directory::{Access, LogDirectory, Patience, State};
 use crate::log::Log;
 use crate::{PartitionLog, StorageConfig};
 
-/// How often the free space is looked at, and a full directory is relieved.
+/// The interval at which free space is checked, and reclaimed in a saturated directory.
 const LOOK: Duration = Duration::from_millis(500);
 
 /// When retention runs for the first time.
 const RETENTION_FIRST: Duration = Duration::from_secs(30);
 
-/// How often files are looked for whose `file.delete.delay.ms` is over.
+/// The interval between checks of `file.delete.delay.ms`.
 const SWEEP_MS: u64 = 10_000;
 
-/// How often logs are looked for whose `flush.ms` is over.
+/// The interval between checks of `flush.ms`.
 const FLUSH_MS: u64 = 1_000;
 
-/// The handle of a directory's keeper.
+/// The handle of a directory's maintenance worker.
 #[derive(Debug)]
 pub(super) struct Keeper {
     letters: Arc<Letters>,
@@ -38,7 +38,7 @@ pub(super) struct Keeper {
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// The folder of a deleted log, and when it may be removed.
+/// The directory of a deleted log, and when it may be removed.
 type Deleted = (PathBuf, Instant);
 
 #[derive(Debug, Default)]
@@ -91,7 +91,7 @@ impl Keeper {
         Ok(Self { letters, directory, threads: Mutex::new(threads) })
     }
 
-    /// Hands over the folder of a deleted log, to be removed after `delay`.
+    /// Hands over the directory of a deleted log, to be removed after `delay`.
     pub(super) fn remove(&self, folder: PathBuf, delay: Duration) {
         self.letters.lock().deleted.push((folder, Instant::now() + delay));
         self.letters.arrived.notify_all();
@@ -130,13 +130,13 @@ impl Letters {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits that long, letters or not. False when the threads are to stop.
+    /// Sleeps for `pause`, ignoring new work. Returns false on shutdown.
     pub(super) fn rest(&self, pause: Duration) -> bool {
         let waited = self.arrived.wait_timeout_while(self.lock(), pause, |waiting| !waiting.stop);
         !waited.unwrap_or_else(PoisonError::into_inner).0.stop
     }
 
-    /// Waits for a letter, or until it is time for a look. False when the keeper is to stop.
+    /// Waits for new work or the next check. Returns false on shutdown.
     fn wait(&self, deleted: &mut Vec<Deleted>) -> bool {
         let quiet = |waiting: &mut Waiting| !waiting.stop && waiting.deleted.is_empty();
         let waited = self.arrived.wait_timeout_while(self.lock(), LOOK, quiet);
@@ -182,7 +182,7 @@ struct Work {
     letters: Arc<Letters>,
 }
 
-/// What the keeper keeps in mind from one round to the next.
+/// The worker's state between rounds.
 struct Rounds {
     patience: Patience,
     deleted: Vec<Deleted>,
@@ -205,7 +205,7 @@ impl Work {
             seen: State::Online,
         };
         while self.letters.wait(&mut rounds.deleted) {
-            // Nothing else relieves a full directory: a fault in one round must not end all later ones.
+            // Nothing else reclaims space in a full directory, so a panic must not end the thread.
             if std::panic::catch_unwind(AssertUnwindSafe(|| self.round(&mut rounds))).is_err() {
                 tracing::error!(path = %self.directory.path.display(), "log directory maintenance panicked");
             }
@@ -233,7 +233,7 @@ impl Work {
         }
         // DeleteRecords goes by the high watermarks, also after a restart of the full broker.
         if checkpoint || has_just_filled || self.directory.has_old_checkpoints() {
-            // What cannot be written now leaves the old ones, and is tried again.
+            // A failed write keeps the old checkpoints and is retried.
             let _ = checkpoints::write(&self.directory, &self.logs);
         }
         self.directory.try_return(&mut rounds.patience, space, || recover::recover(self.current()));
@@ -290,7 +290,7 @@ impl Work {
         }
     }
 
-    /// Removes the folders of deleted logs whose time has come; in a full directory, all of them.
+    /// Removes the directories of deleted logs whose time has come; in a full directory, all of them.
     fn remove(&self, deleted: &mut Vec<Deleted>, state: State) {
         let now = Instant::now();
         deleted.retain(|(folder, due)| {

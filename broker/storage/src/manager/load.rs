@@ -15,7 +15,7 @@ use crate::directory::{Access, LogDirectory, checkpoint, clean_stop};
 use crate::log::{LastStop, Log};
 use crate::{FileError, LogConfig, PartitionLog};
 
-/// What a directory held.
+/// The logs found in a directory.
 #[derive(Debug, Default)]
 pub(super) struct Loaded {
     pub(super) logs: Vec<PartitionLog>,
@@ -23,7 +23,7 @@ pub(super) struct Loaded {
     pub(super) futures: Vec<Unopened>,
     /// Logs that a full disk has no room to recover, yet.
     pub(super) unopened: Vec<Unopened>,
-    /// Folders of deleted logs.
+    /// Directories of deleted logs.
     pub(super) deleted: Vec<PathBuf>,
     /// The checkpointed offsets of partitions that have no directory.
     pub(super) vanished: checkpoint::Checkpointed,
@@ -113,7 +113,8 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
             let log = (0..TRIES).find_map(|_| unopened.open(defaults));
             let mut guard = loaded.lock().unwrap_or_else(PoisonError::into_inner);
             let (loaded, told) = &mut *guard;
-            // Either the checkpoint is wrong or records are lost: the controller must not trust the clean stop.
+            // Either the checkpoint is wrong or records are lost: the controller must not trust the clean
+            // stop.
             if log.as_ref().is_some_and(|log| log.end_offset() < unopened.last_stop.offsets.recovery_point) {
                 tracing::warn!(partition = %unopened.partition, "the log ends before its checkpointed recovery point");
                 loaded.broker_epoch = None;

@@ -50,7 +50,7 @@ impl Logs {
             // It may have been deleted meanwhile.
             if let Some(index) = waiting.iter().position(|log| log.folder == unopened.folder) {
                 waiting.swap_remove(index);
-                // What another directory has as well is sorted out at the next start.
+                // A duplicate in another directory is resolved at the next start.
                 drop(self.current.add(vec![log]));
             }
         }
@@ -73,8 +73,8 @@ impl Table {
         self.read().get(partition).cloned()
     }
 
-    /// Takes in what was found in a directory at start-up. Returns the logs that another directory has as well: a move
-    /// between them was interrupted at its last moment, and the longer log is the new one.
+    /// Takes in what was found in a directory at start-up. Returns the logs that another directory has as
+    /// well: a move between them was interrupted at its last moment, and the longer log is the new one.
     pub(super) fn add(&self, logs: Vec<PartitionLog>) -> Vec<PartitionLog> {
         let mut table = self.write();
         let mut doubles = Vec::new();
@@ -91,7 +91,7 @@ impl Table {
         doubles
     }
 
-    /// The logs that lie in `directory`.
+    /// The logs that are in `directory`.
     pub(super) fn within(&self, directory: &Arc<LogDirectory>) -> Vec<PartitionLog> {
         self.read().values().filter(|log| log.is_in(directory)).cloned().collect()
     }

@@ -109,14 +109,14 @@ impl LogManager {
         }
     }
 
-    /// Changes each time a directory's state does, or a log has moved to another: the controller must hear of it at once.
+    /// Changes whenever a directory's state does or a log moves, so that the controller is notified at once.
     #[must_use]
     pub fn watch_directories(&self) -> watch::Receiver<Vec<DirectoryStatus>> {
         self.statuses.subscribe()
     }
 
-    /// The broker's epoch when it last stopped, if that was clean in every directory: a broker that names it when it
-    /// registers keeps its place in the ISR (KIP-966).
+    /// The broker's epoch when it last stopped, if that was clean in every directory: a broker that names it
+    /// when it registers keeps its place in the ISR (KIP-966).
     #[must_use]
     pub fn last_epoch(&self) -> Option<BrokerEpoch> {
         self.last_epoch

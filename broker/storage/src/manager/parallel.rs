@@ -4,7 +4,7 @@ use std::io;
 
 use tokio::sync::oneshot;
 
-/// Starts `work` on a thread of its own. The answer never comes if it panics.
+/// Starts `work` on a thread of its own. The response never comes if it panics.
 pub(super) fn start<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
@@ -12,7 +12,7 @@ pub(super) fn start<T: Send + 'static>(
     let (answer, answered) = oneshot::channel();
     let thread = std::thread::Builder::new().name(name.to_owned());
     thread.spawn(move || {
-        // Whoever asked may have stopped waiting.
+        // The caller may have stopped waiting.
         let _ = answer.send(work());
     })?;
     Ok(answered)

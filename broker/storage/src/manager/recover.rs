@@ -3,8 +3,8 @@
 use crate::clock::now_ms;
 use crate::{FileError, PartitionLog};
 
-/// Opens those logs again whose files could not be put in order when a write failed, and syncs all others: what was
-/// acknowledged is on disk before new records come.
+/// Opens those logs again whose files could not be put in order when a write failed, and syncs all others:
+/// what was acknowledged is on disk before new records come.
 pub(super) fn recover(logs: Vec<PartitionLog>) -> Result<(), FileError> {
     for log in logs {
         let place = log.place();

@@ -1,4 +1,4 @@
-//! Moving a replica's log to another directory of the same broker, while it is in use. This also relieves a full directory.
+//! Moves a log to another directory of the same broker while it is in use, also out of a saturated one.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -58,7 +58,7 @@ enum Halt {
     NameTaken,
     #[error("the log has no record at its end; it can move once it is written again")]
     NoLastRecord,
-    /// The next start goes on with the copy.
+    /// The next start continues with the copy.
     #[error("the broker stops")]
     Stopped,
 }
@@ -69,7 +69,7 @@ impl From<DirectoryUnavailable> for Halt {
     }
 }
 
-/// What is copied at a time.
+/// The size of one copy step.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The moves that are under way.
@@ -110,8 +110,9 @@ impl Moves {
 
 impl LogManager {
     /// Begins to move a log to the directory `to`. It is copied there on a thread of its own, listed by
-    /// [`futures`](Self::futures) until it takes the old one's place; [`PartitionLog`]s go on through the change. A move that
-    /// fails leaves the log where it was; one that a stop interrupts goes on at the next start.
+    /// [`futures`](Self::futures) until it takes the old one's place; [`PartitionLog`]s continue through the
+    /// change. A move that fails leaves the log where it was; one that a stop interrupts continues at the
+    /// next start.
     ///
     /// # Errors
     /// When there is nothing to move, or no place for it.
@@ -122,7 +123,7 @@ impl LogManager {
         self.begin(partition, target, folder, None)
     }
 
-    /// Goes on with the move that has left `copy`.
+    /// Continues with the move that has left `copy`.
     pub(super) fn resume(&self, copy: &Unopened) -> Result<(), RelocateError> {
         let target = Arc::clone(&copy.directory);
         self.begin(&copy.partition, target, copy.folder.clone(), Some(copy.last_stop))
@@ -172,7 +173,7 @@ struct Relocation {
     target: Arc<LogDirectory>,
     /// Of the new log, until it is complete.
     folder: PathBuf,
-    /// What is known of a copy that is there from before.
+    /// The checkpointed state of a future log from before the restart.
     begun: Option<LastStop>,
     /// Whether the copy has been given the log's name.
     is_renamed: Cell<bool>,
@@ -195,12 +196,12 @@ impl Relocation {
         match moved {
             Ok(()) => {
                 tracing::info!(%partition, %to, "the log has moved");
-                // Whoever watches the directories tells the controller.
+                // The replica manager reports the new directory to the controller.
                 self.statuses.send_modify(|_| {});
             }
             Err(error) => {
                 tracing::warn!(%partition, %to, %error, "the move failed; the log stays in its directory");
-                // What cannot be removed now is told from the log itself at the next start.
+                // A copy that cannot be removed now is handled at the next start.
                 let _ = self.target.attempt(Access::Administer, || {
                     // Until the copy has the log's name, a directory of that name is not this move's.
                     let copy = if self.is_renamed.get() { &self.final_folder() } else { &self.folder };
@@ -288,8 +289,8 @@ impl Relocation {
         }
     }
 
-    /// Gives the complete copy the log's name, and opens it there. For a moment both directories have the log; after a crash
-    /// the longer one serves.
+    /// Gives the complete copy the log's name, and opens it there. For a moment both directories have the
+    /// log; after a crash the longer one serves.
     fn complete(&self, source: &Partition, copy: &Partition) -> Result<Arc<Partition>, Halt> {
         let config = source.log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
         let recovery_point = copy.flush()?;
@@ -312,7 +313,7 @@ impl Relocation {
         Ok(Partition::new(Arc::clone(&self.target), log))
     }
 
-    /// Gives up the old log. Its folder is removed after the usual delay, in a full directory at once.
+    /// Gives up the old log. Its directory is removed after the usual delay, in a full directory at once.
     fn retire(&self, source: &Partition) -> Option<(PathBuf, Duration)> {
         let name = self.log.topic_partition();
         let delay_ms = source.close().map_or(0, |log| log.config().file_delete_delay_ms);
@@ -341,7 +342,7 @@ fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError>
         copy.with(copy.log().as_mut(), Access::Append, |log| work(log, to))
     };
     if common < start {
-        // Retention was faster, or the log was begun anew.
+        // Retention was faster, or the log was begun again.
         cut(|log, to| log.restart_at(to, now_ms()), start)?;
     } else if common < end {
         cut(|log, to| log.truncate_to(to, now_ms()).map(drop), common)?;
@@ -349,7 +350,7 @@ fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError>
     Ok(ours.end_offset())
 }
 
-/// Renames a log's folder for good.
+/// Renames a log's directory permanently.
 pub(super) fn rename_synced(from: &Path, to: &Path) -> Result<(), FileError> {
     io::rename(from, to)?;
     io::sync_folder(to.parent().unwrap_or(to))

@@ -12,7 +12,7 @@ use crate::log::{OpenError, Restored};
 use crate::partition::Condition;
 use crate::{PartitionLog, RestoreError};
 
-/// What became of a log directory and its logs.
+/// The result of restoring a log directory and its logs.
 #[derive(Debug)]
 pub struct RestoredDirectory {
     /// The directory.
@@ -24,8 +24,8 @@ pub struct RestoredDirectory {
 }
 
 impl LogManager {
-    /// Puts deleted files back under their names in every directory, all at the same time. Logs that have all their records
-    /// again take new ones at once; for others see [`PartitionLog::has_holes`].
+    /// Puts deleted files back under their names in every directory, all at the same time. Logs that have all
+    /// their records again take new ones at once; for others see [`PartitionLog::has_holes`].
     pub async fn restore(&self) -> Vec<RestoredDirectory> {
         let mut results = Vec::new();
         for directory in &self.directories {
@@ -69,7 +69,8 @@ fn restore(directory: &Arc<LogDirectory>, logs: Vec<PartitionLog>) -> RestoredDi
     result
 }
 
-/// Restores a log that has lost files. It is taken out of use meanwhile: this can take long, and nobody waits for it.
+/// Restores a log that has lost files. It is taken out of use meanwhile: this can take long, and nobody waits
+/// for it.
 fn restore_log(log: &PartitionLog) -> Option<Result<Restored, OpenError>> {
     let place = log.place();
     let mut writer = {

@@ -1,4 +1,5 @@
-//! The scrubber reads all logs of a directory at a limited rate, to find damage while healthy copies still exist.
+//! The scrubber reads all logs of a directory at a limited rate, to find damage while healthy copies still
+//! exist.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};

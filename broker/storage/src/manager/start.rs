@@ -98,7 +98,7 @@ impl LogManager {
         Ok((Self { statuses, directories, keepers, logs, in_progress, moves, last_epoch }, copies))
     }
 
-    /// Goes on with the move that has left `copy`. A copy that can be of no use is removed.
+    /// Continues with the move that has left `copy`. A copy that can be of no use is removed.
     fn resume_or_remove(&self, copy: &Unopened) {
         let (partition, path) = (&copy.partition, copy.folder.display());
         let log = self.get(partition);
@@ -109,7 +109,7 @@ impl LogManager {
             let _ = copy.directory.attempt(Access::Administer, || self.logs.strays.keep_unopened(copy));
             return;
         }
-        // What lies where the copy would go is removed first.
+        // The move cannot resume while another directory has the log's name.
         if !copy.directory.path.join(partition.to_string()).exists() {
             let Err(error) = self.resume(copy) else { return };
             tracing::warn!(%path, %error, "cannot resume a log's move to this directory; request it again");

@@ -16,8 +16,8 @@ use crate::log::Log;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl LogManager {
-    /// Ends all work and closes every log. A directory whose logs all closed is marked for a quick start; the marker keeps
-    /// the broker's `epoch`.
+    /// Ends all work and closes every log. A directory whose logs all closed is marked for a quick start; the
+    /// marker keeps the broker's `epoch`.
     pub async fn stop(&self, epoch: Option<BrokerEpoch>) {
         self.moves.stop(PATIENCE).await;
         let mut closing = Vec::new();
@@ -71,8 +71,8 @@ fn close_all(logs: &[PartitionLog]) -> bool {
     })
 }
 
-/// Closes a directory's logs, and marks it if nothing went wrong and there are no others: a log that was not opened since a
-/// crash is yet to be recovered.
+/// Closes a directory's logs, and marks it if nothing went wrong and there are no others: a log that was not
+/// opened since a crash is yet to be recovered.
 fn close(directory: &Arc<LogDirectory>, all: &Logs, epoch: Option<BrokerEpoch>) {
     for lane in [&directory.writes, &directory.reads] {
         lane.close();

@@ -1,5 +1,5 @@
-//! Tells at once in which folders files were deleted or renamed (inotify). Where the system has no more watches, or the
-//! filesystem tells nothing, the guard's regular comparison finds the same later.
+//! Tells at once in which directories files were deleted or renamed (inotify). Where the system has no more
+//! watches, or the filesystem tells nothing, the guard's regular comparison finds the same later.
 
 use std::collections::{HashMap, HashSet};
 use std::mem::MaybeUninit;
@@ -15,7 +15,7 @@ const EVENTS: WatchFlags = WatchFlags::DELETE
     .union(WatchFlags::MOVE_SELF)
     .union(WatchFlags::ONLYDIR);
 
-/// What has been touched since the last look.
+/// The paths changed since the last check.
 #[derive(Debug, Default)]
 pub(super) struct Touched {
     pub(super) logs: HashSet<TopicPartition>,
@@ -23,11 +23,11 @@ pub(super) struct Touched {
     pub(super) all: bool,
 }
 
-/// The watched folders of one log directory.
+/// The watched directories of one log directory.
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     inotify: Option<OwnedFd>,
-    /// The log in each watched folder; none for the directory itself.
+    /// The log in each watched directory; none for the directory itself.
     by_number: HashMap<i32, Option<TopicPartition>>,
     by_log: HashMap<Option<TopicPartition>, i32>,
 }
@@ -37,7 +37,7 @@ impl Watches {
         Self { inotify: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok(), ..Self::default() }
     }
 
-    /// Watches a log's folder, or the directory itself, unless that is done already.
+    /// Watches a log's directory, or the directory itself, unless that is done already.
     pub(super) fn add(&mut self, log: Option<&TopicPartition>, folder: &Path) {
         let Some(inotify) = &self.inotify else { return };
         let log = log.cloned();
@@ -50,7 +50,7 @@ impl Watches {
         }
     }
 
-    /// What has happened since the last call.
+    /// The changes since the last call.
     pub(super) fn touched(&mut self) -> Touched {
         let mut touched = Touched::default();
         let mut gone = Vec::new();
@@ -63,13 +63,13 @@ impl Watches {
                 Some(Some(log)) => drop(touched.logs.insert(log.clone())),
                 _ => touched.all = true,
             }
-            // A folder that has moved is another log's, or none's.
+            // A directory that has moved is another log's, or none's.
             if event.events().intersects(ReadFlags::IGNORED | ReadFlags::MOVE_SELF | ReadFlags::DELETE_SELF) {
                 gone.push(event.wd());
             }
         }
         for number in gone {
-            // It is gone by itself, if the folder is.
+            // It is gone by itself, if the directory is.
             let _ = inotify::remove_watch(inotify, number);
             if let Some(log) = self.by_number.remove(&number) {
                 self.by_log.remove(&log);

@@ -8,7 +8,7 @@ use super::{Partition, PartitionError, PartitionLog};
 use crate::DirectoryUnavailable;
 use crate::directory::{Access, State};
 
-/// What has become of a log's files while the broker ran.
+/// The condition of a log's files.
 ///
 /// | condition  | what happened                              | its replica                                                 |
 /// |------------|--------------------------------------------|-------------------------------------------------------------|
@@ -74,7 +74,8 @@ impl PartitionLog {
         }
     }
 
-    /// The directory as the controller is to know it: a log without its files is in none, so that it cannot lead.
+    /// The directory as the controller is to know it: a log without its files is in none, so that it cannot
+    /// lead.
     #[must_use]
     pub fn dependable_directory(&self) -> DirectoryId {
         let place = self.at();
@@ -90,8 +91,8 @@ impl PartitionLog {
         !self.damage().is_empty()
     }
 
-    /// Truncates the log at its first damage, intact records behind it included. The broker never does this: it
-    /// [repairs](Self::begin_repair) the damage.
+    /// Truncates the log at its first damage, intact records behind it included. The broker never does this:
+    /// it [repairs](Self::begin_repair) the damage.
     ///
     /// # Errors
     /// When the log cannot be truncated.

@@ -26,7 +26,7 @@ pub enum PartitionError {
 }
 
 impl PartitionError {
-    /// What the protocol tells a client.
+    /// The protocol error code.
     #[must_use]
     pub const fn response_error(&self) -> ResponseError {
         match self {

@@ -36,12 +36,13 @@ use crate::log::{
     TimedOffset,
 };
 
-/// A partition's log. Cheap to clone. What may touch the disk is async: it runs on the threads of the log's directory, in
-/// the order of the calls, and waits without blocking a thread of the runtime while that directory is busy.
+/// A partition's log. Cheap to clone. What may touch the disk is async: it runs on the threads of the log's
+/// directory, in the order of the calls, and waits without blocking a thread of the runtime while that
+/// directory is busy.
 #[derive(Clone, Debug)]
 pub struct PartitionLog(Arc<Handle>);
 
-/// What stays the same when the log moves to another directory.
+/// The state that survives a move to another directory.
 #[derive(Debug)]
 struct Handle {
     name: TopicPartition,
@@ -54,8 +55,8 @@ struct Handle {
 }
 
 impl PartitionLog {
-    /// Takes an open log into use. Until [`configure`](Self::configure) is called, nothing is deleted from one that is not
-    /// `configured`.
+    /// Takes an open log into use. Until [`configure`](Self::configure) is called, nothing is deleted from
+    /// one that is not `configured`.
     pub(crate) fn new(
         name: TopicPartition,
         directory: Arc<LogDirectory>,
@@ -79,7 +80,7 @@ impl PartitionLog {
         Arc::clone(&self.at())
     }
 
-    /// Whether it lies in `directory`.
+    /// Whether it is in `directory`.
     pub(crate) fn is_in(&self, directory: &Arc<LogDirectory>) -> bool {
         Arc::ptr_eq(&self.at().directory, directory)
     }
@@ -119,7 +120,7 @@ impl PartitionLog {
     /// Replaces a missing or damaged topic id, and rewrites `partition.metadata`.
     ///
     /// # Errors
-    /// When the file cannot be written. The log has the id until the broker stops even so.
+    /// When the file cannot be written. The log has the id until the broker stops anyway.
     pub async fn set_topic_id(&self, topic_id: TopicId) -> Result<(), PartitionError> {
         *self.0.topic_id.write() = topic_id;
         self.write(Access::Administer, move |log| log.set_topic_id(topic_id)).await
@@ -148,8 +149,8 @@ impl PartitionLog {
         self.queue(access, work, |_| {}).await?.await
     }
 
-    /// Queues work that changes the log. What is queued from then on is done after it; its result follows. `then` sees it
-    /// first, on the directory's thread, whether or not anybody waits.
+    /// Queues work that changes the log. What is queued from then on is done after it; its result follows.
+    /// `then` sees it first, on the directory's thread, whether or not anybody waits.
     async fn queue<T, E>(
         &self,
         access: Access,
@@ -218,7 +219,8 @@ impl PartitionLog {
         directory.unless_stalled(answered).await?.unwrap_or(Err(PartitionError::Closed))
     }
 
-    /// Appends batches as the leader: checks them as `origin` calls for, gives them offsets and stamps `epoch`.
+    /// Appends batches as the leader: checks them as `origin` calls for, gives them offsets and stamps
+    /// `epoch`.
     ///
     /// # Errors
     /// When a batch is refused, or the directory takes no appends. Then nothing of it is in the log.
@@ -231,9 +233,9 @@ impl PartitionLog {
         self.queue_leader(batches, epoch, origin, |_| {}).await?.await
     }
 
-    /// As [`append_leader`](Self::append_leader), but returns as soon as the batches have their place in the log's queue:
-    /// what is appended from then on comes behind them. `then` sees what became of them before anybody else, on the
-    /// directory's thread: it must not block.
+    /// As [`append_leader`](Self::append_leader), but returns as soon as the batches have their place in the
+    /// log's queue: what is appended from then on comes behind them. `then` sees what became of them before
+    /// anybody else, on the directory's thread: it must not block.
     ///
     /// # Errors
     /// When the directory takes no appends. The result that follows has the other errors.
@@ -273,8 +275,8 @@ impl PartitionLog {
         self.write(Access::Append, move |log| log.append_follower(batches.clone(), epoch, now_ms())).await
     }
 
-    /// Whole batches from the one that holds `from`, up to `upto` and at most `max_bytes`. A first batch that is larger
-    /// comes even so with `at_least_one`, so that a reader always gets on.
+    /// Whole batches from the one that holds `from`, up to `upto` and at most `max_bytes`. A first batch that
+    /// is larger comes anyway with `at_least_one`, so that a reader always gets on.
     ///
     /// # Errors
     /// When `from` is not in the log, or it cannot be read.
@@ -391,7 +393,7 @@ impl PartitionLog {
         Ok(end_offset)
     }
 
-    /// Drops all records and goes on at `offset`.
+    /// Drops all records and continues at `offset`.
     ///
     /// # Errors
     /// When its directory is offline.
@@ -401,8 +403,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Moves the log's start, at most to the high watermark; returns where it is now. What lies before it can no longer be
-    /// read, and goes with the next retention run; nor does a crash bring it back.
+    /// Moves the log's start, at most to the high watermark; returns where it is now. What lies before it can
+    /// no longer be read, and goes with the next retention run; nor does a crash bring it back.
     ///
     /// # Errors
     /// When its directory is offline.

@@ -1,4 +1,4 @@
-//! What is known of a log without a look at the disk.
+//! A log's offsets, read without I/O.
 
 use wire::ids::{LeaderEpoch, Offset};
 

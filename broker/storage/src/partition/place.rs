@@ -54,7 +54,7 @@ impl Partition {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// Lets go of the log; nothing is done with it any more.
+    /// Releases the log; nothing is done with it any more.
     pub(crate) fn close(&self) -> Option<Log> {
         self.is_closed.store(true, Ordering::Release);
         self.reader.retire();
@@ -62,8 +62,9 @@ impl Partition {
         self.log().take()
     }
 
-    /// Uses the log on the current thread, which is one of its directory's. A log whose files are not in order is opened again
-    /// first, as after a crash: an error could not be undone, or an internal one left it half-way.
+    /// Uses the log on the current thread, which is one of its directory's. A log whose files are not in
+    /// order is opened again first, as after a crash: an error could not be undone, or an internal one left
+    /// it half-way.
     pub(crate) fn with<T, E: Into<Trouble>>(
         &self,
         log: Option<&mut Log>,

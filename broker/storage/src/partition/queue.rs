@@ -1,4 +1,4 @@
-//! What waits to be done with one log, in order.
+//! The ordered queue of one log's operations.
 
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
@@ -10,8 +10,8 @@ use crate::log::Log;
 /// One operation. It gets no log when that was deleted or moved before its turn.
 pub(super) type Task = Box<dyn FnOnce(&Partition, Option<&mut Log>) + Send>;
 
-/// A log's operations wait here rather than with its directory's threads, so that they keep their order, no thread waits
-/// for another's log, and those that wait together are done together.
+/// A log's operations wait here rather than with its directory's threads, so that they keep their order, no
+/// thread waits for another's log, and those that wait together are done together.
 #[derive(Default)]
 pub(super) struct Queue(Mutex<State>);
 
@@ -58,7 +58,8 @@ impl Partition {
         let tasks = std::mem::take(&mut self.queue.lock().waiting);
         let mut log = self.log();
         for task in tasks {
-            // The log itself is looked after; this is about what follows for others. The rest of the queue must not wait for it.
+            // The log itself is looked after; this is about what follows for others. The rest of the queue
+            // must not wait for it.
             let work = AssertUnwindSafe(|| task(self, log.as_mut()));
             if std::panic::catch_unwind(work).is_err() {
                 tracing::error!(path = %self.directory.path.display(), "the callback of a log operation panicked");

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::PartitionError;
 
-/// What becomes of queued work. It is done also when this is dropped.
+/// The result of queued work. Dropping it does not cancel the work.
 #[derive(Debug)]
 pub struct Queued<T>(pub(super) oneshot::Receiver<Result<T, PartitionError>>);
 

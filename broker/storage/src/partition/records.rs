@@ -1,4 +1,4 @@
-//! What is read from a log.
+//! The results of reading a log.
 
 use bytes::Bytes;
 use wire::batch::Batches;

@@ -34,7 +34,8 @@ impl PartitionLog {
         self.at().reader.damage_count()
     }
 
-    /// Notes that no replica could supply `offsets`: clients get a final error from now on. True if that is new.
+    /// Notes that no replica could supply `offsets`: clients get a final error from now on. True if that is
+    /// new.
     pub fn mark_unrepairable(&self, offsets: &Range<Offset>) -> bool {
         self.at().reader.mark_unrepairable(offsets)
     }

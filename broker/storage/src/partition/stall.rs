@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::PartitionLog;
 use crate::DirectoryUnavailable;
 
-/// The time in one system call after which a fetch goes on without the directory.
+/// The time in one system call after which a fetch continues without the directory.
 const BLOCKED: Duration = Duration::from_secs(1);
 
 impl PartitionLog {

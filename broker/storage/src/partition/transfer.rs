@@ -1,4 +1,4 @@
-//! Records on their way from the page cache to a socket, with what lies in memory between them.
+//! Records on their way from the page cache to a socket, with what is in memory between them.
 
 use std::io::IoSlice;
 use std::os::fd::OwnedFd;
@@ -44,7 +44,7 @@ pub struct Transfer {
     reached: Reached,
 }
 
-/// How far a transfer is.
+/// The position of a transfer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Reached {
     /// Pieces that were sent whole.
@@ -53,7 +53,7 @@ struct Reached {
     sent_bytes: usize,
 }
 
-/// What `writev` takes at once (`IOV_MAX`).
+/// The maximum number of buffers for `writev` (`IOV_MAX`).
 const SLICES_MAX: usize = 1024;
 
 /// A response that is partly sent cannot skip a blocked directory. After this time it fails, so that the
@@ -73,8 +73,8 @@ impl Transfer {
         self.reached.pieces == self.pieces.len()
     }
 
-    /// Sends until the socket takes no more for now, or the next records lie in another directory: all that one directory
-    /// has goes in one turn of its threads, for each turn wakes two threads.
+    /// Sends until the socket takes no more for now, or the next records are in another directory: all that
+    /// one directory has goes in one turn of its threads, for each turn wakes two threads.
     ///
     /// # Errors
     /// When a file cannot be read; inside, when the socket is gone or a log has become shorter.
@@ -110,7 +110,8 @@ impl Transfer {
         Ok(sent.map(|reached| self.reached = reached))
     }
 
-    /// Sends on the current thread. `send_stored` sends a part of a log from so many bytes on, or leaves it to another one.
+    /// Sends on the current thread. `send_stored` sends a part of a log from so many bytes on, or leaves it
+    /// to another one.
     fn send(
         &mut self,
         socket: &OwnedFd,
@@ -125,7 +126,8 @@ impl Transfer {
             let sent = match piece {
                 Piece::Memory(bytes) => Some(write(socket, bytes, self.reached.sent_bytes)),
                 Piece::Stored(slice, log) => match send_stored(slice, log, self.reached.sent_bytes) {
-                    // What was sent must be told, or it is sent twice. The error comes again.
+                    // Report the bytes already sent, or they would be sent twice. The next call gets the
+                    // error.
                     Err(_) if self.reached != before => break,
                     sent => sent?,
                 },
@@ -209,7 +211,7 @@ mod tests {
         for partition in 0..6 {
             logs.push(stored(&manager, partition).await);
         }
-        // They lie in the two directories by turns; now some neighbours share one.
+        // They are in the two directories alternately; now some neighbours share one.
         logs.swap(1, 2);
         let (mut pieces, mut expected) = (Vec::new(), Vec::new());
         for (piece, bytes) in logs {

@@ -46,7 +46,8 @@ impl BatchBuilder {
         Self { header, records: BytesMut::new() }
     }
 
-    /// The same batch with other records, or none: all that `header` says beside them stays, the last offset too.
+    /// The same batch with other records, or none: all that `header` says beside them stays, the last offset
+    /// too.
     #[must_use]
     pub fn like(header: &BatchHeader) -> Self {
         let header = BatchHeader { record_count: 0, ..*header };
@@ -151,7 +152,8 @@ impl BatchBuilder {
     #[must_use]
     pub fn build(mut self) -> Bytes {
         let codec = self.header.attributes.compression().unwrap_or_default();
-        // A codec without memory to work in is no reason to lose records: they go as they are. No records take no codec.
+        // A codec without memory to work in is no reason to lose records: they go as they are. No records
+        // take no codec.
         let compressed = codec.compress(&self.records).ok().filter(|_| self.header.record_count > 0);
         if compressed.is_none() {
             self.header.attributes = self.header.attributes.with_compression(Compression::None);

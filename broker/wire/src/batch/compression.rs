@@ -4,7 +4,7 @@ use std::io::{self, Read as _, Write as _};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 
-/// How a batch's records are compressed.
+/// The compression codec of a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compression {
     /// Not at all.
@@ -29,7 +29,7 @@ pub enum CompressionError {
     /// The content would take more memory than allowed.
     #[error("the records decompress to more than {max_bytes} bytes")]
     TooLarge {
-        /// What is allowed.
+        /// The limit.
         max_bytes: usize,
     },
     /// The codec cannot read the content.

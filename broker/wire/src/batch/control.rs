@@ -4,7 +4,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
 use super::Record;
 
-/// What a control record says, by its key.
+/// The type in a control record's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ControlType {
     /// A transaction's records are to be ignored.

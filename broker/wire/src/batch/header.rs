@@ -17,7 +17,7 @@ const CRC_AT: usize = 17;
 const ATTRIBUTES_AT: usize = 21;
 const MAGIC: i8 = 2;
 
-/// Who set a batch's timestamps (`message.timestamp.type`).
+/// The source of a batch's timestamps (`message.timestamp.type`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TimestampType {
     /// The producer.
@@ -37,13 +37,13 @@ impl Attributes {
     const CONTROL: i16 = 1 << 5;
     const DELETE_HORIZON: i16 = 1 << 6;
 
-    /// How the records are compressed; `None` for a codec that does not exist.
+    /// The compression codec; `None` if it is unknown.
     #[must_use]
     pub const fn compression(self) -> Option<Compression> {
         Compression::from_id(self.0 & 0b111)
     }
 
-    /// Who set the timestamps.
+    /// The timestamp type.
     #[must_use]
     pub const fn timestamp_type(self) -> TimestampType {
         if self.0 & Self::LOG_APPEND_TIME == 0 {
@@ -121,7 +121,7 @@ pub struct BatchHeader {
     pub attributes: Attributes,
     /// The last record's offset less the first one's; compaction keeps it.
     pub last_offset_delta: i32,
-    /// What the records' timestamps are relative to; or the delete horizon.
+    /// The base of the records' timestamp deltas, or the delete horizon.
     pub base_timestamp_ms: i64,
     /// The latest timestamp in the batch.
     pub max_timestamp_ms: i64,
@@ -247,8 +247,8 @@ impl BatchHeader {
         if computed == self.crc { Ok(()) } else { Err(BatchError::Crc { stored: self.crc, computed }) }
     }
 
-    /// Gives a batch, whose records are `records`, its place in the log. The CRC leaves offset and epoch out; only with
-    /// an append time, which every record then has, it is computed anew.
+    /// Gives a batch, whose records are `records`, its place in the log. The CRC leaves offset and epoch out;
+    /// only with an append time, which every record then has, it is computed again.
     pub(super) fn stamp(
         &mut self,
         records: &[u8],
@@ -264,7 +264,8 @@ impl BatchHeader {
         }
     }
 
-    /// The batch with this header, once length and CRC are those of `records`, which are compressed as it says.
+    /// The batch with this header, once length and CRC are those of `records`, which are compressed as it
+    /// says.
     pub(super) fn seal(mut self, records: &[u8]) -> Batch {
         self.length_bytes = (HEADER_BYTES - LENGTH_PREFIX_BYTES + records.len()) as i32;
         self.crc = self.crc_with(records);

@@ -14,7 +14,7 @@ pub struct Header {
     pub value: Option<Bytes>,
 }
 
-/// The headers of a record, as they lie in its batch: decoded, the smallest take 30 times as much memory.
+/// The headers of a record, as they are in its batch: decoded, the smallest take 30 times as much memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Headers(Bytes);
 

@@ -1,5 +1,5 @@
-//! Messages of magic 0 and 1, which brokers older than Kafka 0.11 have left on disk: turned into batches with the same
-//! records at the same offsets. Clients that still send them are refused, as by Kafka 4.
+//! Messages of magic 0 and 1, which brokers older than Kafka 0.11 have left on disk: turned into batches with
+//! the same records at the same offsets. Clients that still send them are refused, as by Kafka 4.
 
 use bytes::{Buf as _, Bytes};
 
@@ -60,7 +60,8 @@ pub fn is_legacy(bytes: &[u8]) -> bool {
     matches!(bytes.get(MAGIC_AT), Some(0 | 1)) && bytes.len() >= MESSAGE_BYTES_MIN
 }
 
-/// Takes messages off the front and makes a batch of them: one compressed set, or several that are not compressed.
+/// Takes messages off the front and makes a batch of them: one compressed set, or several that are not
+/// compressed.
 ///
 /// # Errors
 /// When `messages` start with anything but a whole message of magic 0 or 1, or it inflates to more than

@@ -49,9 +49,9 @@ pub enum BatchError {
     /// The content is not what was written.
     #[error("the CRC32C is {computed:#010x}, the header says {stored:#010x}")]
     Crc {
-        /// What the header says.
+        /// The CRC in the header.
         stored: u32,
-        /// What the content has.
+        /// The CRC of the content.
         computed: u32,
     },
 }
@@ -87,8 +87,8 @@ impl Batch {
         self.header.verify_crc(&self.bytes)
     }
 
-    /// Gives the batch its place in the log: `header` changes, and `bytes`, which others may read, stay as they are.
-    /// With an append time, every record has it (`LogAppendTime`).
+    /// Gives the batch its place in the log: `header` changes, and `bytes`, which others may read, stay as
+    /// they are. With an append time, every record has it (`LogAppendTime`).
     pub fn stamp(&mut self, base_offset: Offset, leader_epoch: LeaderEpoch, append_time_ms: Option<i64>) {
         let records = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
         self.header.stamp(records, base_offset, leader_epoch, append_time_ms);
@@ -101,7 +101,7 @@ impl Batch {
         [&self.header.to_bytes(), records].concat().into()
     }
 
-    /// The records as they lie in the batch, compressed or not.
+    /// The records as they are in the batch, compressed or not.
     fn content(&self) -> Bytes {
         self.bytes.slice(HEADER_BYTES.min(self.bytes.len())..)
     }
@@ -156,7 +156,7 @@ impl Batches {
         Self { rest: bytes, failed: false }
     }
 
-    /// What was not handed out: after the end, an incomplete batch or nothing.
+    /// The unconsumed bytes: after the last batch, an incomplete one or nothing.
     #[must_use]
     pub const fn rest(&self) -> &Bytes {
         &self.rest
@@ -172,7 +172,7 @@ impl Iterator for Batches {
         }
         match Batch::split_from(&mut self.rest) {
             Ok(batch) => Some(Ok(batch)),
-            // A fetch may end inside of a batch: this is no fault, `rest` tells.
+            // A fetch may end inside a batch. That is not an error; `rest` returns the bytes.
             Err(BatchError::Incomplete { .. }) => None,
             Err(error) => {
                 self.failed = true;

@@ -13,7 +13,7 @@ pub struct Record {
     pub offset: Offset,
     /// Its time, set by the producer or the leader.
     pub timestamp_ms: i64,
-    /// What compaction and partitioners go by.
+    /// The key, used by compaction and partitioners.
     pub key: Option<Bytes>,
     /// The content; `None` deletes the key from a compacted topic.
     pub value: Option<Bytes>,
@@ -38,7 +38,8 @@ pub enum RecordError {
     Count(i32),
 }
 
-/// A batch's records, inflated, and decoded one after the other: the smallest take 16 times as much memory once they are.
+/// A batch's records, inflated, and decoded one after the other: the smallest take 16 times as much memory
+/// once they are.
 #[derive(Clone, Debug)]
 pub struct Records {
     content: Bytes,

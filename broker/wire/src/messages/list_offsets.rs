@@ -5,27 +5,27 @@ use crate::ids::{BrokerId, LeaderEpoch, Offset, TopicName};
 use crate::records::schema::schema;
 
 schema! {
-    /// Asks where partitions begin and end, and where times lie in them.
+    /// Asks where partitions begin and end, and where times are in them.
     pub struct ListOffsetsRequest(versions 1..=11, flexible 6..) {
         /// The asking follower, or -1 for a consumer.
         replica_id: BrokerId [0..] = BrokerId::NONE,
         /// 1 to see committed records only.
         isolation_level: i8 [2..],
-        /// What is asked.
+        /// The requested topics.
         topics: Vec<ListOffsetsTopic> [0..],
-        /// How long the answer may wait for tiered storage.
+        /// The timeout for reads from tiered storage.
         timeout_ms: i32 [10..],
     }
 
-    /// What is asked of a topic.
+    /// One topic of the request.
     pub struct ListOffsetsTopic {
         /// Its name.
         name: TopicName [0..],
-        /// What is asked of its partitions.
+        /// The requested partitions.
         partitions: Vec<ListOffsetsPartition> [0..],
     }
 
-    /// What is asked of a partition.
+    /// One partition of the request.
     pub struct ListOffsetsPartition {
         /// Which one.
         partition_index: i32 [0..],
@@ -37,29 +37,29 @@ schema! {
 
     /// Answers a [`ListOffsetsRequest`].
     pub struct ListOffsetsResponse(versions 1..=11, flexible 6..) {
-        /// How long the client is to hold back.
+        /// The throttle time.
         throttle_time_ms: i32 [2..],
-        /// What was found.
+        /// The results by topic.
         topics: Vec<ListOffsetsTopicResponse> [0..],
     }
 
-    /// What was found in a topic.
+    /// The results for one topic.
     pub struct ListOffsetsTopicResponse {
         /// Its name.
         name: TopicName [0..],
-        /// What was found in its partitions.
+        /// The results by partition.
         partitions: Vec<ListOffsetsPartitionResponse> [0..],
     }
 
-    /// What was found in a partition.
+    /// The result for one partition.
     pub struct ListOffsetsPartitionResponse {
         /// Which one.
         partition_index: i32 [0..],
-        /// 0, or why there is no answer.
+        /// 0, or why there is no response.
         error_code: i16 [0..],
         /// Of the record that was found, in milliseconds, or -1.
         timestamp: i64 [1..] = -1,
-        /// What was asked for, or -1.
+        /// The offset, or -1.
         offset: Offset [1..] = Offset(-1),
         /// The epoch in which that record was written.
         leader_epoch: LeaderEpoch [4..] = LeaderEpoch::NONE,

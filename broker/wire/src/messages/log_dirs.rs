@@ -21,9 +21,9 @@ schema! {
 
     /// Answers a [`DescribeLogDirsRequest`].
     pub struct DescribeLogDirsResponse(versions 1..=5, flexible 2..) {
-        /// How long the client is to hold back.
+        /// The throttle time.
         throttle_time_ms: i32 [0..],
-        /// 0, or why there is no answer.
+        /// 0, or why there is no response.
         error_code: i16 [3..],
         /// Each directory.
         results: Vec<DescribeLogDirsResult> [0..],
@@ -35,17 +35,17 @@ schema! {
         error_code: i16 [0..],
         /// Its absolute path.
         log_dir: String [0..],
-        /// What it holds.
+        /// The topics in the directory.
         topics: Vec<DescribeLogDirsTopic> [0..],
         /// The size of the filesystem.
         total_bytes: i64 [4..] = -1,
-        /// What is free on it.
+        /// The free bytes.
         usable_bytes: i64 [4..] = -1,
         /// Whether no new replica is to come there.
         is_cordoned: bool [5..],
     }
 
-    /// What a directory holds of a topic.
+    /// A topic's replicas in one directory.
     pub struct DescribeLogDirsTopic {
         /// Its name.
         name: TopicName [0..],
@@ -59,7 +59,7 @@ schema! {
         partition_index: i32 [0..],
         /// The size of its segments in bytes.
         partition_size: i64 [0..],
-        /// How many records it is behind: the high watermark, or the replica whose place it will take.
+        /// The lag behind the high watermark or, for a future log, behind the current one.
         offset_lag: i64 [0..],
         /// Whether it will take the place of a replica in another directory.
         is_future_key: bool [0..],

@@ -1,5 +1,6 @@
-//! Messages whose newest versions kafka-protocol does not have yet, as [schemas](crate::records::schema) of our own. They stand in
-//! for its types of the same names; `tests/kafka_messages.rs` holds both to the bytes that Apache Kafka's client writes.
+//! Messages whose newest versions kafka-protocol does not have yet, as [schemas](crate::records::schema) of
+//! our own. They stand in for its types of the same names; `tests/kafka_messages.rs` holds both to the bytes
+//! that Apache Kafka's client writes.
 
 mod list_offsets;
 mod log_dirs;
@@ -24,11 +25,12 @@ pub use txn_markers::{
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-/// What such a message may have on the wire. In memory it takes up to 25 times as much; 800,000 partitions have room.
+/// The maximum encoded size of such a message, enough for 800,000 partitions. Decoded, it takes up to 25
+/// times as much.
 const BYTES_MAX: usize = 16 << 20;
 
-/// Gives a schema what kafka-protocol's messages have. Its header is of version `$header`, or of the next one where the message is
-/// flexible.
+/// Gives a schema what kafka-protocol's messages have. Its header is of version `$header`, or of the next one
+/// where the message is flexible.
 macro_rules! message {
     ($name:ident, header $header:literal) => {
         impl kafka_protocol::protocol::Message for $name {

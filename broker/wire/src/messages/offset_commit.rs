@@ -14,11 +14,11 @@ schema! {
         group_id: StrBytes [0..],
         /// Of a classic group the generation, else the member's epoch; -1 for who is no member.
         generation_id_or_member_epoch: i32 [1..] = -1,
-        /// Who says so.
+        /// The member id.
         member_id: StrBytes [1..],
         /// The name of a static member.
         group_instance_id: Option<StrBytes> [7..],
-        /// How long to keep the offsets; -1 leaves it to the broker.
+        /// The retention time of the offsets; -1 for the broker's default.
         retention_time_ms: i64 [2..=4] = -1,
         /// The offsets.
         topics: Vec<OffsetCommitRequestTopic> [0..],
@@ -34,7 +34,7 @@ schema! {
         partitions: Vec<OffsetCommitRequestPartition> [0..],
     }
 
-    /// How far a partition has been read.
+    /// The offset to commit for one partition.
     pub struct OffsetCommitRequestPartition {
         /// Which one.
         partition_index: i32 [0..],
@@ -42,7 +42,7 @@ schema! {
         committed_offset: Offset [0..],
         /// The epoch of the last record read.
         committed_leader_epoch: LeaderEpoch [6..] = LeaderEpoch::NONE,
-        /// Whatever the client wants to remember.
+        /// The client's opaque metadata.
         committed_metadata: Option<StrBytes> [0..],
     }
 }

@@ -28,7 +28,7 @@ schema! {
         partition_indexes: Vec<i32> [0..=7],
     }
 
-    /// What is asked of a group.
+    /// One group of the request.
     pub struct OffsetFetchRequestGroup {
         /// Which group.
         group_id: StrBytes [8..],

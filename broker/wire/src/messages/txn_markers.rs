@@ -13,9 +13,9 @@ schema! {
 
     /// The end of a transaction.
     pub struct WritableTxnMarker {
-        /// Whose.
+        /// The producer id.
         producer_id: ProducerId [0..],
-        /// In which life.
+        /// The producer epoch.
         producer_epoch: ProducerEpoch [0..],
         /// Whether it is committed.
         transaction_result: bool [0..],
@@ -37,19 +37,19 @@ schema! {
 
     /// Answers a [`WriteTxnMarkersRequest`].
     pub struct WriteTxnMarkersResponse(versions 1..=2, flexible 1..) {
-        /// What came of each marker.
+        /// The result of each marker.
         markers: Vec<WritableTxnMarkerResult> [0..],
     }
 
-    /// What came of a marker.
+    /// The result of one marker.
     pub struct WritableTxnMarkerResult {
-        /// Whose.
+        /// The producer id.
         producer_id: ProducerId [0..],
         /// In its topics.
         topics: Vec<WritableTxnMarkerTopicResult> [0..],
     }
 
-    /// What came of a marker in a topic.
+    /// A marker's results in one topic.
     pub struct WritableTxnMarkerTopicResult {
         /// The topic's name.
         name: TopicName [0..],
@@ -57,7 +57,7 @@ schema! {
         partitions: Vec<WritableTxnMarkerPartitionResult> [0..],
     }
 
-    /// What came of a marker in a partition.
+    /// A marker's result in one partition.
     pub struct WritableTxnMarkerPartitionResult {
         /// Which one.
         partition_index: i32 [0..],

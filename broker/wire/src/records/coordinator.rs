@@ -1,4 +1,4 @@
-//! How coordinators frame their records: a type before the key, a version before the value.
+//! The framing of coordinator records: a type before the key, a version before the value.
 
 use super::schema::{Layout, SchemaError, Versioned};
 
@@ -10,7 +10,7 @@ pub(super) fn encode<T: Versioned>(value: &T) -> Vec<u8> {
     out
 }
 
-/// What [`encode`] wrote.
+/// Decodes the output of [`encode`].
 pub(super) fn decode<T: Versioned>(api_key: i16, mut input: &[u8]) -> Result<T, SchemaError> {
     let version = split_number(&mut input)?;
     if !T::VERSIONS.contains(&version) {
@@ -29,7 +29,8 @@ pub(super) fn split_number(input: &mut &[u8]) -> Result<i16, SchemaError> {
 /// Keys have no versions: the number before them is their type.
 pub(super) const KEY: Layout = Layout { version: 0, flexible: false };
 
-/// Declares the records of a coordinator's log by the types of their keys. A type after `or` is read too, but never written.
+/// Declares the records of a coordinator's log by the types of their keys. A type after `or` is read too, but
+/// never written.
 macro_rules! coordinator_records {
     (
         $(#[$doc:meta])*
@@ -60,7 +61,8 @@ macro_rules! coordinator_records {
                 }
             }
 
-            /// Reads what [`Self::encode`] writes. `None` is a type that is not known here, and can be passed over.
+            /// Reads what [`Self::encode`] writes. `None` is a type that is not known here, and can be
+            /// skipped.
             ///
             /// # Errors
             /// When the record is damaged, or written by a newer Kafka.

@@ -1,4 +1,4 @@
-//! What `__consumer_offsets` holds: groups of both protocols, and the offsets that they have committed.
+//! The records of `__consumer_offsets`: groups of both protocols and their committed offsets.
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -9,7 +9,8 @@ use super::share_group::*;
 use crate::ids::TopicId;
 
 coordinator_records! {
-    /// A record of `__consumer_offsets`: what it is about, and what is so now, or `None` where nothing is any more.
+    /// A record of `__consumer_offsets`: what it is about, and what is so now, or `None` where nothing is any
+    /// more.
     pub enum GroupRecord {
         // The first offsets had a type of their own, laid out alike.
         1 or 0 => OffsetCommit(OffsetCommitKey, OffsetCommitValue),
@@ -100,7 +101,7 @@ impl GroupRecord {
 schema! {
     /// Which offset.
     pub struct OffsetCommitKey(versions 0..=0) {
-        /// Whose it is.
+        /// The group id.
         group: StrBytes [0..],
         /// Of which topic.
         topic: StrBytes [0..],
@@ -108,7 +109,7 @@ schema! {
         partition: i32 [0..],
     }
 
-    /// How far a group has read.
+    /// A committed offset.
     pub struct OffsetCommitValue(versions 0..=4, flexible 4..) {
         /// The next record to read.
         offset: i64 [0..],
@@ -118,7 +119,7 @@ schema! {
         metadata: StrBytes [0..],
         /// When it was committed, in milliseconds since 1970.
         commit_timestamp: i64 [0..],
-        /// When it is to be forgotten, where a client had a wish.
+        /// The expiry time, if the client set one.
         expire_timestamp: i64 [1..=1] = -1,
         /// The topic's identity.
         topic_id: TopicId [4.., tag 0],
@@ -132,7 +133,7 @@ schema! {
 
     /// A classic group, as it was when its members last had an assignment.
     pub struct GroupMetadataValue(versions 0..=4, flexible 4..) {
-        /// What the members are: `consumer`, `connect` …
+        /// The protocol type, such as `consumer` or `connect`.
         protocol_type: StrBytes [0..],
         /// Counts its rebalances.
         generation: i32 [0..],
@@ -156,13 +157,13 @@ schema! {
         client_id: StrBytes [0..],
         /// Where it is connected from.
         client_host: StrBytes [0..],
-        /// How long the others wait for it, in milliseconds.
+        /// The rebalance timeout in milliseconds.
         rebalance_timeout: i32 [1..] = -1,
-        /// How long it may be silent, in milliseconds.
+        /// The session timeout in milliseconds.
         session_timeout: i32 [0..],
-        /// What it wants, in the assignor's terms.
+        /// The subscription, in the assignor's encoding.
         subscription: Bytes [0..],
-        /// What it has, in the assignor's terms.
+        /// The assignment, in the assignor's encoding.
         assignment: Bytes [0..],
     }
 
@@ -188,7 +189,7 @@ schema! {
         member_id: StrBytes [0..],
     }
 
-    /// What a member has said of itself.
+    /// A member's metadata.
     pub struct ConsumerGroupMemberMetadataValue(versions 0..=0, flexible 0..) {
         /// `group.instance.id`
         instance_id: Option<StrBytes> [0..],
@@ -202,7 +203,7 @@ schema! {
         subscribed_topic_names: Vec<StrBytes> [0..],
         /// The topics that it describes.
         subscribed_topic_regex: Option<StrBytes> [0..],
-        /// How long it may take to let go of partitions.
+        /// The time that the member has to revoke partitions.
         rebalance_timeout_ms: i32 [0..] = -1,
         /// The assignor that it asks for.
         server_assignor: Option<StrBytes> [0..],
@@ -210,9 +211,9 @@ schema! {
         classic_member_metadata: Option<ClassicMemberMetadata> [0.., tag 0],
     }
 
-    /// What a member of the classic protocol has said besides.
+    /// The additional metadata of a classic-protocol member.
     pub struct ClassicMemberMetadata {
-        /// How long it may be silent.
+        /// The session timeout.
         session_timeout_ms: i32 [0..],
         /// The assignors that it knows, best first.
         supported_protocols: Vec<ClassicProtocol> [0..],
@@ -240,7 +241,7 @@ schema! {
         assignment_timestamp: i64 [0.., tag 0],
     }
 
-    /// Whose target.
+    /// The key of a member's target assignment.
     pub struct ConsumerGroupTargetAssignmentMemberKey(versions 0..=0) {
         /// The member's group.
         group_id: StrBytes [0..],
@@ -248,7 +249,7 @@ schema! {
         member_id: StrBytes [0..],
     }
 
-    /// What a member is to read in the end.
+    /// A member's target assignment.
     pub struct ConsumerGroupTargetAssignmentMemberValue(versions 0..=0, flexible 0..) {
         /// By topic.
         topic_partitions: Vec<TargetPartitions> [0..],
@@ -262,7 +263,7 @@ schema! {
         partitions: Vec<i32> [0..],
     }
 
-    /// Whose present assignment.
+    /// The key of a member's current assignment.
     pub struct ConsumerGroupCurrentMemberAssignmentKey(versions 0..=0) {
         /// The member's group.
         group_id: StrBytes [0..],
@@ -270,17 +271,17 @@ schema! {
         member_id: StrBytes [0..],
     }
 
-    /// What a member has now.
+    /// A member's current assignment.
     pub struct ConsumerGroupCurrentMemberAssignmentValue(versions 0..=0, flexible 0..) {
         /// The epoch that it has come to.
         member_epoch: i32 [0..],
         /// The one before.
         previous_member_epoch: i32 [0..],
-        /// 1 when all is as it should be, 2 while it lets go of partitions, 3 while others do.
+        /// 1 when all is as it should be, 2 while it releases partitions, 3 while others do.
         state: i8 [0..],
-        /// What it reads.
+        /// The assigned partitions.
         assigned_partitions: Vec<CurrentPartitions> [0..],
-        /// What it is to let go of.
+        /// The partitions pending revocation.
         partitions_pending_revocation: Vec<CurrentPartitions> [0..],
     }
 
@@ -302,7 +303,7 @@ schema! {
         regular_expression: StrBytes [0..],
     }
 
-    /// What an expression matches.
+    /// The topics that a regular expression matches.
     pub struct ConsumerGroupRegularExpressionValue(versions 0..=0, flexible 0..) {
         /// The topics.
         topics: Vec<StrBytes> [0..],

@@ -46,7 +46,7 @@ pub enum SchemaError {
     },
 }
 
-/// How a value is laid out: a schema's version, and whether that version is flexible (KIP-482).
+/// A value's encoding: the schema version, and whether it is flexible (KIP-482).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
     /// The version of the whole record, which its parts share.
@@ -89,7 +89,7 @@ pub trait Versioned: Field {
     /// The versions that are understood.
     const VERSIONS: RangeInclusive<i16>;
 
-    /// How `version` is laid out.
+    /// The encoding of `version`.
     fn layout(version: i16) -> Layout;
 
     /// The lowest version that says everything that the record holds, so that older readers can follow.

@@ -1,4 +1,4 @@
-//! What `__consumer_offsets` holds of share groups (KIP-932).
+//! The share group records of `__consumer_offsets` (KIP-932).
 
 use kafka_protocol::protocol::StrBytes;
 
@@ -15,7 +15,7 @@ schema! {
         member_id: StrBytes [0..],
     }
 
-    /// What a member has said of itself.
+    /// A member's metadata.
     pub struct ShareGroupMemberMetadataValue(versions 0..=0, flexible 0..) {
         /// `client.rack`
         rack_id: Option<StrBytes> [0..],
@@ -55,7 +55,7 @@ schema! {
         assignment_timestamp: i64 [0.., tag 0],
     }
 
-    /// Whose target.
+    /// The key of a member's target assignment.
     pub struct ShareGroupTargetAssignmentMemberKey(versions 0..=0) {
         /// The member's group.
         group_id: StrBytes [0..],
@@ -63,13 +63,13 @@ schema! {
         member_id: StrBytes [0..],
     }
 
-    /// What a member is to read.
+    /// A member's target assignment.
     pub struct ShareGroupTargetAssignmentMemberValue(versions 0..=0, flexible 0..) {
         /// By topic.
         topic_partitions: Vec<TargetPartitions> [0..],
     }
 
-    /// Whose present assignment.
+    /// The key of a member's current assignment.
     pub struct ShareGroupCurrentMemberAssignmentKey(versions 0..=0) {
         /// The member's group.
         group_id: StrBytes [0..],
@@ -77,7 +77,7 @@ schema! {
         member_id: StrBytes [0..],
     }
 
-    /// What a member has now.
+    /// A member's current assignment.
     pub struct ShareGroupCurrentMemberAssignmentValue(versions 0..=0, flexible 0..) {
         /// The epoch that it has come to.
         member_epoch: i32 [0..],
@@ -85,7 +85,7 @@ schema! {
         previous_member_epoch: i32 [0..],
         /// Always 1: nobody waits for partitions that can be shared.
         state: i8 [0..],
-        /// What it reads.
+        /// The assigned partitions.
         assigned_partitions: Vec<TargetPartitions> [0..],
     }
 

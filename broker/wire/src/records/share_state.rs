@@ -1,4 +1,4 @@
-//! What `__share_group_state` holds: how far each share group has come with each partition (KIP-932).
+//! The records of `__share_group_state`: each share group's progress in each partition (KIP-932).
 
 use kafka_protocol::protocol::StrBytes;
 
@@ -30,23 +30,23 @@ schema! {
     pub struct ShareSnapshotValue(versions 0..=0, flexible 0..) {
         /// Counts the snapshots.
         snapshot_epoch: i32 [0..],
-        /// Grows whenever the group begins anew.
+        /// Grows whenever the group begins again.
         state_epoch: i32 [0..],
         /// The epoch of the leader that has written it.
         leader_epoch: LeaderEpoch [0..],
         /// Everything before is done with.
         start_offset: Offset [0..],
-        /// How many records are done with from there on.
+        /// The number of completed deliveries from the start offset on.
         delivery_complete_count: i32 [0.., tag 0] = -1,
         /// When it was made, in milliseconds since 1970.
         create_timestamp: i64 [0..],
         /// When it was written, in milliseconds since 1970.
         write_timestamp: i64 [0..],
-        /// What has become of the records from there on.
+        /// The record states from the start offset on.
         state_batches: Vec<StateBatch> [0..],
     }
 
-    /// What has changed.
+    /// An update to the state.
     pub struct ShareUpdateValue(versions 0..=0, flexible 0..) {
         /// The snapshot that it adds to.
         snapshot_epoch: i32 [0..],
@@ -54,9 +54,9 @@ schema! {
         leader_epoch: LeaderEpoch [0..],
         /// Everything before is done with; -1 where that is as it was.
         start_offset: Offset [0..],
-        /// How many records are done with from there on.
+        /// The number of completed deliveries from the start offset on.
         delivery_complete_count: i32 [0.., tag 0] = -1,
-        /// What has become of these records.
+        /// The changed record states.
         state_batches: Vec<StateBatch> [0..],
     }
 
@@ -69,7 +69,7 @@ schema! {
         last_offset: Offset [0..],
         /// 0 waits for a member, 2 processed, 4 given up.
         delivery_state: i8 [0..],
-        /// How often they were delivered.
+        /// The delivery count.
         delivery_count: i16 [0..],
     }
 }

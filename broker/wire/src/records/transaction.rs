@@ -1,4 +1,4 @@
-//! What `__transaction_state` holds: transactional ids.
+//! The records of `__transaction_state`.
 
 use kafka_protocol::protocol::StrBytes;
 
@@ -7,7 +7,8 @@ use super::schema::schema;
 use crate::ids::{ProducerEpoch, ProducerId};
 
 coordinator_records! {
-    /// A record of `__transaction_state`: a transactional id, and how it is now, or `None` where it is forgotten.
+    /// A record of `__transaction_state`: a transactional id, and how it is now, or `None` where it is
+    /// forgotten.
     pub enum TransactionRecord {
         0 => Transaction(TransactionLogKey, TransactionLogValue),
     }
@@ -28,11 +29,11 @@ schema! {
         previous_producer_id: ProducerId [1.., tag 0] = ProducerId::NONE,
         /// The producer to come, as the epochs are used up.
         next_producer_id: ProducerId [1.., tag 1] = ProducerId::NONE,
-        /// Which of the producer's lives.
+        /// The producer epoch.
         producer_epoch: ProducerEpoch [0..],
-        /// The first life of the producer to come.
+        /// The first epoch of the next producer id.
         next_producer_epoch: ProducerEpoch [1.., tag 3] = ProducerEpoch(-1),
-        /// How long a transaction may last.
+        /// The transaction timeout.
         transaction_timeout_ms: i32 [0..],
         /// 0 empty, 1 ongoing, 2 and 3 about to commit and abort, 4 and 5 committed and aborted.
         transaction_status: i8 [0..],

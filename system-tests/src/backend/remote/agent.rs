@@ -1,4 +1,4 @@
-//! What runs on the other machine.
+//! The agent on a remote host.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -18,7 +18,7 @@ use super::{Asked, CommandLine, Done, Request, Said};
 use crate::backend::local::{LocalHost, Network};
 use crate::backend::{Host as _, Process, Volume};
 
-/// How often to look whether a server has ended that has closed its output.
+/// The interval at which a server that closed its output is checked for exit.
 const END_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The machine's own network, which the agent leaves alone.
@@ -159,7 +159,7 @@ impl<W: Write + Send + 'static> Agent<W> {
         }
         let disks: Vec<_> = held(&self.disks).drain().collect();
         for (_, disk) in disks {
-            // Whoever waits in it is let go; a plain folder has nobody who does.
+            // Release blocked calls. A plain directory has none.
             let _ = disk.set_faults(Vec::new());
         }
     }

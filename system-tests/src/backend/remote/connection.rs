@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::{Asked, Request, Said};
 
-/// What a process ended with whose machine is gone: as ssh puts it.
+/// The exit code of a process on a lost host, as ssh reports it.
 const LOST: i32 = 255 << 8;
 
 /// Asks the agent, from any thread. Dropping it ends the agent.
@@ -40,7 +40,7 @@ struct State {
     is_lost: bool,
 }
 
-/// What is known of a server.
+/// The state of a remote server.
 #[derive(Debug)]
 struct Server {
     log: File,
@@ -64,7 +64,7 @@ impl Connection {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Asks, and waits for the answer.
+    /// Asks, and waits for the response.
     pub(super) fn ask<T: DeserializeOwned>(&self, request: Request) -> anyhow::Result<T> {
         let (id, (answer, answered)) = (self.number(), channel());
         {
@@ -88,7 +88,7 @@ impl Connection {
         self.heard.state().processes.insert(process, Server { log, status: None });
     }
 
-    /// How a server ended, if it did.
+    /// A server's exit status, if it has exited.
     pub(super) fn ended(&self, process: u64) -> Option<ExitStatus> {
         let state = self.heard.state();
         let ended = state.processes.get(&process).and_then(|server| server.status);
@@ -124,7 +124,7 @@ impl Heard {
         }
         let mut state = self.state();
         state.is_lost = true;
-        // Whoever waits for an answer hears that there will be none.
+        // Fail the requests that are waiting.
         state.answers.clear();
         self.ended.notify_all();
     }

@@ -36,7 +36,7 @@ impl RemoteHost {
     /// The command with its program as the other machine has it.
     fn translate(&self, command: &Command) -> anyhow::Result<CommandLine> {
         let program = Path::new(command.get_program());
-        // What is named without a folder is found there as it is here.
+        // A bare program name is resolved through the remote `PATH`.
         let program =
             if program.is_absolute() { self.destination.install(program)? } else { program.to_owned() };
         let text = |text: &OsStr| text.to_string_lossy().into_owned();

@@ -1,7 +1,8 @@
 //! Machines that are reached over ssh.
 //!
-//! The runner copies itself there and talks to this agent through a pair of pipes, in lines of JSON. The agent does what it is
-//! asked with the code that serves the runner's own machine, and takes everything down once the pipes close.
+//! The runner copies itself there and talks to this agent through a pair of pipes, in lines of JSON. The
+//! agent does what it is asked with the code that serves the runner's own machine, and takes everything down
+//! once the pipes close.
 
 mod agent;
 mod connection;
@@ -19,14 +20,14 @@ use super::Medium;
 pub use agent::serve;
 pub use ssh::Ssh;
 
-/// A question and what its answer is to be called.
+/// A question and what its response is to be called.
 #[derive(Debug, Serialize, Deserialize)]
 struct Asked {
     id: u64,
     request: Request,
 }
 
-/// What the runner asks for; each is a method of [`super::Host`], [`super::Volume`] or [`super::Process`].
+/// A request from the runner. Each is a method of [`super::Host`], [`super::Volume`] or [`super::Process`].
 #[derive(Debug, Serialize, Deserialize)]
 enum Request {
     /// The machine's clock, in seconds since 1970.
@@ -41,7 +42,7 @@ enum Request {
     },
     Run(CommandLine),
     Start {
-        /// What the runner calls the process from now on.
+        /// The runner's id for the process.
         process: u64,
         command: CommandLine,
     },
@@ -66,7 +67,7 @@ enum Request {
     Unmount(PathBuf),
 }
 
-/// What the agent says.
+/// A message from the agent.
 #[derive(Debug, Serialize, Deserialize)]
 enum Said {
     Answer {
@@ -85,7 +86,7 @@ enum Said {
     },
 }
 
-/// How a command ended.
+/// The result of a command.
 #[derive(Debug, Serialize, Deserialize)]
 struct Done {
     status: i32,

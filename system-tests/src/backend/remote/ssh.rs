@@ -54,7 +54,7 @@ impl Destination {
         let name = program.file_name().context("a program without a name")?.display();
         let digest = checksum_file(Crc32Iscsi, &program.to_string_lossy(), None)
             .with_context(|| format!("reading {}", program.display()))?;
-        // Older ones of the same name go, so that the folder does not grow.
+        // Older ones of the same name go, so that the directory does not grow.
         let (folder, file) = (".cache/plimsoll", format!("{name}-{digest:08x}"));
         let found = self.run(&format!("cd && test -x {folder}/{file} && pwd"), Stdio::null())?;
         let home = if found.status.success() {

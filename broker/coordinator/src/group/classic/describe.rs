@@ -1,4 +1,4 @@
-//! What a group looks like in the log, and to who asks.
+//! A classic group's log record and its DescribeGroups view.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ impl ClassicGroup {
         GroupRecord::GroupMetadata(key(&self.id), Some(value))
     }
 
-    /// The group as the log has it; its members' sessions begin anew.
+    /// The group as the log has it; its members' sessions begin again.
     pub(crate) fn from_record(id: StrBytes, value: GroupMetadataValue, now: Millis) -> Self {
         let mut group = Self::new(id, now);
         group.generation = value.generation;

@@ -17,11 +17,12 @@ use super::{ClassicGroup, Client, FirstRebalance, Member, Phase, State};
 /// A JoinGroup, and what its version says of the client.
 #[derive(Clone, Debug)]
 pub struct Join {
-    /// What it asks for.
+    /// The JoinGroup request.
     pub request: JoinGroupRequest,
-    /// Who asks.
+    /// The client that sent it.
     pub client: Client,
-    /// Since version 4 a newcomer comes back with the id that it is given, so that a lost answer leaves no ghost (KIP-394).
+    /// Since version 4 a newcomer comes back with the id that it is given, so that a lost answer leaves no
+    /// ghost (KIP-394).
     pub takes_id_first: bool,
     /// Since version 9 a leader can be told that there is nothing to assign (KIP-814).
     pub can_skip_assignment: bool,
@@ -36,7 +37,7 @@ enum Admission {
     Replace(StrBytes),
     /// A member takes part in the next generation.
     Rejoin,
-    /// A member is told the present generation: it has missed the answer, or nothing has changed for it.
+    /// A member is told the present generation: it has missed the response, or nothing has changed for it.
     Remind,
 }
 
@@ -167,12 +168,13 @@ impl ClassicGroup {
             self.members.entry(member_id).and_modify(|member| member.await_join(reply, turn.now));
             return self.rebalance(turn);
         }
-        // Nothing changes for the group, so it need not rebalance: the member's new id is all that the log must have.
+        // Nothing changes for the group, so it need not rebalance: the member's new id is all that the log
+        // must have.
         let mut answer = self.generation_for(&member_id);
         if join.can_skip_assignment {
             answer.skip_assignment = self.is_leader(&member_id);
         } else {
-            // An older leader would assign anew: it is told of another one.
+            // An older leader would assign again: it is told of another one.
             answer.leader = former_leader.unwrap_or_default();
             answer.members = Vec::new();
         }
@@ -277,7 +279,7 @@ impl ClassicGroup {
 }
 
 impl ClassicGroup {
-    /// What a member is told of the present generation; the leader also gets everybody's subscription.
+    /// The JoinGroup response for the current generation. The leader also gets every member's subscription.
     fn generation_for(&self, member_id: &StrBytes) -> JoinGroupResponse {
         let members = if self.is_leader(member_id) { self.subscriptions() } else { Vec::new() };
         JoinGroupResponse::default()
@@ -300,7 +302,7 @@ impl ClassicGroup {
     }
 }
 
-/// The answer to a JoinGroup that was refused.
+/// The response to a JoinGroup that was refused.
 #[must_use]
 pub fn refusal(member_id: StrBytes, error: ResponseError) -> JoinGroupResponse {
     JoinGroupResponse::default()

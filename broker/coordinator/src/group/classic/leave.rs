@@ -1,4 +1,4 @@
-//! How members go: by LeaveGroup, by silence, or because they do not fetch their assignment.
+//! Member removal: by LeaveGroup, session expiry, or a missing SyncGroup.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;

@@ -10,7 +10,8 @@ use crate::journal::{Millis, Reply, owned_text};
 
 use super::join::refusal;
 
-/// A newcomer whose client has given up on its JoinGroup is forgotten after this long, whatever its own timeouts are.
+/// A newcomer whose client has given up on its JoinGroup is forgotten after this long, whatever its own
+/// timeouts are.
 const NEWCOMER_TIMEOUT_MS: Millis = 5 * 60 * 1000;
 
 /// The client behind a member, as `describe` shows it.
@@ -22,7 +23,7 @@ pub struct Client {
     pub host: StrBytes,
 }
 
-/// How far a member has come in the group's rebalance.
+/// A member's progress in a rebalance.
 #[derive(Debug, Default)]
 pub(crate) enum Phase {
     /// Has nothing outstanding, and sends heartbeats.
@@ -85,7 +86,7 @@ impl Member {
         }
     }
 
-    /// When it is to be removed, if it is not heard of before.
+    /// The time at which the member's session expires.
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let waits = matches!(self.phase, Phase::Joining(_) | Phase::Syncing(_));
         (self.newcomer || !waits).then_some(self.expires_at)

@@ -1,5 +1,5 @@
-//! A group whose members divide the partitions among themselves: the coordinator gathers them, and one of them, the
-//! leader, decides (the protocol of JoinGroup and SyncGroup).
+//! A classic group (JoinGroup and SyncGroup): the coordinator collects the members, and their leader assigns
+//! the partitions.
 
 mod describe;
 mod join;
@@ -44,10 +44,11 @@ pub(crate) enum State {
     Stable,
 }
 
-/// The first rebalance of an empty group waits for more members, so that a starting application rebalances once.
+/// The first rebalance of an empty group waits for more members, so that a starting application rebalances
+/// once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FirstRebalance {
-    /// How much longer it may be put off.
+    /// The remaining time by which the rebalance may be delayed.
     remaining_ms: Millis,
     /// Whether someone has joined since it was last put off.
     joined: bool,
@@ -136,7 +137,7 @@ impl ClassicGroup {
         members.chain(self.expected.values().copied()).chain(state).min()
     }
 
-    /// Removes who has been silent for too long, and ends what is due.
+    /// Removes members whose sessions have expired, and completes phases that are due.
     pub(crate) fn tick(&mut self, turn: &mut Turn<'_>) {
         self.expected.retain(|_, expires_at| *expires_at > turn.now);
         let is_due = |member: &Member| member.deadline().is_some_and(|deadline| deadline <= turn.now);

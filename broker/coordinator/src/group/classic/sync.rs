@@ -152,5 +152,5 @@ impl ClassicGroup {
     }
 }
 
-/// What the leader has decided, by member.
+/// The leader's assignment, by member.
 pub(crate) type Assignments = BTreeMap<StrBytes, Bytes>;

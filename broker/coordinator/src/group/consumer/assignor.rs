@@ -8,20 +8,21 @@ use wire::ids::TopicId;
 /// Partitions of any topics.
 pub(crate) type Partitions = BTreeSet<(TopicId, i32)>;
 
-/// What each member reads.
+/// The partitions of each member.
 pub(crate) type Assignment = BTreeMap<StrBytes, Partitions>;
 
-/// A way to divide partitions, chosen by the members (`group.remote.assignor`).
+/// A server-side assignor, chosen by the members (`group.remote.assignor`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Assignor {
     /// Everyone gets the same number of partitions, and keeps as many as that allows.
     #[default]
     Uniform,
-    /// Everyone gets a range of each topic, the same one in topics that the same members read, so that they can be joined.
+    /// Everyone gets a range of each topic, the same one in topics that the same members read, so that they
+    /// can be joined.
     Range,
 }
 
-/// What is to be divided, and among whom.
+/// The input of an assignor: the members and their subscribed partitions.
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
     /// The number of partitions of each topic.
@@ -98,7 +99,8 @@ fn uniform(demand: &Demand, present: &Assignment) -> Assignment {
     shares.into_assignment()
 }
 
-/// Members of a share group can read the same partition: every partition has a reader, and every reader a partition.
+/// Members of a share group can read the same partition: every partition has a reader, and every reader a
+/// partition.
 pub(crate) fn shared(demand: &Demand, present: &Assignment) -> Assignment {
     let mut assignment = uniform(demand, present);
     let mut readers: BTreeMap<(TopicId, i32), usize> =
@@ -118,7 +120,7 @@ pub(crate) fn shared(demand: &Demand, present: &Assignment) -> Assignment {
     assignment
 }
 
-/// Who has what while partitions are being divided.
+/// The assignment under construction.
 struct Shares<'a> {
     demand: &'a Demand,
     owners: BTreeMap<(TopicId, i32), StrBytes>,
@@ -153,7 +155,8 @@ impl<'a> Shares<'a> {
         self.by_load.iter().find(|(_, member)| self.demand.wants(member, topic)).cloned()
     }
 
-    /// Moves partitions to members that have at least two fewer. Ends, as every move lowers the sum of squared loads.
+    /// Moves partitions to members that have at least two fewer. Ends, as every move lowers the sum of
+    /// squared loads.
     fn balance(&mut self) -> bool {
         let mut moved = false;
         for partition in self.demand.partitions() {

@@ -1,5 +1,5 @@
-//! Members that speak the classic protocol in a group whose partitions the coordinator divides, as they do while an
-//! application is upgraded one process after the other. A JoinGroup says what a heartbeat of the newer protocol would.
+//! Classic-protocol members of a consumer group, as during a rolling upgrade of an application. A JoinGroup
+//! is handled like a ConsumerGroupHeartbeat.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::group::classic::{Join, new_member_id, owned_protocols, refusal};
 use crate::group::subscription::{CONSUMER, Subscription, write_assignment};
 use crate::journal::{Millis, Reply};
 
-/// What only members of the classic protocol say.
+/// The metadata that only classic-protocol members have.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ClassicTerms {
     /// They bring their own session timeout.
@@ -151,7 +151,7 @@ impl ConsumerGroup {
 }
 
 impl Member {
-    /// What it has, in the terms of the classic protocol.
+    /// The member's assignment in the classic protocol's encoding.
     pub(crate) fn classic_assignment(&self, topics: &dyn Topics) -> Bytes {
         let mut named = BTreeMap::<String, Vec<i32>>::new();
         for (topic, partition) in &self.assigned {
@@ -162,7 +162,7 @@ impl Member {
         write_assignment(&named)
     }
 
-    /// How long it may be silent, where it has its own idea of that.
+    /// The member's own session timeout, if it has one.
     pub(super) fn session_timeout_ms(&self) -> Option<Millis> {
         self.terms.as_ref().map(|terms| terms.session_timeout_ms.into())
     }

@@ -1,4 +1,4 @@
-//! What a consumer group looks like to who asks.
+//! A consumer group's description in responses.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::assignor::Partitions;
 use super::state::Member;
 use super::topics::Topics;
 
-/// Members by the protocol that they speak, as the answer numbers them.
+/// Members by the protocol that they speak, as the response numbers them.
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 

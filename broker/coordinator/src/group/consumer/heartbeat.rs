@@ -17,7 +17,7 @@ use super::classic_member::ClassicTerms;
 use super::state::{AWAY, GroupState, Matches, Member};
 use super::topics::Topics;
 
-/// A member's epoch when it joins, and when it leaves for good.
+/// A member's epoch when it joins, and when it leaves permanently.
 const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
 
@@ -30,7 +30,7 @@ pub(crate) struct Refusal(pub(crate) ResponseError, pub(crate) &'static str);
 
 type Outcome<T> = Result<T, Refusal>;
 
-/// What a heartbeat did to its member.
+/// The effect of a heartbeat on its member.
 #[derive(Debug)]
 pub(super) enum Heard {
     /// It is part of the group.
@@ -136,7 +136,7 @@ impl GroupState {
         let member_id = self.identify(request)?;
         let unknown = Refusal(ResponseError::UnknownMemberId, "the group has no such member");
         let member = self.members.get(member_id).ok_or(unknown)?;
-        // An answer that was lost leaves the member one epoch behind, with no more than it had.
+        // A response that was lost leaves the member one epoch behind, with no more than it had.
         let owned = owned_partitions(request);
         let is_behind = request.member_epoch == member.former_epoch
             && owned.is_some_and(|owned| owned.is_subset(&member.assigned));
@@ -205,7 +205,7 @@ impl GroupState {
         Ok(())
     }
 
-    /// Finds the topics that the patterns match by now. Where they are the same, the log need not hear of it.
+    /// Resolves the regular expressions again. An unchanged result needs no record.
     pub(super) fn match_again(&mut self, topics: &dyn Topics, now: Millis) {
         for (pattern, matches) in &mut self.patterns {
             if let Some(found) = Matches::find(pattern, topics, now)
@@ -259,7 +259,7 @@ pub(super) fn is_complete(request: &ConsumerGroupHeartbeatRequest) -> bool {
     request.rebalance_timeout_ms >= 0 && subscribes && request.topic_partitions.is_some()
 }
 
-/// Partitions as the answer names them.
+/// Partitions as the response names them.
 pub(super) fn assignment(partitions: &Partitions) -> response::Assignment {
     let topics: BTreeSet<TopicId> = partitions.iter().map(|(topic, _)| *topic).collect();
     let of_topic = |topic: TopicId| {

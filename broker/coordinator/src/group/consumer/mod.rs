@@ -1,7 +1,7 @@
-//! A group whose partitions the coordinator divides: each member is told by its heartbeats what to let go of and what to
-//! take, and the others go on reading (KIP-848).
+//! A consumer group (KIP-848): the coordinator assigns the partitions, and heartbeat responses tell each
+//! member which to revoke and which to add while the others keep consuming.
 //!
-//! What members say is taken in as one change for all who have spoken while the last change was on its way to the log.
+//! Heartbeats that arrive while a change is being written are batched into the next change.
 
 mod assignor;
 mod classic_member;
@@ -36,21 +36,21 @@ pub(crate) use state::{GroupState, Member};
 use heartbeat::{Heard, assignment, is_complete, owned_partitions};
 use state::MemberState;
 
-/// How long members stay whose removal the log has refused.
+/// The backoff before a failed member removal is written again.
 const RETRY_MS: Millis = 1_000;
 
-/// A heartbeat, from whom, and where its answer goes.
+/// A heartbeat, from whom, and where its response goes.
 #[derive(Debug)]
 pub struct Heartbeat {
-    /// What the member says.
+    /// The heartbeat request.
     pub request: ConsumerGroupHeartbeatRequest,
-    /// Who it is.
+    /// The client that sent it.
     pub client: Client,
     /// Where it is answered.
     pub reply: Reply<ConsumerGroupHeartbeatResponse>,
 }
 
-/// What a member has said, by whichever protocol.
+/// A member's heartbeat data, from either protocol.
 #[derive(Debug)]
 struct Said {
     request: ConsumerGroupHeartbeatRequest,
@@ -98,12 +98,12 @@ pub(crate) struct Change {
     answers: Vec<(Listener, ConsumerGroupHeartbeatResponse)>,
 }
 
-/// What is known of a member by this coordinator alone.
+/// Member state that is kept only in memory.
 #[derive(Clone, Copy, Debug)]
 struct Session {
     /// When the member is taken for dead.
     expires_at: Millis,
-    /// When it must have let go of what it is to give up.
+    /// The deadline for revoking its partitions.
     revoked_by: Option<Millis>,
 }
 
@@ -120,11 +120,12 @@ pub(crate) struct ConsumerGroup {
     pub(crate) id: StrBytes,
     pub(crate) state: GroupState,
     sessions: BTreeMap<StrBytes, Session>,
-    /// What waits for the change before it.
+    /// Heartbeats that wait for the pending change.
     waiting: Vec<Said>,
     /// Whether a change is on its way to the log.
     writing: bool,
-    /// Whom that change removes: they must not be told that all is well, for others get their partitions.
+    /// The members that the pending change removes. They must not get a successful response, because others
+    /// get their partitions.
     leaving: BTreeSet<StrBytes>,
     /// Whether the log still has the classic group that this one was.
     was_classic: bool,
@@ -146,14 +147,14 @@ impl ConsumerGroup {
         }
     }
 
-    /// What a classic group becomes when a member joins that speaks the newer protocol.
+    /// Converts a classic group when a member joins with the consumer protocol.
     pub(crate) fn upgraded(id: StrBytes, state: GroupState, turn: &Turn<'_>) -> Self {
         let mut group = Self { was_classic: true, ..Self::new(id, state) };
         group.begin_sessions(turn);
         group
     }
 
-    /// Its members have a full session's time to be heard of.
+    /// Gives every member a full session timeout.
     pub(crate) fn begin_sessions(&mut self, turn: &Turn<'_>) {
         for member_id in self.state.members.keys().cloned().collect::<Vec<_>>() {
             self.sessions.insert(member_id.clone(), Session { expires_at: turn.now, revoked_by: None });
@@ -284,7 +285,7 @@ impl ConsumerGroup {
                 let refusal = Refusal(error.into(), "the group's state could not be written");
                 change.answers.into_iter().for_each(|(listener, _)| listener.send(refused(&refusal)));
                 self.sessions.values_mut().for_each(|session| session.extend(turn.now + RETRY_MS));
-                // What was not written of the topics is looked at again, but not before somebody speaks.
+                // Topic changes that were not written are checked again at the next heartbeat.
                 self.topics_version = -1;
             }
         }
@@ -323,7 +324,7 @@ impl ConsumerGroup {
         self.sessions.iter().filter(|(_, session)| is_over(session)).map(|(id, _)| id.clone()).collect()
     }
 
-    /// What a member is told: its assignment only where that is news to it.
+    /// The heartbeat response. It includes the assignment only if that has changed.
     fn answer(
         &self,
         next: &GroupState,

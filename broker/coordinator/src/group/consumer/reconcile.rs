@@ -1,4 +1,5 @@
-//! How a member comes from what it has to what it is to have: it lets go first, and takes what others have let go of.
+//! Reconciles a member with its target assignment: it revokes partitions first, then gets those that others
+//! have released.
 
 use kafka_protocol::protocol::StrBytes;
 
@@ -6,7 +7,8 @@ use super::assignor::Partitions;
 use super::state::{GroupState, MemberState};
 
 impl GroupState {
-    /// Takes a member as far towards its target as it can go now. `owned` is what it says that it has, if it does.
+    /// Takes a member as far towards its target as it can go now. `owned` is what it says that it has, if it
+    /// does.
     pub(super) fn reconcile(&mut self, member_id: &StrBytes, owned: Option<&Partitions>) {
         let Some(member) = self.members.get(member_id) else { return };
         let settled = member.state == MemberState::Stable && member.epoch == self.target_epoch;
@@ -17,7 +19,7 @@ impl GroupState {
         let target = self.target.get(member_id).cloned().unwrap_or_default();
         let kept: Partitions = member.assigned.intersection(&target).copied().collect();
         let revoking: Partitions = member.assigned.difference(&target).copied().collect();
-        // It may not have heard yet of what it was given last; then there is nothing to wait for.
+        // The member may not have received its last assignment, and then has nothing to revoke.
         let must_revoke = !revoking.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(&revoking));
         let held = |partition: &(_, _)| self.holder(partition).is_some_and(|holder| holder != member_id);
         let (held, free): (Partitions, Partitions) = target.difference(&kept).copied().partition(held);

@@ -1,4 +1,4 @@
-//! What the log gets of a consumer group: the difference between two of its states, and how they come back from it.
+//! A consumer group's records: the difference between two states, and its replay.
 
 use std::collections::BTreeMap;
 

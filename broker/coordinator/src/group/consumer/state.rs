@@ -13,7 +13,8 @@ use super::assignor::{Assignment, Assignor, Demand, Partitions};
 use super::classic_member::ClassicTerms;
 use super::topics::Topics;
 
-/// Everything that outlives this coordinator. What changes from one of these to the next is what the log gets.
+/// Everything that outlives this coordinator. What changes from one of these to the next is what the log
+/// gets.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct GroupState {
     /// Grows whenever members, subscriptions or topics change.
@@ -24,7 +25,7 @@ pub(crate) struct GroupState {
     /// The group epoch that `target` was made for.
     pub(crate) target_epoch: i32,
     pub(crate) target_at: Millis,
-    /// What every member is to read, once the others have let go of it.
+    /// The target assignment of every member.
     pub(crate) target: Assignment,
     /// The regular expressions that members subscribe to, and what they match.
     pub(crate) patterns: BTreeMap<StrBytes, Matches>,
@@ -39,7 +40,7 @@ pub(crate) struct Matches {
     pub(crate) at: Millis,
 }
 
-/// How far a member's assignment is from its target.
+/// A member's reconciliation state.
 ///
 /// | from | at | to |
 /// |---|---|---|
@@ -52,9 +53,9 @@ pub(crate) enum MemberState {
     /// Has all of its target.
     #[default]
     Stable,
-    /// Has partitions that it must let go of first.
+    /// Must revoke partitions first.
     Revoking,
-    /// Gets more as soon as others let go of it.
+    /// Waits for other members to release partitions.
     Waiting,
 }
 
@@ -71,11 +72,11 @@ pub(crate) struct Member {
     pub(crate) terms: Option<ClassicTerms>,
     /// The group epoch that the member has caught up with, or [`AWAY`].
     pub(crate) epoch: i32,
-    /// The one before: the answer that told the member of `epoch` may have been lost.
+    /// The one before: the response that told the member of `epoch` may have been lost.
     pub(crate) former_epoch: i32,
     pub(crate) state: MemberState,
     pub(crate) assigned: Partitions,
-    /// What it still has to let go of.
+    /// The partitions pending revocation.
     pub(crate) revoking: Partitions,
 }
 
@@ -109,14 +110,14 @@ impl GroupState {
         demand
     }
 
-    /// Who holds a partition, be it only until it has let go of it.
+    /// The owner of a partition, including one that is revoking it.
     pub(crate) fn holder(&self, partition: &(TopicId, i32)) -> Option<&StrBytes> {
         let holds =
             |member: &Member| member.assigned.contains(partition) || member.revoking.contains(partition);
         self.members.iter().find(|(_, member)| holds(member)).map(|(id, _)| id)
     }
 
-    /// Whether someone has let go of what the member still waits for.
+    /// Whether a partition that the member waits for has been released.
     pub(crate) fn can_take_more(&self, member_id: &StrBytes) -> bool {
         self.target.get(member_id).into_iter().flatten().any(|partition| self.holder(partition).is_none())
     }

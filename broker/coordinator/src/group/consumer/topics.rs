@@ -11,7 +11,7 @@ pub struct Topic {
     pub id: TopicId,
     /// Its name.
     pub name: TopicName,
-    /// How many partitions it has.
+    /// The number of partitions.
     pub partitions: i32,
 }
 
@@ -26,7 +26,7 @@ pub trait Topics: std::fmt::Debug + Send + Sync {
     /// All names.
     fn names(&self) -> Vec<TopicName>;
 
-    /// What a group follows that has settings of its own besides `common` ones.
+    /// The group's own settings applied over the `common` ones.
     fn settings_of(&self, _group_id: &str, _common: &GroupConfig) -> Option<GroupConfig> {
         None
     }

@@ -1,4 +1,4 @@
-//! What a share group looks like to who asks.
+//! A share group's description in responses.
 
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::share_group_describe_response as response;
@@ -10,7 +10,7 @@ use crate::group::consumer::{Partitions, Topics, by_topic};
 use super::ShareGroup;
 use super::state::Member;
 
-/// The name of the only way in which share groups divide partitions.
+/// The name of the only share group assignor.
 const ASSIGNOR: &str = "simple";
 
 impl ShareGroup {

@@ -1,5 +1,5 @@
-//! What a share group's coordinator needs of the share coordinators, which keep the deliveries (`__share_group_state`). The broker
-//! asks them for it.
+//! Requests from the group coordinator to the share coordinators (`__share_group_state`). The broker sends
+//! them.
 
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, TopicId};
@@ -9,16 +9,17 @@ use wire::ids::{Offset, TopicId};
 pub struct Errand {
     /// The group.
     pub group_id: StrBytes,
-    /// What it needs.
+    /// The operation.
     pub kind: ErrandKind,
 }
 
-/// What a share group needs.
+/// The operation of a persister request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ErrandKind {
-    /// Its deliveries of these partitions are to be kept, from these offsets on; -1 leaves it to the partition's leader.
+    /// Its deliveries of these partitions are to be kept, from these offsets on; -1 leaves it to the
+    /// partition's leader.
     Initialize {
-        /// Whatever was kept in an earlier epoch is void.
+        /// State from an earlier epoch is discarded.
         state_epoch: i32,
         /// The partitions.
         partitions: Vec<(TopicId, i32, Offset)>,

@@ -1,7 +1,7 @@
-//! A share group's members (KIP-932): the coordinator says who reads which partitions, and has their deliveries kept. Which
-//! records a member gets is decided where they are ([`crate::share`]).
+//! A share group's members (KIP-932): the coordinator says who reads which partitions, and has their
+//! deliveries kept. Which records a member gets is decided where they are ([`crate::share`]).
 //!
-//! What members say is taken in as one change for all who have spoken while the last change was on its way to the log.
+//! Heartbeats that arrive while a change is being written are batched into the next change.
 
 mod describe;
 mod errand;
@@ -27,7 +27,7 @@ pub(crate) use state::ShareGroupState;
 
 use order::Order;
 
-/// How long to wait before what has failed is tried again.
+/// The backoff before a failed operation is retried.
 const RETRY_MS: Millis = 1_000;
 
 /// Leaves it to a partition's leader where the group begins (`share.auto.offset.reset`).
@@ -35,12 +35,12 @@ const UNDECIDED: Offset = Offset(-1);
 
 type Answer = Reply<Result<(), ResponseError>>;
 
-/// A heartbeat, from whom, and where its answer goes.
+/// A heartbeat, from whom, and where its response goes.
 #[derive(Debug)]
 pub struct Heartbeat {
-    /// What the member says.
+    /// The heartbeat request.
     pub request: ShareGroupHeartbeatRequest,
-    /// Who it is.
+    /// The client that sent it.
     pub client: Client,
     /// Where it is answered.
     pub reply: Reply<ShareGroupHeartbeatResponse>,
@@ -61,13 +61,13 @@ pub(crate) struct Change {
     done: Option<Answer>,
 }
 
-/// What the group waits for before it takes in more.
+/// The pending work that blocks the group's next change.
 #[derive(Debug)]
 enum Stage {
     Idle,
     /// A change is on its way to the log.
     Writing,
-    /// An [`Errand`] is being done, on an operator's behalf where someone waits.
+    /// An [`Errand`] is in flight, with the reply to an admin request if one waits.
     Away(Option<Answer>),
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct ShareGroup {
     /// The group is to be gone once its deliveries are forgotten.
     farewell: Option<Answer>,
     stage: Stage,
-    /// No errand is sent before this.
+    /// No persister request is sent before this time.
     quiet_until: Millis,
     /// Partitions whose deliveries are kept since the last change, and the epoch of that.
     fresh: (i32, Vec<(TopicId, i32)>),
@@ -111,7 +111,7 @@ impl ShareGroup {
         self.state.replay(record);
     }
 
-    /// Its members have a full session's time to be heard of.
+    /// Gives every member a full session timeout.
     pub(crate) fn begin_sessions(&mut self, turn: &mut Turn<'_>) {
         let until = turn.now + turn.config.share_session_timeout_ms;
         self.sessions = self.state.members.keys().map(|id| (id.clone(), until)).collect();
@@ -169,7 +169,7 @@ impl ShareGroup {
         self.advance(turn);
     }
 
-    /// Whether an errand that has failed is to be sent again.
+    /// Whether a failed persister request is due for a retry.
     fn is_due(&self, turn: &Turn<'_>) -> bool {
         self.quiet_until != 0 && self.quiet_until <= turn.now
     }
@@ -213,7 +213,7 @@ impl ShareGroup {
         }
     }
 
-    /// Takes in what members have said, and that others have fallen silent.
+    /// Applies the queued heartbeats and the expired sessions.
     fn take_in(&mut self, expired: &[StrBytes], turn: &mut Turn<'_>) {
         let mut next = self.state.clone();
         for member_id in expired {
@@ -245,7 +245,7 @@ impl ShareGroup {
         turn.send(Errand { group_id: self.id.clone(), kind });
     }
 
-    /// An errand is done, or cannot be done for now.
+    /// Handles the result of a persister request.
     pub(crate) fn returned(
         &mut self,
         kind: ErrandKind,
@@ -360,7 +360,7 @@ impl ShareGroup {
         known.flat_map(|topic| (0..topic.partitions).map(move |partition| (topic.id, partition))).collect()
     }
 
-    /// What a member is told: its assignment only where that is news to it.
+    /// The heartbeat response. It includes the assignment only if that has changed.
     fn answer(
         &self,
         next: &ShareGroupState,

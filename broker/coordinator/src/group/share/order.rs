@@ -1,4 +1,4 @@
-//! What operators do to a share group that has no members: delete it, forget what it has read, begin elsewhere.
+//! Admin operations on an empty share group: delete it, delete its offsets, or alter them.
 
 use std::collections::BTreeSet;
 
@@ -9,14 +9,14 @@ use crate::group::Turn;
 
 use super::{Answer, ErrandKind, ShareGroup};
 
-/// What an operator wants of a group without members.
+/// An admin operation on an empty group.
 #[derive(Debug)]
 pub(super) enum Order {
     /// It is to be gone.
     Delete,
     /// It is to forget what it has read of these topics.
     Forget(BTreeSet<TopicId>),
-    /// It is to go on from these offsets.
+    /// It is to continue from these offsets.
     Reset(Vec<(TopicId, i32, Offset)>),
 }
 

@@ -1,4 +1,4 @@
-//! What the log gets of a share group: the difference between two of its states, and how they come back from it.
+//! A share group's records: the difference between two states, and its replay.
 
 use kafka_protocol::protocol::StrBytes;
 use wire::records::group::{GroupRecord, TargetPartitions};
@@ -9,10 +9,11 @@ use crate::group::consumer::{by_topic, differences, from_target};
 
 use super::state::{Kept, Member, ShareGroupState};
 
-/// Every member is settled at once.
+/// Share group members are always stable.
 const STABLE: i8 = 1;
 
-/// The records that lead from `former` to `next`. A state without anything is that of a group that does not exist.
+/// The records that lead from `former` to `next`. A state without anything is that of a group that does not
+/// exist.
 pub(super) fn changes(
     group_id: &StrBytes,
     former: &ShareGroupState,

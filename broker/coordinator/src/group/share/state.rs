@@ -15,7 +15,8 @@ use crate::journal::{Millis, owned_text};
 const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
 
-/// Everything that outlives this coordinator. What changes from one of these to the next is what the log gets.
+/// Everything that outlives this coordinator. What changes from one of these to the next is what the log
+/// gets.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ShareGroupState {
     /// Grows whenever members, subscriptions or topics change.
@@ -26,7 +27,7 @@ pub(crate) struct ShareGroupState {
     /// The group epoch that `target` was made for.
     pub(super) target_epoch: i32,
     pub(super) target_at: Millis,
-    /// What every member reads. Members can read the same partition, so nobody waits for anybody.
+    /// The target assignment. Members can share a partition, so none waits for a revocation.
     pub(super) target: Assignment,
     /// The partitions whose deliveries are kept.
     pub(super) kept: BTreeMap<TopicId, Kept>,
@@ -46,9 +47,9 @@ pub(super) struct Member {
     pub(super) rack_id: Option<StrBytes>,
     pub(super) client: Client,
     pub(super) topics: BTreeSet<StrBytes>,
-    /// The group epoch that the member has heard of.
+    /// The last group epoch sent to the member.
     pub(super) epoch: i32,
-    /// The one before: the answer that told the member of `epoch` may have been lost.
+    /// The one before: the response that told the member of `epoch` may have been lost.
     pub(super) former_epoch: i32,
     pub(super) assigned: Partitions,
 }

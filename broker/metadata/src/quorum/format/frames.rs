@@ -7,8 +7,8 @@ const PREFIX_BYTES: usize = 8;
 /// The size of an empty record batch.
 const BATCH_BYTES_MIN: usize = 61;
 
-/// The end of a run of frames. Each checksum covers the one before it, so that leftovers of an older generation are never
-/// taken for entries of this one.
+/// The end of a run of frames. Each checksum covers the one before it, so that leftovers of an older
+/// generation are never taken for entries of this one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct End {
     pub(crate) at: u64,
@@ -91,7 +91,8 @@ fn has_later_entry(tail: &[u8], last: Option<LogId>) -> bool {
     let used = tail.iter().rposition(|byte| *byte != 0).unwrap_or_default();
     let mut entries = (0..used).filter_map(|at| {
         let (_, body, _) = split_frame(tail.get(at..)?)?;
-        // Only batches are distinctive enough not to occur by chance. The borrowed form avoids copying candidates.
+        // Only batches are distinctive enough not to occur by chance. The borrowed form avoids copying
+        // candidates.
         let (_, rest) = postcard::take_from_bytes::<(LogId, u8, i64, &[u8])>(body).ok()?;
         (rest.is_empty() && body.len() > BATCH_BYTES_MIN).then(|| decode::<Entry>(body))?
     });

@@ -1,4 +1,5 @@
-//! The byte layout of the quorum's files and RPCs, without I/O. `docs/reference/quorum-format.md` specifies it.
+//! The byte layout of the quorum's files and RPCs, without I/O. `docs/reference/quorum-format.md` specifies
+//! it.
 
 pub(super) mod frames;
 pub(super) mod pair;

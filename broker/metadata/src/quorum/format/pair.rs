@@ -1,7 +1,8 @@
 //! The layout of a pair of files, and the choice of the one with the current value.
 //!
-//! Generation `g` of a value is in file `g % 2`. After each sync, and before anything is acknowledged, a [`Mark`] in the
-//! other file records how much is durable. Invalid bytes below the mark are damage; above it they are a torn write.
+//! Generation `g` of a value is in file `g % 2`. After each sync, and before anything is acknowledged, a
+//! [`Mark`] in the other file records how much is durable. Invalid bytes below the mark are damage; above it
+//! they are a torn write.
 
 use bytes::Bytes;
 

@@ -53,7 +53,8 @@ impl From<Vote> for quorum::Vote {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredVote {
     pub(crate) vote: Vote,
-    /// An upper bound of the log that this voter lost. It supports no candidate with a shorter log, itself included.
+    /// An upper bound of the log that this voter lost. It supports no candidate with a shorter log, itself
+    /// included.
     pub(crate) floor: Option<LogId>,
 }
 

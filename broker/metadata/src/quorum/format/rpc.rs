@@ -28,7 +28,8 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<(u8, T)> {
     }
 }
 
-/// Whether a request only reads the receiver's status, so that it may be sent without knowing the receiver's id.
+/// Whether a request only reads the receiver's status, so that it may be sent without knowing the receiver's
+/// id.
 #[must_use]
 pub fn is_status_request(request: &[u8]) -> bool {
     matches!(decode(request), Some((_, Request::Status)))

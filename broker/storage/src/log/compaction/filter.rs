@@ -1,4 +1,4 @@
-//! What compaction keeps of a batch.
+//! Selects the records of a batch that compaction retains.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,8 @@ use crate::log::append::marker;
 /// The most that a batch may inflate to; a larger one stays as it is.
 pub(super) const INFLATED_BYTES_MAX: usize = 128 << 20;
 
-/// The last record of each active producer: its batch stays, even empty, for the sequence and the epoch that it has.
+/// The last record of each active producer: its batch stays, even empty, for the sequence and the epoch that
+/// it has.
 pub(super) type LastOfProducers = HashMap<ProducerId, (ProducerEpoch, Option<Offset>)>;
 
 /// Decides batch by batch, in the log's order.
@@ -53,7 +54,8 @@ impl Filter<'_> {
         }
     }
 
-    /// The batch with those records that stay; `None` when none does. They pass one by one: a batch may hold many.
+    /// The batch with those records that stay; `None` when none does. They pass one by one: a batch may hold
+    /// many.
     fn filter(&self, batch: &Batch) -> Result<Option<Bytes>, RecordError> {
         let header = &batch.header;
         let expired = self.is_past_horizon(header);
@@ -120,8 +122,8 @@ impl Filter<'_> {
         header.delete_horizon_ms().is_some_and(|horizon_ms| horizon_ms <= self.now_ms)
     }
 
-    /// Whether the batch says something beside its records: a producer's last sequence, or where the compacted part
-    /// ends.
+    /// Whether the batch says something beside its records: a producer's last sequence, or where the
+    /// compacted part ends.
     fn must_stay(&self, header: &BatchHeader) -> bool {
         let last = self.last_of_producers.get(&header.producer_id);
         let is_last_of_producer = last.is_some_and(|(epoch, offset)| match offset {

@@ -5,10 +5,11 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use wire::ids::Offset;
 
-/// What an entry takes: a hash of 16 bytes, an offset, and the table's free places.
+/// The size of an entry: a 16-byte hash, an offset, and its share of the empty slots.
 const ENTRY_BYTES: usize = 32;
 
-/// Keys are kept as two hashes with random secrets: that two of them collide is less likely than a disk's error.
+/// Keys are kept as two hashes with random secrets: that two of them collide is less likely than a disk's
+/// error.
 #[derive(Debug)]
 pub(super) struct Keys {
     secrets: [RandomState; 2],
@@ -31,7 +32,8 @@ impl Keys {
         self.latest.insert(self.hash(key), offset);
     }
 
-    /// Whether there is no room for `more` keys. For those of one batch there always is, or there would be no progress.
+    /// Whether there is no room for `more` keys. For those of one batch there always is, or there would be no
+    /// progress.
     pub(super) fn is_full_with(&self, more: usize) -> bool {
         !self.latest.is_empty() && self.latest.len().saturating_add(more) > self.entries_max
     }

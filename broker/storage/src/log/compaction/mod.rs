@@ -1,7 +1,8 @@
 //! Compaction: of each key the last record stays, and tombstones and transaction markers for a while.
 //!
-//! It has three steps, so that the log is written and read meanwhile: [`Log::plan_compaction`] finds what can be
-//! compacted, [`Compaction::run`] writes new segments beside the old ones, and [`Log::install`] puts them in their place.
+//! It has three steps, so that the log is written and read meanwhile: [`Log::plan_compaction`] finds what can
+//! be compacted, [`Compaction::run`] writes new segments beside the old ones, and [`Log::install`] puts them
+//! in their place.
 
 mod filter;
 mod keys;
@@ -32,7 +33,7 @@ use keys::Keys;
 use output::Output;
 use transactions::Transactions;
 
-/// What can be compacted of a log.
+/// The compactable part of a log.
 #[derive(Debug)]
 pub struct Compaction {
     folder: Arc<Path>,
@@ -48,7 +49,8 @@ pub struct Compaction {
     now_ms: i64,
     /// The part of the bytes that is new since the last compaction, from 0 to 1.
     pub dirty_ratio: f64,
-    /// Whether it is worth the work: the ratio is above `min.cleanable.dirty.ratio`, or `max.compaction.lag.ms` is over.
+    /// Whether it is worth the work: the ratio is above `min.cleanable.dirty.ratio`, or
+    /// `max.compaction.lag.ms` is over.
     pub is_due: bool,
 }
 
@@ -73,15 +75,14 @@ pub enum CompactionError {
     /// The disk: the directory decides what follows.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The log holds what is no whole batch, as after a disk's silent fault: compaction would make it look whole, or drop
-    /// what follows.
+    /// The log has a corrupt batch. Compaction would hide the damage or drop the records after it.
     #[error("{} is damaged at byte {position}: {reason}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
         /// Where in it.
         position: u64,
-        /// What is wrong.
+        /// The problem.
         reason: BatchError,
     },
     /// Records are missing or out of place.
@@ -160,8 +161,8 @@ impl Log {
         }))
     }
 
-    /// Puts compacted segments in the place of those that they were made from. False when the log was truncated or lost
-    /// segments meanwhile: then nothing is changed.
+    /// Puts compacted segments in the place of those that they were made from. False when the log was
+    /// truncated or lost segments meanwhile: then nothing is changed.
     ///
     /// # Errors
     /// When a file cannot be renamed. The log then takes no more writes until it is opened again.
@@ -203,8 +204,8 @@ impl Log {
 }
 
 impl Compaction {
-    /// Writes the compacted segments, with `memory_bytes` for the keys: what has no room is left for the next time.
-    /// Needs as much space as the result takes. Ends early when `stop` is set.
+    /// Writes the compacted segments, with `memory_bytes` for the keys: what has no room is left for the next
+    /// time. Needs as much space as the result takes. Ends early when `stop` is set.
     ///
     /// # Errors
     /// When it was stopped, or the disk fails or is full. What was written is removed again.
@@ -212,7 +213,7 @@ impl Compaction {
         let folder = self.folder.clone();
         let bases: Vec<_> = self.segments.iter().map(|segment| segment.base_offset).collect();
         self.write(memory_bytes, stop).inspect_err(|_| {
-            // Opening the log removes what stays even so.
+            // Opening the log removes what stays anyway.
             let _ = swap::discard(&folder, bases);
         })
     }
@@ -262,7 +263,7 @@ impl Compaction {
                 if keys.is_full_with(header.record_count.try_into().unwrap_or(0)) {
                     return Ok(ControlFlow::Break(header.base_offset));
                 }
-                // What cannot be decoded stays as it is, and takes the place of nothing.
+                // A batch that cannot be decoded is retained, and supersedes no record.
                 let records = batch.read_records(INFLATED_BYTES_MAX).into_iter().flatten().flatten();
                 records.for_each(|record| record.key.iter().for_each(|key| keys.insert(key, record.offset)));
                 Ok(ControlFlow::Continue(()))
@@ -276,7 +277,8 @@ impl Compaction {
     }
 }
 
-/// Does `work` with each batch of a segment, as long as it wants more. Ends with an error at the first that is not whole.
+/// Does `work` with each batch of a segment, as long as it wants more. Ends with an error at the first that
+/// is not whole.
 fn for_each_batch<T>(
     shared: &Shared,
     segment: &Arc<Segment>,

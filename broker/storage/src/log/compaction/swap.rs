@@ -1,7 +1,8 @@
-//! Puts a compacted segment in the place of others, so that a crash at any point leaves the old ones or the new one.
+//! Puts a compacted segment in the place of others, so that a crash at any point leaves the old ones or the
+//! new one.
 //!
-//! `.cleaned` files are not valid yet. Once the log is called `.swap` it is: the old segments go, and the new one gets
-//! its name, now or when the log is opened again.
+//! `.cleaned` files are not valid yet. Once the log is called `.swap` it is: the old segments go, and the new
+//! one gets its name, now or when the log is opened again.
 
 use std::path::Path;
 
@@ -47,7 +48,8 @@ pub(super) fn discard(folder: &Path, bases: impl IntoIterator<Item = Offset>) ->
     Ok(())
 }
 
-/// Completes a swap that a crash interrupted, and removes the rest of one that had not begun. `names` are the folder's.
+/// Completes a swap that a crash interrupted, and removes the rest of one that had not begun. `names` are the
+/// directory's.
 pub(in crate::log) fn finish_interrupted(folder: &Path, names: &[String]) -> Result<(), FileError> {
     let swapped = names.iter().filter_map(|name| Kind::parse(name.strip_suffix(SWAP)?));
     let (logs, others): (Vec<_>, Vec<_>) = swapped.partition(|(_, kind)| *kind == Kind::Log);

@@ -1,4 +1,5 @@
-//! Which batches belong to aborted transactions, and which markers end transactions that have no records left.
+//! Which batches belong to aborted transactions, and which markers end transactions that have no records
+//! left.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Messages from before Kafka 0.11: the segments that hold them are written anew, in today's format, when their log is
-//! opened. Nobody else then has to know the old ones.
+//! Messages from before Kafka 0.11: the segments that hold them are rewritten, in today's format, when their
+//! log is opened. Nobody else then has to know the old ones.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::log::{LogConfig, OpenError};
 const CHUNK_BYTES: usize = 1 << 20;
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
-/// Writes those of a log's segments anew that begin with old messages. They are its oldest.
+/// Writes those of a log's segments again that begin with old messages. They are its oldest.
 pub(in crate::log) fn upgrade(
     folder: &Arc<Path>,
     segments: impl IntoIterator<Item = Offset>,

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use rustix::io::Errno;
 
-/// What goes wrong.
+/// The injected failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// The call fails once.

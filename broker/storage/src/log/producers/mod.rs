@@ -1,4 +1,4 @@
-//! What a log knows of its idempotent and transactional producers: it refuses duplicates, gaps and zombies (KIP-98).
+//! A log's producer state, which rejects duplicates, sequence gaps and fenced producers (KIP-98).
 
 mod snapshot;
 
@@ -9,14 +9,15 @@ use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
 use super::Origin;
 
-/// The batches of a producer that a repeated request can still be recognised by: as many as a client has in flight.
+/// The batches of a producer that a repeated request can still be recognised by: as many as a client has in
+/// flight.
 const REMEMBERED_BATCHES: usize = 5;
 const NO_EPOCH: ProducerEpoch = ProducerEpoch(-1);
 
 /// One producer's state in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Producer {
-    /// Its current life.
+    /// The current producer epoch.
     pub epoch: ProducerEpoch,
     /// The coordinator that last ended one of its transactions, or -1.
     pub coordinator_epoch: i32,
@@ -99,19 +100,19 @@ pub enum ProducerError {
     /// A batch before this one is missing.
     #[error("producer {id} sent sequence {found}, but {expected} is expected")]
     OutOfOrderSequence {
-        /// Whose batch it is.
+        /// The producer id.
         id: ProducerId,
-        /// What would have followed.
+        /// The expected sequence.
         expected: i32,
-        /// What the batch has.
+        /// The batch's value.
         found: i32,
     },
-    /// The producer has a younger life.
+    /// The producer has a newer epoch.
     #[error("producer {id} is fenced: the current epoch is {current}, the batch has {found}")]
     OldEpoch {
-        /// Whose batch it is.
+        /// The producer id.
         id: ProducerId,
-        /// The life that is known.
+        /// The current epoch.
         current: ProducerEpoch,
         /// The one that wrote the batch.
         found: ProducerEpoch,
@@ -124,7 +125,7 @@ pub enum ProducerError {
         "coordinator epoch {current} ended a transaction of producer {id} before, this marker is of {found}"
     )]
     OldCoordinator {
-        /// Whose transaction it is.
+        /// The producer id.
         id: ProducerId,
         /// The coordinator that is known.
         current: i32,
@@ -155,13 +156,13 @@ impl Producers {
         self.0.get(&id)
     }
 
-    /// Where the records lie that `header` repeats: the producer did not hear that they were written.
+    /// The offsets of the batch that `header` duplicates, when a producer retries after a lost response.
     pub(super) fn duplicate_of(&self, header: &BatchHeader) -> Option<(Offset, Offset)> {
         let batch = self.0.get(&header.producer_id)?.duplicate_of(header)?;
         Some((batch.last_offset.plus(-i64::from(batch.offset_delta)), batch.last_offset))
     }
 
-    /// Forgets those that have been silent for `expiration_ms` and have no transaction open.
+    /// Removes producers that have been inactive for `expiration_ms` and have no open transaction.
     pub(super) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.0.retain(|_, producer| {
             producer.transaction_start.is_some()
@@ -179,7 +180,7 @@ impl Producers {
     }
 }
 
-/// What [`Staged`] found.
+/// The changes collected by [`Staged`].
 #[derive(Debug, Default)]
 pub(super) struct Changes(HashMap<ProducerId, Producer>);
 
@@ -190,7 +191,8 @@ impl Changes {
     }
 }
 
-/// Checks batches against the producers, each after the ones before it, and changes nothing until they are written.
+/// Checks batches against the producers, each after the ones before it, and changes nothing until they are
+/// written.
 #[derive(Debug)]
 pub(super) struct Staged<'a> {
     producers: &'a Producers,

@@ -12,12 +12,13 @@ use crate::log::io::{self, DiskFile};
 use crate::log::names::Kind;
 
 const VERSION: i16 = 1;
-/// What the CRC leaves out: the version and itself.
+/// The bytes outside the CRC: the version and the CRC itself.
 const PREFIX_BYTES: usize = 6;
 const NO_OFFSET: i64 = -1;
 
 impl Producers {
-    /// Writes the state that the log has at `offset`. It need not survive a crash: its CRC tells, and an older one is taken.
+    /// Writes the state that the log has at `offset`. It need not survive a crash: its CRC tells, and an
+    /// older one is taken.
     pub(in crate::log) fn save(&self, folder: &Path, offset: Offset) -> Result<(), FileError> {
         let path = Kind::Snapshot.path(folder, offset);
         let written = DiskFile::create(path.clone())

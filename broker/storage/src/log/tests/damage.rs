@@ -1,4 +1,5 @@
-//! Each file of a log is damaged in each way. Every record is then served or reported, and a repair restores all.
+//! Each file of a log is damaged in each way. Every record is then served or reported, and a repair restores
+//! all.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -50,7 +51,8 @@ pub(super) struct Replica {
 }
 
 impl Original {
-    /// Each round has four offsets: two plain records, one in a transaction, and its marker. Odd rounds abort.
+    /// Each round has four offsets: two plain records, one in a transaction, and its marker. Odd rounds
+    /// abort.
     pub(super) fn new() -> Self {
         let home = in_memory();
         let (mut log, mut older) = (create(&home, config()), Files::new());
@@ -221,7 +223,8 @@ fn a_flipped_header_byte_costs_exactly_its_batch() {
         [(0..2, true), (6..7, false), (11..12, true), (42..43, false), (47..48, true), (47..48, false)]
     {
         for byte in 0..=HEADER_BYTES {
-            // No later batch contradicts a higher epoch in the last one, nor, before a checkpoint, a higher offset.
+            // No later batch contradicts a higher epoch in the last one, nor, before a checkpoint, a higher
+            // offset.
             if offsets.end == 48 && ((13..16).contains(&byte) || !is_synced && (5..8).contains(&byte)) {
                 continue;
             }

@@ -34,7 +34,7 @@ fn batch(values: &[&str]) -> Bytes {
     builder.build()
 }
 
-/// A folder where a sync takes no time, so that tests can take many steps.
+/// A directory where a sync takes no time, so that tests can take many steps.
 fn in_memory() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }

@@ -22,7 +22,7 @@ pub(super) enum Step {
         producer: i64,
         committed: bool,
     },
-    /// The same batch again, as a client that heard no answer sends it.
+    /// The same batch again, as a client that heard no response sends it.
     Repeat {
         producer: i64,
     },
@@ -270,8 +270,8 @@ impl Model {
         Ok(())
     }
 
-    /// Opens the log again after an error that left open what is on disk: a last batch that nobody was told of, or a
-    /// part of what was to be cut off.
+    /// Opens the log again after an error that left open what is on disk: a last batch that nobody was told
+    /// of, or a part of what was to be cut off.
     pub(super) fn recover(&mut self) {
         if let Some(log) = self.log.take() {
             self.recovery_point = log.recovery_point();

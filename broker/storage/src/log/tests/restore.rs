@@ -26,7 +26,7 @@ fn segments(log: &Log) -> Vec<PathBuf> {
     names.into_iter().map(|name| log.folder().join(name)).collect()
 }
 
-/// Everything is there, also for a broker that starts anew.
+/// Everything is there, also for a broker that starts again.
 fn check(mut log: Log, mut expected: Vec<String>) {
     assert_eq!(log.missing().unwrap(), Default::default());
     assert_eq!(records(&log, 0), expected);
@@ -99,7 +99,8 @@ fn other_files_of_the_same_names_are_kept_under_others() {
     let backup: Vec<_> = names.iter().map(|name| std::fs::read(name).unwrap()).collect();
     std::fs::remove_dir_all(log.folder()).unwrap();
     std::fs::create_dir(log.folder()).unwrap();
-    // One that was copied back, one older copy, one that was never this log's, and one where the log has none.
+    // One that was copied back, one older copy, one that was never this log's, and one where the log has
+    // none.
     std::fs::write(&names[0], &backup[0]).unwrap();
     std::fs::write(&names[1], &backup[1][..backup[1].len() / 2]).unwrap();
     std::fs::write(&names[2], "no records").unwrap();
@@ -123,7 +124,7 @@ fn what_nobody_had_open_is_named_and_the_rest_is_served() {
     let names = segments(&log);
     let base = |at: usize| Kind::parse(names[at].file_name().unwrap().to_str().unwrap()).unwrap().0;
     for last_too in [false, true] {
-        // Opened anew, it has no file open.
+        // Opened again, it has no file open.
         log = reopen(log, true);
         let victim = if last_too { names.len() - 1 } else { 2 };
         std::fs::remove_file(&names[victim]).unwrap();

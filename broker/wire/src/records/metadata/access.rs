@@ -1,4 +1,4 @@
-//! Who may do what, and how much of it.
+//! ACL, credential, delegation token and quota records.
 
 use bytes::Bytes;
 use uuid::Uuid;
@@ -10,13 +10,13 @@ schema! {
     pub struct AccessControlEntryRecord(versions 0..=0, flexible 0..) {
         /// The rule's identity.
         id: Uuid [0..],
-        /// What kind of thing it guards.
+        /// The resource type.
         resource_type: i8 [0..],
         /// Which one.
         resource_name: String [0..],
         /// Whether the name is exact or a prefix.
         pattern_type: i8 [0..],
-        /// Whom it concerns, as `User:name`.
+        /// The principal, as `User:name`.
         principal: String [0..],
         /// From which host; `*` for any.
         host: String [0..],
@@ -34,7 +34,7 @@ schema! {
 
     /// A user's password, salted and hashed (KIP-900).
     pub struct UserScramCredentialRecord(versions 0..=0, flexible 0..) {
-        /// Whose.
+        /// The user name.
         name: String [0..],
         /// 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512.
         mechanism: i8 [0..],
@@ -44,13 +44,13 @@ schema! {
         stored_key: Bytes [0..],
         /// Proves the broker to the user.
         server_key: Bytes [0..],
-        /// How often the password was hashed.
+        /// The hash iteration count.
         iterations: i32 [0..],
     }
 
     /// A user's password has been removed.
     pub struct RemoveUserScramCredentialRecord(versions 0..=0, flexible 0..) {
-        /// Whose.
+        /// The user name.
         name: String [0..],
         /// For which mechanism.
         mechanism: i8 [0..],
@@ -58,11 +58,11 @@ schema! {
 
     /// A delegation token has been issued or renewed (KIP-48). Its times are in milliseconds since 1970.
     pub struct DelegationTokenRecord(versions 0..=0, flexible 0..) {
-        /// Who acts with it.
+        /// The token's owner.
         owner: String [0..],
-        /// Who asked for it.
+        /// The principal that requested it.
         requester: String [0..],
-        /// Who may renew it.
+        /// The principals that may renew it.
         renewers: Vec<String> [0..],
         /// Since when.
         issue_timestamp: i64 [0..],
@@ -82,9 +82,9 @@ schema! {
 
     /// A client quota has been set or removed (KIP-546).
     pub struct ClientQuotaRecord(versions 0..=0, flexible 0..) {
-        /// Whom it limits: a user, a client id, an address, or several of these together.
+        /// The quota entity: a user, a client id, an IP address, or a combination.
         entity: Vec<QuotaEntity> [0..],
-        /// What it limits.
+        /// The quota's name.
         key: String [0..],
         /// The limit.
         value: f64 [0..],

@@ -12,7 +12,7 @@ schema! {
         broker_id: BrokerId [0..],
         /// Left from the migration off ZooKeeper; always false now.
         is_migrating_zk_broker: bool [2..],
-        /// Made anew at each start of the process.
+        /// Recreated at each start of the process.
         incarnation_id: Uuid [0..],
         /// Names this registration from now on.
         broker_epoch: BrokerEpoch [0..],
@@ -64,7 +64,7 @@ schema! {
         epoch: BrokerEpoch [0..],
     }
 
-    /// A broker has left for good.
+    /// A broker has left permanently.
     pub struct UnregisterBrokerRecord(versions 0..=0, flexible 0..) {
         /// Which broker.
         broker_id: BrokerId [0..],
@@ -76,7 +76,7 @@ schema! {
     pub struct RegisterControllerRecord(versions 0..=0, flexible 0..) {
         /// Which controller.
         controller_id: BrokerId [0..],
-        /// Made anew at each start of the process.
+        /// Recreated at each start of the process.
         incarnation_id: Uuid [0..],
         /// Left from the migration off ZooKeeper.
         zk_migration_ready: bool [0..],

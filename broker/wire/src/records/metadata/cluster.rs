@@ -1,4 +1,4 @@
-//! What concerns the whole cluster: configs, features, producer ids, and records that belong together.
+//! Cluster-wide records: configs, features, producer ids and metadata transactions.
 
 use crate::ids::{BrokerEpoch, BrokerId, ProducerId};
 use crate::records::schema::schema;
@@ -34,7 +34,7 @@ schema! {
         next_producer_id: ProducerId [0..],
     }
 
-    /// Says only that the controller is alive: offsets go on, so that lag can be measured.
+    /// Says only that the controller is alive: offsets continue, so that lag can be measured.
     pub struct NoOpRecord(versions 0..=0, flexible 0..) {}
 
     /// Records from here on count only together (KIP-868).

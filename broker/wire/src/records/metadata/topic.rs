@@ -44,7 +44,7 @@ schema! {
         directories: Vec<DirectoryId> [1..],
         /// Out of sync, yet with every record below the high watermark (KIP-966).
         eligible_leader_replicas: Option<Vec<BrokerId>> [2.., tag 1],
-        /// Whom to ask when no one is left to elect (KIP-966).
+        /// The last known eligible leader replicas (KIP-966).
         last_known_elr: Option<Vec<BrokerId>> [2.., tag 2],
     }
 
@@ -68,7 +68,7 @@ schema! {
         leader_recovery_state: i8 [0.., tag 5] = -1,
         /// Out of sync, yet with every record below the high watermark.
         eligible_leader_replicas: Option<Vec<BrokerId>> [2.., tag 6],
-        /// Whom to ask when no one is left to elect.
+        /// The last known eligible leader replicas.
         last_known_elr: Option<Vec<BrokerId>> [2.., tag 7],
         /// The log directory of each replica.
         directories: Option<Vec<DirectoryId>> [1.., tag 8],
