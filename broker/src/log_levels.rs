@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
+use parking_lot::Mutex;
 use tracing::Level;
 use tracing::level_filters::LevelFilter;
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
@@ -68,7 +69,7 @@ pub fn start(level: Level, json: bool) -> WorkerGuard {
 #[must_use]
 pub fn current() -> Vec<(String, String)> {
     let Some(log) = LOG.get() else { return Vec::new() };
-    let levels = log.levels.lock().unwrap_or_else(PoisonError::into_inner);
+    let levels = log.levels.lock();
     let root = levels.get(ROOT).copied().unwrap_or(LevelFilter::OFF);
     let mut all: BTreeMap<String, LevelFilter> =
         LOGGERS.iter().map(|name| ((*name).to_owned(), root)).collect();
@@ -82,7 +83,7 @@ pub fn current() -> Vec<(String, String)> {
 /// When one of the loggers or levels does not exist.
 pub fn change(changes: &[(&str, Option<&str>)], validate_only: bool) -> Result<(), LogLevelError> {
     let Some(log) = LOG.get() else { return Ok(()) };
-    let mut levels = log.levels.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut levels = log.levels.lock();
     let changed = changed(levels.clone(), changes)?;
     if !validate_only {
         // It fails only when the log has ended, with the process.

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use parking_lot::Mutex;
 
 /// Shows progress; cheap to clone.
 #[derive(Clone, Debug)]
@@ -51,7 +52,7 @@ impl View {
     pub fn clear(&self) {
         if let Kind::Bars { all, step, disks } = &*self.0 {
             step.set_message("");
-            disks.lock().unwrap_or_else(PoisonError::into_inner).clear();
+            disks.lock().clear();
             // It fails only where the terminal is gone.
             let _ = all.clear();
         }
@@ -72,7 +73,7 @@ impl View {
     /// Says what the broker makes of a disk.
     pub(crate) fn state(&self, name: &str, state: &str) {
         let Kind::Bars { disks, .. } = &*self.0 else { return };
-        if let Some(bar) = disks.lock().unwrap_or_else(PoisonError::into_inner).get(name) {
+        if let Some(bar) = disks.lock().get(name) {
             bar.set_message(state.to_owned());
         }
     }
@@ -86,7 +87,7 @@ impl View {
 
     pub(crate) fn disk(&self, name: &str, used_bytes: u64, size_bytes: u64) {
         let Kind::Bars { all, disks, .. } = &*self.0 else { return };
-        let mut disks = disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut disks = disks.lock();
         let bar = disks.entry(name.to_owned()).or_insert_with(|| {
             let bar = ProgressBar::new(size_bytes)
                 .with_style(style("  {prefix:18} {bar:40} {bytes:>10} of {total_bytes} {msg}"));

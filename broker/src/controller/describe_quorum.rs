@@ -1,6 +1,6 @@
 //! DescribeQuorum: who votes, who follows, and how far each is (KIP-595).
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use kafka_protocol::ResponseError;
@@ -94,7 +94,7 @@ impl ControllerNode {
             return;
         }
         let (now_ms, end) = (now_ms(), self.member.log().committed().borrow().end.0);
-        let mut observers = self.observers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut observers = self.observers.lock();
         let caught_up_at_ms = observers.get(&replica).map_or(-1, |last| last.caught_up_at_ms);
         let observer = Observer {
             directory: partition.replica_directory_id,
@@ -110,12 +110,12 @@ impl ControllerNode {
 
     /// When a broker last asked this controller for the log.
     pub(super) fn heard_of(&self, broker: BrokerId) -> Option<Instant> {
-        let observers = self.observers.lock().unwrap_or_else(PoisonError::into_inner);
+        let observers = self.observers.lock();
         observers.get(&broker).map(|observer| observer.fetched_at)
     }
 
     fn observers(&self, voters: &[VoterState]) -> Vec<ReplicaState> {
-        let mut observers = self.observers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut observers = self.observers.lock();
         observers.retain(|_, observer| now_ms() - observer.fetched_at_ms < SILENT_MAX_MS);
         let others = observers.iter().filter(|(id, _)| voters.iter().all(|state| state.id != **id));
         others

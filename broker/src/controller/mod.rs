@@ -22,12 +22,13 @@ mod voters;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::*;
 use metadata::controller::{Controller, ControllerConfig};
 use metadata::quorum::{Checkpoint, Folder, Member, QuorumConfig, StartError, StartOptions, Voter};
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use wire::ids::BrokerId as NodeId;
 

@@ -2,13 +2,14 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex, Once, PoisonError};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, VersionRange};
 use metadata::quorum::{CallError, FORMAT_VERSION, Transport, Voter, is_status_request};
+use parking_lot::Mutex;
 use uuid::Uuid;
 use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId};
@@ -150,13 +151,7 @@ impl Network {
 
     async fn connected(&self, voter: &Voter) -> Result<Arc<Client>, CallError> {
         let address = wire::address::join(&voter.host, voter.port);
-        let connection = Arc::clone(
-            self.connections
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .entry(address.clone())
-                .or_default(),
-        );
+        let connection = Arc::clone(self.connections.lock().entry(address.clone()).or_default());
         let mut connection = connection.lock_owned().await;
         if let Some(client) = connection.as_ref().filter(|client| !client.is_closed()) {
             return Ok(Arc::clone(client));

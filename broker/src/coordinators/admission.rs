@@ -3,7 +3,7 @@
 //! forever (KIP-890).
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use coordinator::journal::Producer;
@@ -17,6 +17,7 @@ use kafka_protocol::messages::add_partitions_to_txn_response::{
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use kafka_protocol::protocol::StrBytes;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 use tokio::time::Instant;
 use wire::ids::{ProducerEpoch, ProducerId, TopicPartition};
@@ -72,7 +73,7 @@ pub(super) struct Admitted(Mutex<HashMap<(TopicPartition, ProducerId), Visit>>);
 
 impl Admitted {
     fn lock(&self) -> MutexGuard<'_, HashMap<(TopicPartition, ProducerId), Visit>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Notes that a transaction wants to write. It must be known from before its coordinator is asked, or the

@@ -1,10 +1,11 @@
 //! The way to other brokers, and to this one as the others reach it.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::protocol::Request;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use wire::client::{CallError, Client, ConnectError};
 use wire::ids::BrokerId;
@@ -53,14 +54,14 @@ impl Peers {
         let answer = tokio::time::timeout(TIMEOUT, client.call(request)).await;
         if answer.is_err() {
             // A connection to a machine that is gone does not close by itself for many minutes.
-            self.connections.lock().unwrap_or_else(PoisonError::into_inner).remove(&broker);
+            self.connections.lock().remove(&broker);
         }
         Ok(answer??)
     }
 
     async fn connected(&self, broker: BrokerId) -> Result<Arc<Client>, PeerError> {
         let connection = {
-            let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut connections = self.connections.lock();
             Arc::clone(connections.entry(broker).or_default())
         };
         let mut connection = connection.lock().await;

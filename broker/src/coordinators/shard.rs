@@ -1,8 +1,7 @@
 //! One coordinator at work: the state machine of a partition that this broker leads.
 
-use std::sync::{Mutex, PoisonError};
-
 use coordinator::journal::{Machine, Millis};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::clock::Clock;
@@ -32,6 +31,6 @@ impl<M: Machine> Shard<M> {
 
     /// Takes a step after which nobody needs to look for more to write.
     pub(super) fn with<T>(&self, step: impl FnOnce(&mut M, Millis) -> T) -> T {
-        step(&mut self.machine.lock().unwrap_or_else(PoisonError::into_inner), self.clock.now())
+        step(&mut self.machine.lock(), self.clock.now())
     }
 }

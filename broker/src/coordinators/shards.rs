@@ -1,7 +1,7 @@
 //! The coordinators of one kind: a state machine for each partition of their topic that this broker leads.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use coordinator::journal::{Machine, Millis, Reply};
@@ -9,6 +9,7 @@ use coordinator::partition_of;
 use futures::future::BoxFuture;
 use kafka_protocol::ResponseError;
 use metadata::MetadataImage;
+use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
@@ -77,7 +78,7 @@ impl<M: Machine> Shards<M> {
 
     /// The coordinator that keeps its state in `partition`.
     pub(super) fn get(&self, partition: i32) -> Result<Arc<Shard<M>>, ResponseError> {
-        match self.standings.read().unwrap_or_else(PoisonError::into_inner).get(&partition) {
+        match self.standings.read().get(&partition) {
             Some(Standing::Serving(shard)) => Ok(Arc::clone(shard)),
             Some(Standing::Loading) => Err(ResponseError::CoordinatorLoadInProgress),
             None => Err(ResponseError::NotCoordinator),
@@ -86,7 +87,7 @@ impl<M: Machine> Shards<M> {
 
     /// Every coordinator at work here.
     pub(super) fn all(&self) -> Result<Vec<Arc<Shard<M>>>, ResponseError> {
-        let standings = self.standings.read().unwrap_or_else(PoisonError::into_inner);
+        let standings = self.standings.read();
         let serving = |standing: &Standing<M>| match standing {
             Standing::Serving(shard) => Ok(Arc::clone(shard)),
             Standing::Loading => Err(ResponseError::CoordinatorLoadInProgress),
@@ -169,7 +170,7 @@ impl<M: Machine> Shards<M> {
     }
 
     fn stand(&self, partition: i32, standing: Option<Standing<M>>) {
-        let mut standings = self.standings.write().unwrap_or_else(PoisonError::into_inner);
+        let mut standings = self.standings.write();
         match standing {
             Some(standing) => standings.insert(partition, standing),
             None => standings.remove(&partition),

@@ -1,7 +1,7 @@
 //! Copies partitions from their leaders: one task and one connection for each broker that leads any of them.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -9,6 +9,7 @@ use futures::future::{BoxFuture, join_all};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -78,7 +79,7 @@ impl Fetchers {
     /// Copies `partition` from its leader for as long as it follows that one.
     pub(super) fn follow(&self, partition: &Arc<Partition>, spawn: impl FnOnce(BoxFuture<'static, ()>)) {
         let Some(Following { leader, .. }) = partition.following() else { return };
-        let mut sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sources = self.sources.lock();
         let source = sources.entry(leader).or_insert_with(|| {
             let (added, partitions) = mpsc::unbounded_channel();
             let fetcher = Fetcher {

@@ -7,11 +7,12 @@ pub(super) mod log_report;
 mod settle;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage};
+use parking_lot::{Mutex, RwLock};
 use storage::{LogConfig, LogManager};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -156,7 +157,7 @@ impl ReplicaManager {
     }
 
     fn get(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {
-        let partitions = self.partitions.read().unwrap_or_else(PoisonError::into_inner);
+        let partitions = self.partitions.read();
         partitions.get(topic)?.get(&partition).cloned()
     }
 
@@ -168,7 +169,7 @@ impl ReplicaManager {
     /// Every replica.
     #[must_use]
     pub fn partitions(&self) -> Vec<Arc<Partition>> {
-        let partitions = self.partitions.read().unwrap_or_else(PoisonError::into_inner);
+        let partitions = self.partitions.read();
         partitions.values().flat_map(HashMap::values).cloned().collect()
     }
 

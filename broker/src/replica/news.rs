@@ -1,8 +1,9 @@
 //! Tracks the changed partitions of a follower's session, so that its next fetch reads only those.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// The changed partitions of one follower.
@@ -54,7 +55,7 @@ impl News {
     }
 
     fn changed(&self) -> MutexGuard<'_, Vec<Arc<Subscription>>> {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.changed.lock()
     }
 }
 
@@ -64,7 +65,7 @@ pub(crate) struct Subscribers(Mutex<Vec<Arc<Subscription>>>);
 
 impl Subscribers {
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Subscription>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn add(&self, subscription: Arc<Subscription>) {

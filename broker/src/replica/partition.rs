@@ -1,10 +1,11 @@
 //! One partition's replica on this broker: its role, its log, and the requests that wait for it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use storage::{Appended, Incoming, LogConfig, Origin, PartitionError, PartitionLog};
 use tokio::sync::{Notify, RwLock, mpsc};
 use tokio::time::Instant;
@@ -126,7 +127,7 @@ impl Partition {
     }
 
     fn role(&self) -> MutexGuard<'_, Role> {
-        self.role.lock().unwrap_or_else(PoisonError::into_inner)
+        self.role.lock()
     }
 
     /// Takes the role that the metadata gives. Says whether it is a new one.
@@ -146,10 +147,10 @@ impl Partition {
 
     /// Has the log keep to new settings.
     pub(crate) async fn configure(&self, config: LogConfig) {
-        let is_new = self.configured.lock().unwrap_or_else(PoisonError::into_inner).as_ref() != Some(&config);
+        let is_new = self.configured.lock().as_ref() != Some(&config);
         if is_new {
             match self.log.configure(config.clone()).await {
-                Ok(()) => *self.configured.lock().unwrap_or_else(PoisonError::into_inner) = Some(config),
+                Ok(()) => *self.configured.lock() = Some(config),
                 Err(error) => {
                     tracing::debug!(partition = %self.name(), %error, "cannot apply the topic config to the log")
                 }

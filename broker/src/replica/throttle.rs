@@ -2,11 +2,11 @@
 //! (KIP-73).
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use metadata::MetadataImage;
 use metadata::image::ConfigResource;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use wire::ids::{BrokerId, TopicPartition};
 
@@ -73,7 +73,7 @@ impl Throttled {
 
 impl Throttle {
     fn flow(&self) -> MutexGuard<'_, Flow> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// With another rate, what has passed is forgotten.

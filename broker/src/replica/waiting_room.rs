@@ -1,9 +1,10 @@
 //! Requests that wait until a partition has moved on: a produce for its commit, a fetch for records.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use wire::ids::Offset;
 
@@ -103,7 +104,7 @@ impl WaitingRoom {
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Waiting) -> T) -> T {
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.waiting.lock();
         let changed = change(&mut waiting);
         self.occupied.store(waiting.seats.len(), Ordering::SeqCst);
         changed

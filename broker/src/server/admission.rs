@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// The limits of a node, over all its listeners.
@@ -82,7 +83,7 @@ impl Admission {
 
     /// A place for a connection from `ip`, if there is one.
     pub(super) fn admit(self: &Arc<Self>, ip: IpAddr) -> Option<Place> {
-        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connections = self.connections.lock();
         let total: usize = connections.values().sum();
         let from_ip = connections.get(&ip).copied().unwrap_or_default();
         if total >= self.limits.connections_max || from_ip >= self.limits.connections_per_ip_max {
@@ -106,7 +107,7 @@ impl Admission {
     /// Connections that are open.
     #[must_use]
     pub fn connections(&self) -> usize {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner).values().sum()
+        self.connections.lock().values().sum()
     }
 }
 
@@ -147,7 +148,7 @@ impl Drop for RequestMemory {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut connections = self.admission.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connections = self.admission.connections.lock();
         if let Some(count) = connections.get_mut(&self.ip) {
             *count -= 1;
             if *count == 0 {

@@ -8,7 +8,7 @@ mod settings;
 
 use std::collections::HashMap;
 use std::future::ready;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use coordinator::journal::{Millis, owned_text};
 use futures::FutureExt as _;
@@ -16,6 +16,7 @@ use futures::future::Either;
 use futures::stream::FuturesUnordered;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -138,7 +139,7 @@ impl Shares {
         epoch: LeaderEpoch,
     ) -> Option<Arc<SharePartition>> {
         let key = SharePartitionKey { group_id: group_id.clone(), topic_id, partition };
-        let place = self.places.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned()?;
+        let place = self.places.lock().get(&key).cloned()?;
         let open = place.try_lock().ok()?;
         open.clone().filter(|found| found.is_current(epoch))
     }
@@ -150,7 +151,7 @@ impl Shares {
         let (topic_id, partition) = partition;
         let key = SharePartitionKey { group_id: owned_text(group_id), topic_id, partition };
         let place = {
-            let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut places = self.places.lock();
             Arc::clone(places.entry(key.clone()).or_default())
         };
         let mut open = place.lock().await;
@@ -187,7 +188,7 @@ impl Shares {
         (topic_id, partition): Shared,
     ) -> Option<Arc<SharePartition>> {
         let key = SharePartitionKey { group_id: group_id.clone(), topic_id, partition };
-        let place = self.places.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned()?;
+        let place = self.places.lock().get(&key).cloned()?;
         let open = place.lock().await;
         open.clone().filter(|found| !found.is_closed())
     }
@@ -195,7 +196,7 @@ impl Shares {
     /// Gives up a place that nobody uses. Places are only shared out under the lock, so none can come to use
     /// it meanwhile.
     fn forget(&self, key: &SharePartitionKey) {
-        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut places = self.places.lock();
         let is_used = places.get_mut(key).is_some_and(|place| match Arc::get_mut(place) {
             Some(place) => place.get_mut().as_ref().is_some_and(|open| !open.is_closed()),
             None => true,

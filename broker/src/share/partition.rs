@@ -1,6 +1,6 @@
 //! One partition as one share group reads it, on the broker that leads it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,6 +8,7 @@ use coordinator::journal::{Millis, Reply};
 use coordinator::share::{Acknowledgement, AcquireSize, Acquired, Deliveries};
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use wire::ids::{LeaderEpoch, Offset};
 use wire::records::share_state::SharePartitionKey;
@@ -101,7 +102,7 @@ impl SharePartition {
     }
 
     fn with<T>(&self, step: impl FnOnce(&mut Deliveries) -> T) -> Result<T, ResponseError> {
-        let mut deliveries = self.deliveries.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut deliveries = self.deliveries.lock();
         deliveries.as_mut().map(step).ok_or(ResponseError::NotLeaderOrFollower)
     }
 
@@ -111,7 +112,7 @@ impl SharePartition {
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.deliveries.lock().unwrap_or_else(PoisonError::into_inner).is_none()
+        self.deliveries.lock().is_none()
     }
 
     /// Closes it where the group was made to begin elsewhere meanwhile: its members are to continue from
@@ -125,7 +126,7 @@ impl SharePartition {
 
     /// Closes the share partition. Waiting requests must initialize it again.
     pub(super) fn close(&self) {
-        self.deliveries.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.deliveries.lock().take();
         self.room.wake_all();
     }
 

@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use coordinator::journal::owned_text;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use wire::ids::TopicId;
 
@@ -60,7 +60,7 @@ impl ShareSessions {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Member, Session>> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sessions.lock()
     }
 
     /// Takes in a request of `epoch` that adds and forgets partitions. The second value is what a session

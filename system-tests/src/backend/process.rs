@@ -6,8 +6,8 @@ use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process_group, set_parent_process_death_signal, setpgid};
 
 use super::Process;
@@ -54,7 +54,7 @@ impl Process for LocalProcess {
     }
 
     fn signal(&self, signal: Signal) {
-        let mut child = self.child.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut child = self.child.lock();
         // Once it is waited for, its id may be another's.
         if matches!(child.try_wait(), Ok(None)) {
             let _ = kill_process_group(self.group, signal);
@@ -62,13 +62,13 @@ impl Process for LocalProcess {
     }
 
     fn ended(&self) -> Option<ExitStatus> {
-        self.child.lock().unwrap_or_else(PoisonError::into_inner).try_wait().ok().flatten()
+        self.child.lock().try_wait().ok().flatten()
     }
 }
 
 impl Drop for LocalProcess {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
-        let _ = self.child.get_mut().unwrap_or_else(PoisonError::into_inner).wait();
+        let _ = self.child.get_mut().wait();
     }
 }

@@ -5,10 +5,11 @@ mod screen;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use ratatui::crossterm::event::{self, Event, KeyEventKind};
 
 use crate::cluster::{Cluster, Disk};
@@ -78,7 +79,7 @@ fn serve(
 }
 
 fn look(console: &mut Console, cluster: &Cluster, seen: &Seen) {
-    let seen = seen.latest.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let seen = seen.latest.lock().clone();
     console.leaderless = seen.leaders.iter().filter(|leader| leader.is_none()).count();
     let directory = |disk: &Disk| {
         let usage = disk.usage().ok();
@@ -123,7 +124,7 @@ impl Seen {
                 let states = brokers.iter().flat_map(|broker| Cluster::states_at(*broker));
                 let states = states.collect();
                 let leaders = operator.leaders().map(|leaders| leaders.into_values().collect());
-                let mut latest = latest.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut latest = latest.lock();
                 latest.states = states;
                 if let Ok(leaders) = leaders {
                     latest.leaders = leaders;

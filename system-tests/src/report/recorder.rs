@@ -1,9 +1,11 @@
 //! Takes down what happens while a scenario runs, and shows it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::record::{DiskSeries, LoadSeries, ScenarioRecord, Step, Verdict};
 use crate::view::View;
@@ -87,12 +89,12 @@ impl Recorder {
     }
 
     fn set_activity(&self, activity: Activity) {
-        *self.activity.lock().unwrap_or_else(PoisonError::into_inner) = (activity, self.clock.now());
+        *self.activity.lock() = (activity, self.clock.now());
     }
 
     /// The latest activity and its age.
     pub(crate) fn activity(&self) -> (Activity, Duration) {
-        let (activity, at) = self.activity.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let (activity, at) = self.activity.lock().clone();
         (activity, self.clock.now().saturating_sub(at))
     }
 
@@ -106,12 +108,12 @@ impl Recorder {
 
     /// Has the acknowledged records that this counts be part of what is shown.
     pub fn follow(&self, counter: Arc<AtomicU64>) {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner).counters.push(counter);
+        self.running.lock().counters.push(counter);
     }
 
     /// Shows how many records are acknowledged a second.
     pub fn show_rate(&self) {
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.running.lock();
         let (now, all) = (self.clock.now(), &running.counters);
         let counted = all.iter().map(|counter| counter.load(Ordering::Relaxed)).sum::<u64>();
         let since_s = now.saturating_sub(running.counted_at).as_secs_f64();
@@ -149,13 +151,13 @@ impl Recorder {
 
     /// Keeps what a node last told Prometheus.
     pub fn metrics(&self, node: i32, metrics: String) {
-        self.metrics.lock().unwrap_or_else(PoisonError::into_inner).insert(node, metrics);
+        self.metrics.lock().insert(node, metrics);
     }
 
     /// Each node's last metrics scrape.
     #[must_use]
     pub fn last_metrics(&self) -> BTreeMap<i32, String> {
-        self.metrics.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.metrics.lock().clone()
     }
 
     /// Records leader changes. A partition that is missing has been deleted.
@@ -225,6 +227,6 @@ impl Recorder {
     }
 
     fn record(&self) -> MutexGuard<'_, ScenarioRecord> {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+        self.record.lock()
     }
 }

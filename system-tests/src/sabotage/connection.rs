@@ -3,9 +3,10 @@
 use std::collections::{HashSet, VecDeque};
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use kafka_protocol::messages::ApiKey;
+use parking_lot::Mutex;
 
 use super::Sabotage;
 use super::produce::{Producing, metadata, produced};
@@ -63,7 +64,7 @@ fn pass_on(client: &TcpStream, broker: &TcpStream, sabotage: Sabotage, lost: &Lo
             _ => vec![(request, Expected::AsItIs)],
         };
         for (frame, next) in frames {
-            expected.lock().unwrap_or_else(PoisonError::into_inner).push_back(next);
+            expected.lock().push_back(next);
             write_frame(broker, &frame)?;
         }
     };
@@ -81,7 +82,7 @@ fn answer(
 ) -> io::Result<()> {
     loop {
         let response = read_frame(broker)?;
-        let next = expected.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+        let next = expected.lock().pop_front();
         let response = match next {
             Some(Expected::Unasked) => continue,
             Some(Expected::Replaced(other)) => other,

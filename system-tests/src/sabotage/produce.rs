@@ -1,7 +1,5 @@
 //! Deliberate bugs in the produce path.
 
-use std::sync::PoisonError;
-
 use bytes::{Buf as _, Bytes, BytesMut};
 use crc_fast::CrcAlgorithm::Crc32Iscsi;
 use kafka_protocol::error::ResponseError::{KafkaStorageError, LeaderNotAvailable};
@@ -123,7 +121,7 @@ pub(super) fn produced(frame: Vec<u8>, version: i16, sabotage: Sabotage, lost: &
     let Some((correlation_id, mut response)) = decode_response::<ProduceResponse>(&frame, version) else {
         return frame;
     };
-    let mut lost = lost.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut lost = lost.lock();
     for topic in &mut response.responses {
         for partition in &mut topic.partition_responses {
             let place = (topic.name.to_string(), partition.index);
@@ -146,7 +144,7 @@ pub(super) fn metadata(frame: Vec<u8>, version: i16, lost: &Lost) -> Vec<u8> {
     let Some((correlation_id, mut response)) = decode_response::<MetadataResponse>(&frame, version) else {
         return frame;
     };
-    let lost = lost.lock().unwrap_or_else(PoisonError::into_inner);
+    let lost = lost.lock();
     for topic in &mut response.topics {
         let name = topic.name.clone().unwrap_or_default().to_string();
         let partitions = topic.partitions.iter_mut();

@@ -1,11 +1,12 @@
 //! Members of a consumer group, each a real client on a thread of its own.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use rdkafka::ClientContext;
 use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext, Rebalance};
 use rdkafka::message::Message as _;
@@ -82,7 +83,7 @@ impl Group {
     #[must_use]
     pub fn stop(mut self) -> Vec<Read> {
         self.leave();
-        std::mem::take(&mut *self.shared.read.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.shared.read.lock())
     }
 
     fn leave(&mut self) {
@@ -131,7 +132,7 @@ fn read(number: u32, consumer: &BaseConsumer<Assignments>, shared: &Shared) {
             stamp: message.payload().and_then(Stamp::decode),
             read_at: shared.clock.now(),
         };
-        shared.read.lock().unwrap_or_else(PoisonError::into_inner).push(read);
+        shared.read.lock().push(read);
         shared.count.fetch_add(1, Ordering::Relaxed);
     }
 }

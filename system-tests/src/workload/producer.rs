@@ -1,11 +1,12 @@
 //! Producers: each a real client on a thread of its own.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use rdkafka::ClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
@@ -227,7 +228,7 @@ impl Producers {
         self.shared.stop.store(true, Ordering::Relaxed);
         let transactions =
             self.workers.drain(..).flat_map(|worker| worker.join().unwrap_or_default()).collect();
-        let sent = std::mem::take(&mut *self.shared.sent.lock().unwrap_or_else(PoisonError::into_inner));
+        let sent = std::mem::take(&mut *self.shared.sent.lock());
         Written { load: self.load.clone(), sent, transactions }
     }
 
@@ -272,7 +273,7 @@ impl ProducerContext for Deliveries {
         let sent_at = Duration::from_micros(u64::try_from(sent_at_us).unwrap_or(0));
         let sent =
             Sent { stamp, partition: message.partition(), outcome, sent_at, done_at: self.0.clock.now() };
-        self.0.sent.lock().unwrap_or_else(PoisonError::into_inner).push(sent);
+        self.0.sent.lock().push(sent);
     }
 }
 

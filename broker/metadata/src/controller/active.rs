@@ -1,9 +1,10 @@
 //! The active controller: takes requests in, has their records committed, and answers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -76,7 +77,7 @@ impl Controller {
     /// Notes that a broker asks for the metadata log from `next` on. Heartbeats say as much, but only every
     /// few seconds, and a broker that shuts down waits until all others know who leads in its place.
     pub fn followed(&self, broker: BrokerId, next: Offset) {
-        self.followed.lock().unwrap_or_else(PoisonError::into_inner).insert(broker, next.plus(-1));
+        self.followed.lock().insert(broker, next.plus(-1));
     }
 
     /// Has `decide` make a response and records, and returns the response once the records are committed.
@@ -194,7 +195,7 @@ impl Active {
                 let committed = committed.borrow();
                 (committed.image.as_ref().clone(), committed.end)
             };
-            let followed = std::mem::take(&mut *self.followed.lock().unwrap_or_else(PoisonError::into_inner));
+            let followed = std::mem::take(&mut *self.followed.lock());
             followed.into_iter().for_each(|(broker, applied)| self.sessions.note_applied(broker, applied));
             let mut draft = Draft::new(image, base, &mut self.sessions, &*self.rules, self.began.elapsed());
             let mut replies = Vec::new();

@@ -4,8 +4,10 @@ use std::fs::{File, Metadata, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, Weak};
+use std::sync::{Arc, Weak};
 use std::time::SystemTime;
+
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use super::format::pair::Kind;
 
@@ -102,7 +104,7 @@ impl Folder {
     /// When one cannot be written.
     pub fn mend(&self) -> io::Result<Vec<PathBuf>> {
         let files: Vec<_> = {
-            let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut files = self.files.lock();
             files.retain(|file| file.strong_count() > 0);
             files.iter().filter_map(Weak::upgrade).collect()
         };
@@ -123,7 +125,7 @@ impl Disk for Folder {
         // A file whose entry in the directory is lost in a crash is lost with it.
         File::open(&self.path)?.sync_all()?;
         let file = Arc::new(NamedFile { path, file: RwLock::new(file) });
-        self.files.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&file));
+        self.files.lock().push(Arc::downgrade(&file));
         Ok(Box::new(file))
     }
 
@@ -179,7 +181,7 @@ struct NamedFile {
 
 impl NamedFile {
     fn file(&self) -> RwLockReadGuard<'_, File> {
-        self.file.read().unwrap_or_else(PoisonError::into_inner)
+        self.file.read()
     }
 
     /// Whether the name stands for another file than `file`, or for none.
@@ -199,7 +201,7 @@ impl NamedFile {
             return Ok(false);
         }
         // Nothing is written while the content is copied.
-        let mut file = self.file.write().unwrap_or_else(PoisonError::into_inner);
+        let mut file = self.file.write();
         let folder = self.path.parent().unwrap_or(Path::new("."));
         std::fs::create_dir_all(folder)?;
         if std::fs::metadata(folder)?.dev() != file.metadata()?.dev() {

@@ -1,9 +1,10 @@
 //! One run of openraft on a member's files, and the tasks that accompany it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{LogId, Raft, RaftMetrics, ServerState, SnapshotPolicy};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use wire::ids::LeaderEpoch;
@@ -83,11 +84,11 @@ impl Instance {
     }
 
     pub(super) fn record_contact(&self) {
-        *self.contact.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.contact.lock() = Some(Instant::now());
     }
 
     pub(super) fn had_contact_within(&self, period: Duration) -> bool {
-        self.contact.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|at| at.elapsed() <= period)
+        self.contact.lock().is_some_and(|at| at.elapsed() <= period)
     }
 
     /// Publishes the leadership and the progress until openraft stops.

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{
     EntryPayload, ErrorSubject, ErrorVerb, LogId, LogState, OptionalSend, RaftLogId, RaftLogReader,
     StorageError, StorageIOError,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::disk::Disk;
@@ -164,14 +165,14 @@ impl LogStore {
         match &self.writer {
             Writer::Thread(jobs) => jobs.send(job).await.map_err(|_| ended()),
             Writer::Caller(worker) => {
-                worker.lock().unwrap_or_else(PoisonError::into_inner).carry_out_all(job, || None);
+                worker.lock().carry_out_all(job, || None);
                 Ok(())
             }
         }
     }
 
     fn log(&self) -> MutexGuard<'_, Log> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.log.lock()
     }
 
     async fn done(&self, verb: ErrorVerb, job: impl FnOnce(Done) -> Job) -> Result<(), StorageError<u64>> {

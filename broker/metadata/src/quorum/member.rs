@@ -1,13 +1,14 @@
 //! One controller's part in the quorum: it starts, leaves when its storage fails, and comes back.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::Raft;
 use openraft::error::{ClientWriteError, Fatal, RaftError};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -274,11 +275,11 @@ impl Member {
     }
 
     pub(super) fn instance(&self) -> Option<Arc<Instance>> {
-        self.instance.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.instance.lock().clone()
     }
 
     pub(super) fn set_instance(&self, instance: Option<Arc<Instance>>) {
-        *self.instance.lock().unwrap_or_else(PoisonError::into_inner) = instance;
+        *self.instance.lock() = instance;
     }
 }
 

@@ -1,9 +1,10 @@
 //! `__cluster_metadata` as brokers fetch it: the newest snapshot, and the batches around and behind it.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use wire::batch::{BatchBuilder, BatchHeader, ControlType};
 use wire::ids::{LeaderEpoch, Offset};
@@ -87,7 +88,7 @@ impl MetadataLog {
     }
 
     fn parts(&self) -> MutexGuard<'_, Parts> {
-        self.parts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.parts.lock()
     }
 
     /// The newest snapshot.

@@ -1,7 +1,7 @@
 //! Applies what is committed: the image, and the log that brokers fetch.
 
 use std::io::Cursor;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use openraft::{
     EntryPayload, LogId, OptionalSend, RaftSnapshotBuilder, SnapshotMeta, StorageError, StorageIOError,
     StoredMembership,
 };
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use wire::batch::{Batch, BatchBuilder, Batches};
 use wire::ids::{LeaderEpoch, Offset};
@@ -94,7 +95,7 @@ impl StateMachine {
     }
 
     fn newest(&self) -> Option<StoredSnapshot> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.newest.lock().clone()
     }
 
     fn load(&mut self, stored: &StoredSnapshot) {
@@ -142,7 +143,7 @@ impl StateMachine {
     /// does: much of what is logged takes the place of something that the last snapshot says. Says how long
     /// the next one may get.
     pub(super) fn reserve(&self, logged_bytes: u64) -> Result<u64, SlotError> {
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock();
         let needed = self.newest().map_or(0, |stored| stored.bytes.len() as u64) + logged_bytes;
         let reserved = slots.reserve(2 * needed).or_else(|_| slots.reserve(needed));
         let room_bytes = slots.room_bytes();
@@ -163,7 +164,7 @@ impl StateMachine {
     /// Keeps a snapshot, unless a newer one came from the leader while this one was built.
     fn store(&self, stored: StoredSnapshot) -> Result<(), SlotError> {
         let bytes = encode(&stored);
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock();
         if self.newest().is_none_or(|newest| newest.meta.last <= stored.meta.last) {
             let written = slots.replace(&bytes);
             self.kept.send_replace(if written.is_ok() {
@@ -172,7 +173,7 @@ impl StateMachine {
                 Kept::Failed
             });
             written?;
-            *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(stored);
+            *self.newest.lock() = Some(stored);
         }
         Ok(())
     }

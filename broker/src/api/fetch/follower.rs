@@ -2,13 +2,14 @@
 //! those that have changed, so that it costs by what happens and not by how many partitions there are.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::PartitionData;
+use parking_lot::Mutex;
 use storage::StoredRecords;
 use tokio::time::{Instant, timeout_at};
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
@@ -109,7 +110,7 @@ impl FollowerSessions {
             let (used, state) = (Mutex::new(Instant::now()), tokio::sync::Mutex::default());
             Arc::new(Session { id, follower, used, news: Arc::default(), state })
         };
-        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sessions = self.0.lock();
         match epoch {
             FINAL_EPOCH | INITIAL_EPOCH => {
                 // A follower that has restarted does not name its last session.
@@ -126,7 +127,7 @@ impl FollowerSessions {
             _ => {
                 let session = sessions.get(&id).filter(|session| session.follower == follower);
                 let session = session.ok_or(ResponseError::FetchSessionIdNotFound)?;
-                *session.used.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+                *session.used.lock() = Instant::now();
                 Ok(Arc::clone(session))
             }
         }
@@ -135,7 +136,7 @@ impl FollowerSessions {
 
 impl Session {
     fn is_forgotten(&self) -> bool {
-        self.used.lock().unwrap_or_else(PoisonError::into_inner).elapsed() > IDLE_MAX
+        self.used.lock().elapsed() > IDLE_MAX
     }
 }
 

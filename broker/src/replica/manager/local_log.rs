@@ -1,7 +1,5 @@
 //! Brings the log on disk in line with the metadata, before its replica takes a role.
 
-use std::sync::PoisonError;
-
 use metadata::{MetadataImage, PartitionImage};
 use storage::{DirectoryUnavailable, Stray};
 use wire::ids::{DirectoryId, TopicIdPartition, TopicPartition};
@@ -44,7 +42,7 @@ impl ReplicaManager {
 
     fn stop_replica(&self, name: &TopicPartition) {
         let removed = {
-            let mut partitions = self.partitions.write().unwrap_or_else(PoisonError::into_inner);
+            let mut partitions = self.partitions.write();
             let removed = partitions.get_mut(&name.topic).and_then(|topic| topic.remove(&name.partition));
             partitions.retain(|_, topic| !topic.is_empty());
             removed

@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage, TopicImage};
+use parking_lot::MutexGuard;
 use storage::{CreateError, LogConfig, Placement, State};
 use wire::ids::{DirectoryId, TopicIdPartition, TopicPartition};
 
@@ -67,7 +68,7 @@ impl ReplicaManager {
     }
 
     pub(super) fn settling(&self) -> MutexGuard<'_, HashMap<TopicPartition, bool>> {
-        self.settling.lock().unwrap_or_else(PoisonError::into_inner)
+        self.settling.lock()
     }
 
     /// Has a partition made what the metadata says, in a task of its own, so that one in a directory that
@@ -144,7 +145,7 @@ impl ReplicaManager {
                 };
                 self.note_lost_directory(&log, wanted).await;
                 let partition = Partition::new(id.clone(), self.config.node_id, log, self.proposals.clone());
-                let mut partitions = self.partitions.write().unwrap_or_else(PoisonError::into_inner);
+                let mut partitions = self.partitions.write();
                 partitions
                     .entry(name.topic.clone())
                     .or_default()

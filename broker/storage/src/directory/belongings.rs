@@ -3,7 +3,6 @@
 
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
 
 use rustix::fs::{Mode, OFlags};
 
@@ -52,7 +51,7 @@ fn open_folder(path: &Path) -> Result<OwnedFd, FileError> {
 impl LogDirectory {
     /// Why the path does not lead to the directory that the directory's files are in, if it does not.
     pub(crate) fn displacement(&self) -> Result<Option<String>, FileError> {
-        let belongings = self.belongings.lock().unwrap_or_else(PoisonError::into_inner);
+        let belongings = self.belongings.lock();
         let Some(folder) = &belongings.folder else { return Ok(None) };
         let folder = Identity::of(folder, &self.path)?;
         Ok(match Identity::named(&self.path)? {
@@ -65,7 +64,7 @@ impl LogDirectory {
 
     /// Gives the directory a directory at its path again.
     pub(crate) fn restore_folder(&self) -> Result<(), RestoreError> {
-        let mut belongings = self.belongings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut belongings = self.belongings.lock();
         let old = belongings.folder.as_ref().ok_or(RestoreError::Offline)?;
         let device = Identity::of(old, &self.path)?.device;
         let above = self.path.ancestors().chain([Path::new(".")]);
@@ -88,7 +87,7 @@ impl LogDirectory {
     /// Makes those of the directory's own files again that are missing, and names them.
     pub(crate) fn mend(&self) -> Result<Vec<&'static str>, RestoreError> {
         let mut mended = Vec::new();
-        let mut lock = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lock = self.lock.lock();
         if let Some(held) = &*lock
             && !held.is_in_place(&self.path)?
         {
@@ -97,7 +96,7 @@ impl LogDirectory {
             mended.push(".lock");
         }
         drop(lock);
-        let belongings = self.belongings.lock().unwrap_or_else(PoisonError::into_inner);
+        let belongings = self.belongings.lock();
         if let Some(identity) = &belongings.identity
             && !MetaProperties::exists(&self.path)?
         {

@@ -1,8 +1,9 @@
 //! The side effects of a log directory's state changes.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, MutexGuard, PoisonError};
 
+use parking_lot::MutexGuard;
 use rustix::io::Errno;
 
 use super::space::{self, Space};
@@ -112,7 +113,7 @@ impl LogDirectory {
     /// Held while the state and the ballast change, for as long as the disk takes: only the directory's
     /// threads take it.
     pub(super) fn changing(&self) -> MutexGuard<'_, ()> {
-        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.changing.lock()
     }
 
     /// Follows the state machine's table, and tells the log and the watchers. Returns the new state if there

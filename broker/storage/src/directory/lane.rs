@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 use std::io;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::activity::Activity;
@@ -79,7 +80,7 @@ impl Lane {
 
     /// Waits until a closed pool's threads have ended.
     pub(crate) fn join(&self) {
-        let threads = std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
+        let threads = std::mem::take(&mut *self.threads.lock());
         for thread in threads {
             if thread.join().is_err() {
                 tracing::error!("a thread of a log directory panicked");
@@ -96,7 +97,7 @@ impl Drop for Lane {
 
 impl Queue {
     fn lock(&self) -> MutexGuard<'_, Jobs> {
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.jobs.lock()
     }
 
     fn work(&self) {
@@ -117,7 +118,7 @@ impl Queue {
             if jobs.closed {
                 return None;
             }
-            jobs = self.added.wait(jobs).unwrap_or_else(PoisonError::into_inner);
+            self.added.wait(&mut jobs);
         }
     }
 }

@@ -18,9 +18,10 @@ mod status;
 mod tests;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{oneshot, watch};
 use wire::ids::DirectoryId;
 
@@ -121,7 +122,7 @@ impl LogDirectory {
     }
 
     fn checkpointing(&self) -> MutexGuard<'_, ()> {
-        self.checkpointing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.checkpointing.lock()
     }
 
     fn replace_checkpoints(
@@ -136,7 +137,7 @@ impl LogDirectory {
 
     /// Leaves the directory to others.
     pub(crate) fn unlock(&self) {
-        self.lock.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.lock.lock().take();
     }
 
     /// Does something with the directory's files on one of its threads; `None` when it is closed.

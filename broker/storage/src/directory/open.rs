@@ -1,9 +1,10 @@
 //! Prepares a log directory at start-up, before its logs are loaded.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize};
-use std::sync::{Arc, Mutex};
 
+use parking_lot::Mutex;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::ballast::Ballast;

@@ -1,6 +1,5 @@
 //! The way back from a full disk, without a restart.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -65,7 +64,7 @@ impl LogDirectory {
 
     /// Writes `meta.properties` if there was no room for it at start-up.
     fn write_identity(&self) -> Result<(), FileError> {
-        let mut unwritten = self.unwritten.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unwritten = self.unwritten.lock();
         if let Some(properties) = unwritten.as_ref() {
             properties.write(&self.path)?;
         }

@@ -2,10 +2,11 @@
 
 use std::io::IoSlice;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Buf as _;
+use parking_lot::{RwLock, RwLockReadGuard};
 use wire::ids::Offset;
 
 use super::io::{DiskFile, is_full, is_not_found};
@@ -118,7 +119,7 @@ impl<E: Entry> Index<E> {
     /// while it waits for the disk.
     fn pending(&self) -> Result<(u32, RwLockReadGuard<'_, Vec<E>>), FileError> {
         self.count()?;
-        let pending = self.pending.read().unwrap_or_else(PoisonError::into_inner);
+        let pending = self.pending.read();
         Ok((self.written.load(Ordering::Acquire), pending))
     }
 
@@ -141,7 +142,7 @@ impl<E: Entry> Index<E> {
 
     /// Changes which entries are in the file, and which wait.
     fn settle(&self, written: u32, pending: Vec<E>) {
-        let mut guard = self.pending.write().unwrap_or_else(PoisonError::into_inner);
+        let mut guard = self.pending.write();
         self.written.store(written, Ordering::Release);
         *guard = pending;
     }
@@ -162,7 +163,7 @@ impl<E: Entry> Index<E> {
             return Ok(());
         }
         self.count()?;
-        let mut pending = self.pending.write().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = self.pending.write();
         pending.extend_from_slice(entries);
         let is_enough = pending.len() >= PENDING_MAX;
         drop(pending);

@@ -1,9 +1,10 @@
 //! A segment: the batches from one base offset on, and what finds them.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
+use parking_lot::{Mutex, RwLock};
 use wire::batch::{BatchHeader, NO_TIMESTAMP};
 use wire::ids::Offset;
 
@@ -107,7 +108,7 @@ impl Segment {
     pub(super) fn withdraw(&self, size_bytes: u64) {
         self.publish(size_bytes);
         self.cuts.fetch_add(1, Ordering::AcqRel);
-        drop(self.reading.write().unwrap_or_else(PoisonError::into_inner));
+        drop(self.reading.write());
     }
 
     /// To be asked before [`size_bytes`](Self::size_bytes), for [`unless_cut`](Self::unless_cut).
@@ -117,7 +118,7 @@ impl Segment {
 
     /// Reads what was found when there were so many `cuts`; `None` if there are more now.
     pub(super) fn unless_cut<T>(&self, cuts: u64, read: impl FnOnce() -> T) -> Option<T> {
-        let _reading = self.reading.read().unwrap_or_else(PoisonError::into_inner);
+        let _reading = self.reading.read();
         (self.cuts() == cuts).then(read)
     }
 
@@ -180,7 +181,7 @@ impl Segment {
 
     /// The latest time in the segment, with the offset that has it.
     pub(super) fn latest_time(&self) -> Result<Option<TimeEntry>, FileError> {
-        let latest = || self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let latest = || self.latest.lock();
         if let Some(known) = *latest() {
             return Ok(known);
         }
@@ -203,7 +204,7 @@ impl Segment {
     }
 
     pub(super) fn set_latest_time(&self, time: Option<TimeEntry>) {
-        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(time);
+        *self.latest.lock() = Some(time);
     }
 
     pub(super) fn moved_bytes(&self) -> u64 {

@@ -2,10 +2,11 @@
 
 use std::io::IoSlice;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf as _, BufMut as _};
+use parking_lot::{Mutex, MutexGuard};
 use wire::ids::{Offset, ProducerId};
 
 use super::io::{self, DiskFile};
@@ -66,7 +67,7 @@ impl TransactionIndex {
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// Notes that the segment ends at `offset`, so that all later entries pass through

@@ -1,8 +1,9 @@
 //! The state that the writer publishes to readers.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use wire::ids::Offset;
 
 use super::damage::{Damage, DamageList};
@@ -83,7 +84,7 @@ impl Shared {
 
     pub(super) fn read(&self) -> RwLockReadGuard<'_, View> {
         // Nothing that holds the lock can panic half-way through a change.
-        self.view.read().unwrap_or_else(PoisonError::into_inner)
+        self.view.read()
     }
 
     /// Shows what `other` does.
@@ -97,7 +98,7 @@ impl Shared {
     }
 
     pub(super) fn write(&self) -> RwLockWriteGuard<'_, View> {
-        self.view.write().unwrap_or_else(PoisonError::into_inner)
+        self.view.write()
     }
 }
 

@@ -1,8 +1,9 @@
 //! Making a replica's log, and choosing where.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use wire::ids::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
 use super::folder::Content;
@@ -57,14 +58,14 @@ pub(super) struct Claim(InProgress, TopicPartition);
 
 impl InProgress {
     pub(super) fn claim(&self, partition: &TopicPartition) -> Option<Claim> {
-        let claimed = self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(partition.clone());
+        let claimed = self.0.lock().insert(partition.clone());
         claimed.then(|| Claim(self.clone(), partition.clone()))
     }
 }
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.1);
+        self.0.0.lock().remove(&self.1);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Damage to whole logs: those that cannot be opened, and those whose directory is gone.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use wire::ids::TopicPartition;
 
@@ -21,8 +21,7 @@ impl LogManager {
     /// # Errors
     /// When that cannot be written.
     pub async fn restore_lost_offsets(&self, log: &PartitionLog) -> Result<(), PartitionError> {
-        let lost =
-            self.logs.vanished.lock().unwrap_or_else(PoisonError::into_inner).remove(log.topic_partition());
+        let lost = self.logs.vanished.lock().remove(log.topic_partition());
         match lost {
             Some(offsets) => log.declare_lost(offsets.start..offsets.recovery_point).await,
             None => Ok(()),

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::{Arc, TryLockError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Resource, getrlimit};
@@ -63,8 +63,7 @@ impl Guard {
             }
             // A restore in progress leaves the files consistent.
             let restoring = self.directory.restoring.try_lock();
-            if self.directory.state() == State::Offline || matches!(restoring, Err(TryLockError::WouldBlock))
-            {
+            if self.directory.state() == State::Offline || restoring.is_none() {
                 continue;
             }
             self.look(&touched, &mut memory);

@@ -3,10 +3,12 @@
 
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::compactor::Compactor;
 use super::guard::Guard;
@@ -106,7 +108,7 @@ impl Keeper {
 
     /// Waits until they have.
     pub(super) fn join(&self) {
-        let threads = std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
+        let threads = std::mem::take(&mut *self.threads.lock());
         for thread in threads {
             if thread.join().is_err() {
                 tracing::error!("the maintenance worker of a log directory panicked");
@@ -127,20 +129,21 @@ impl Drop for Keeper {
 
 impl Letters {
     fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     /// Sleeps for `pause`, ignoring new work. Returns false on shutdown.
     pub(super) fn rest(&self, pause: Duration) -> bool {
-        let waited = self.arrived.wait_timeout_while(self.lock(), pause, |waiting| !waiting.stop);
-        !waited.unwrap_or_else(PoisonError::into_inner).0.stop
+        let mut waiting = self.lock();
+        self.arrived.wait_while_for(&mut waiting, |waiting| !waiting.stop, pause);
+        !waiting.stop
     }
 
     /// Waits for new work or the next check. Returns false on shutdown.
     fn wait(&self, deleted: &mut Vec<Deleted>) -> bool {
         let quiet = |waiting: &mut Waiting| !waiting.stop && waiting.deleted.is_empty();
-        let waited = self.arrived.wait_timeout_while(self.lock(), LOOK, quiet);
-        let (mut waiting, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.lock();
+        self.arrived.wait_while_for(&mut waiting, quiet, LOOK);
         deleted.append(&mut waiting.deleted);
         !waiting.stop
     }

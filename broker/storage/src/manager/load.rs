@@ -3,9 +3,10 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use wire::ids::{BrokerEpoch, TopicPartition};
 
 use super::delete::remove_folder;
@@ -111,7 +112,7 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
     let work = || {
         while let Some(unopened) = found.get(next.fetch_add(1, Ordering::Relaxed)) {
             let log = (0..TRIES).find_map(|_| unopened.open(defaults));
-            let mut guard = loaded.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut guard = loaded.lock();
             let (loaded, told) = &mut *guard;
             // Either the checkpoint is wrong or records are lost: the controller must not trust the clean
             // stop.
@@ -135,7 +136,7 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
             scope.spawn(work);
         }
     });
-    loaded.into_inner().unwrap_or_else(PoisonError::into_inner).0
+    loaded.into_inner().0
 }
 
 impl Unopened {
@@ -150,12 +151,12 @@ impl Unopened {
 
     /// Keeps it from being opened, and waits for an attempt that is under way.
     pub(super) fn close(&self) {
-        *self.is_deleted.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *self.is_deleted.lock() = true;
     }
 
     /// Opens the log; `None` when its directory cannot do that now.
     pub(super) fn open(&self, defaults: &LogConfig) -> Option<PartitionLog> {
-        let is_deleted = self.is_deleted.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_deleted = self.is_deleted.lock();
         if *is_deleted || self.failure.get().is_some() {
             return None;
         }

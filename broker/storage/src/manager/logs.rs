@@ -1,8 +1,9 @@
 //! Which logs there are.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use wire::ids::TopicPartition;
 
 use super::load::Unopened;
@@ -30,7 +31,7 @@ pub(super) struct Logs {
 
 impl Logs {
     pub(super) fn unopened(&self) -> MutexGuard<'_, Vec<Unopened>> {
-        self.unopened.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unopened.lock()
     }
 
     /// The log of `partition`, if it is one that could not be opened.
@@ -62,11 +63,11 @@ pub(super) struct Table(RwLock<HashMap<TopicPartition, PartitionLog>>);
 
 impl Table {
     pub(super) fn read(&self) -> RwLockReadGuard<'_, HashMap<TopicPartition, PartitionLog>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 
     pub(super) fn write(&self) -> RwLockWriteGuard<'_, HashMap<TopicPartition, PartitionLog>> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)
+        self.0.write()
     }
 
     pub(super) fn get(&self, partition: &TopicPartition) -> Option<PartitionLog> {

@@ -2,10 +2,11 @@
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use wire::ids::{DirectoryId, LeaderEpoch, Offset, TopicPartition};
 
@@ -83,7 +84,7 @@ impl Moves {
     /// Lets them end where they are, and waits until they have.
     pub(super) async fn stop(&self, patience: Duration) {
         self.stopping.store(true, Ordering::Relaxed);
-        let running = std::mem::take(&mut *self.running.lock().unwrap_or_else(PoisonError::into_inner));
+        let running = std::mem::take(&mut *self.running.lock());
         let ended = async {
             for running in running {
                 let _ = running.await;
@@ -94,7 +95,7 @@ impl Moves {
     }
 
     fn start(&self, relocation: Relocation, claim: Claim) -> Result<(), RelocateError> {
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.running.lock();
         if self.stopping.load(Ordering::Relaxed) {
             return Err(RelocateError::Stopped);
         }

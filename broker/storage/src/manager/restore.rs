@@ -1,7 +1,7 @@
 //! Puts files back that someone has deleted or replaced while the broker had them open.
 
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use wire::ids::TopicPartition;
 
@@ -49,7 +49,7 @@ impl LogManager {
 }
 
 fn restore(directory: &Arc<LogDirectory>, logs: Vec<PartitionLog>) -> RestoredDirectory {
-    let _restoring = directory.restoring.lock().unwrap_or_else(PoisonError::into_inner);
+    let _restoring = directory.restoring.lock();
     let mut result = RestoredDirectory { path: directory.path.clone(), error: None, logs: Vec::new() };
     if directory.state() == State::Offline {
         return result;

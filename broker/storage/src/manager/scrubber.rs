@@ -2,10 +2,11 @@
 //! exist.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rand::seq::SliceRandom as _;
 
 use super::LogManager;
@@ -39,7 +40,7 @@ impl LogManager {
     /// Sets `log.scrub.bytes.per.second`, which is 0 (off) until then, and `log.scrub.interval.ms`.
     pub fn configure_scrubber(&self, bytes_per_second: u64, interval: Duration) {
         let settings = Settings { bytes_per_second, interval };
-        *self.logs.scrubbing.settings.lock().unwrap_or_else(PoisonError::into_inner) = settings;
+        *self.logs.scrubbing.settings.lock() = settings;
     }
 
     /// The bytes that the scrubbers have verified.
@@ -85,7 +86,7 @@ impl Scrubber {
     }
 
     fn settings(&self) -> Settings {
-        *self.logs.scrubbing.settings.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.logs.scrubbing.settings.lock()
     }
 
     fn may_run(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Starting up: every directory is taken into use before any log is looked at, and all at the same time.
 
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::create::InProgress;
@@ -81,7 +81,7 @@ impl LogManager {
             logs.strays.refresh(directory);
             doubles.extend(logs.current.add(loaded.logs));
             logs.unopened().extend(loaded.unopened);
-            logs.vanished.lock().unwrap_or_else(PoisonError::into_inner).extend(loaded.vanished);
+            logs.vanished.lock().extend(loaded.vanished);
             copies.extend(loaded.futures);
             let keeper = Keeper::start(Arc::clone(directory), Arc::clone(&logs), Arc::clone(config));
             let keeper = Arc::new(keeper.map_err(StartError::Threads)?);

@@ -1,7 +1,8 @@
 //! Whether a log has all the records that it ever acknowledged.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use wire::ids::DirectoryId;
 
 use super::{Partition, PartitionError, PartitionLog};
@@ -30,7 +31,7 @@ pub(super) struct Kept(Mutex<Condition>);
 
 impl Kept {
     fn lock(&self) -> MutexGuard<'_, Condition> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

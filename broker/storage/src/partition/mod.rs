@@ -13,10 +13,11 @@ mod stall;
 mod tests;
 mod transfer;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Bytes;
+use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::{RwLock as Gate, oneshot};
 use wire::ids::{DirectoryId, LeaderEpoch, Offset, ProducerId, TopicId, TopicPartition};
 
@@ -46,7 +47,7 @@ pub struct PartitionLog(Arc<Handle>);
 #[derive(Debug)]
 struct Handle {
     name: TopicPartition,
-    topic_id: parking_lot::RwLock<TopicId>,
+    topic_id: RwLock<TopicId>,
     place: RwLock<Arc<Partition>>,
     /// Held for reading by every write on its way. The last step of a move holds it for writing.
     gate: Arc<Gate<()>>,
@@ -91,7 +92,7 @@ impl PartitionLog {
     }
 
     fn at(&self) -> RwLockReadGuard<'_, Arc<Partition>> {
-        self.0.place.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.place.read()
     }
 
     /// Takes the log to another place while nothing writes to it; `work` gives the new one.
@@ -101,7 +102,7 @@ impl PartitionLog {
     ) -> Result<(), E> {
         let _gate = self.0.gate.blocking_write();
         let place = work(&self.place())?;
-        *self.0.place.write().unwrap_or_else(PoisonError::into_inner) = place;
+        *self.0.place.write() = place;
         Ok(())
     }
 

@@ -1,9 +1,10 @@
 //! A log in its directory, as the directory's own threads use it.
 
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use wire::ids::Offset;
 
 use super::condition::Kept;
@@ -42,7 +43,7 @@ impl Partition {
     }
 
     pub(crate) fn log(&self) -> MutexGuard<'_, Option<Log>> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.log.lock()
     }
 
     pub(crate) fn reader(&self) -> &LogReader {
@@ -58,7 +59,7 @@ impl Partition {
     pub(crate) fn close(&self) -> Option<Log> {
         self.is_closed.store(true, Ordering::Release);
         self.reader.retire();
-        self.berth.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.berth.lock().take();
         self.log().take()
     }
 

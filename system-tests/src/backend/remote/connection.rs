@@ -5,11 +5,12 @@ use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context as _, anyhow};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -76,7 +77,7 @@ impl Connection {
         }
         let mut line = serde_json::to_vec(&Asked { id, request })?;
         line.push(b'\n');
-        if let Some(requests) = &mut *self.requests.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(requests) = &mut *self.requests.lock() {
             requests.write_all(&line).map_err(|_| lost())?;
         }
         let answer = answered.recv().map_err(|_| lost())?;
@@ -100,21 +101,22 @@ impl Connection {
         let runs = |state: &mut State| {
             !state.is_lost && state.processes.get(&process).is_some_and(|server| server.status.is_none())
         };
-        let waited = self.heard.ended.wait_while(self.heard.state(), runs);
-        waited.unwrap_or_else(PoisonError::into_inner).processes.remove(&process);
+        let mut state = self.heard.state();
+        self.heard.ended.wait_while(&mut state, runs);
+        state.processes.remove(&process);
     }
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        drop(self.requests.get_mut().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.requests.get_mut().take());
         let _ = self.agent.wait();
     }
 }
 
 impl Heard {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn listen(&self, output: ChildStdout) {
