@@ -1,17 +1,32 @@
 //! A Kafka-compatible broker that stays up when its disks fill.
 
 pub mod api;
-pub mod broker;
 pub mod cli;
 pub mod config;
-pub mod controller;
 pub mod coordinators;
 pub mod lifecycle;
 pub mod log_levels;
 pub mod metrics;
+pub mod network;
 pub mod node;
 pub mod program_files;
 pub mod replica;
-pub mod server;
 pub mod share;
-pub mod topic_creation;
+
+/// The former location of [`api::broker::Broker`].
+#[deprecated(note = "moved to `api::broker`")]
+pub mod broker {
+    pub use crate::api::broker::Broker;
+}
+
+/// The former location of [`api::broker::topic_creation`] and [`coordinators::internal_topics`].
+#[deprecated(note = "moved to `api::broker::topic_creation` and `coordinators::internal_topics`")]
+pub mod topic_creation {
+    pub use crate::api::broker::topic_creation::create_missing;
+    pub use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+}
+
+#[deprecated(note = "moved to `api::controller`")]
+pub use api::controller;
+#[deprecated(note = "renamed to `network`")]
+pub use network as server;

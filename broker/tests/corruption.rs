@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use broker::api::log_dirs::{Damaged, DropDamagedRequest, Dropped, LogDirsReportRequest};
+use broker::api::broker::log_dirs::{Damaged, DropDamagedRequest, Dropped, LogDirsReportRequest};
 use cluster::{Cluster, fetch, until};
 use kafka_protocol::ResponseError;
 use serde_json::{Value, json};

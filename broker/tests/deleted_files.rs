@@ -3,7 +3,7 @@
 
 mod cluster;
 
-use broker::api::log_dirs::RestoreLogDirsRequest;
+use broker::api::broker::log_dirs::RestoreLogDirsRequest;
 use cluster::{Cluster, until};
 
 async fn in_sync(cluster: &Cluster, replicas: usize) {

@@ -6,10 +6,10 @@ mod one_node;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use broker::api::log_dirs::{DropDamagedRequest, LogDirsReportRequest, RestoreLogDirsRequest};
-use broker::api::strays::StraysRequest;
-use broker::broker::Broker;
-use broker::server::Service as _;
+use broker::api::broker::Broker;
+use broker::api::broker::log_dirs::{DropDamagedRequest, LogDirsReportRequest, RestoreLogDirsRequest};
+use broker::api::broker::strays::StraysRequest;
+use broker::network::Service as _;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};

@@ -5,7 +5,7 @@ mod cluster;
 
 use std::time::Duration;
 
-use broker::api::log_dirs::LogDirsReportRequest;
+use broker::api::broker::log_dirs::LogDirsReportRequest;
 use cluster::{Cluster, until};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{FetchRequest, TopicName};

@@ -11,8 +11,8 @@ use wire::client::Client;
 use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
 
 use super::log_dirs::bytes;
-use crate::api::log_dirs::{Directory, LogDirsReportRequest};
-use crate::topic_creation::is_internal;
+use crate::api::broker::log_dirs::{Directory, LogDirsReportRequest};
+use crate::coordinators::internal_topics::is_internal;
 
 /// Topics and replicas that are named for each directory.
 const NAMED: usize = 5;

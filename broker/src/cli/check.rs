@@ -8,9 +8,8 @@ use serde_json::{Value, json};
 use storage::log::offline::{CheckReport, Finding};
 
 use super::log_dirs::bytes;
-use crate::config::{self, BrokerConfig};
-use crate::controller::QUORUM_DIRECTORY;
-use crate::node;
+use crate::api::controller::QUORUM_DIRECTORY;
+use crate::config::{self, BrokerConfig, log_dirs, metadata_dir};
 
 #[derive(Debug, Args)]
 pub(super) struct Check {
@@ -50,10 +49,10 @@ impl Check {
         if let Some(path) = &self.config {
             let config = BrokerConfig::read(&config::load(path, &[])?)?;
             if config.process_roles != ["controller"] {
-                directories.extend(node::log_dirs(&config));
+                directories.extend(log_dirs(&config));
             }
             if config.process_roles != ["broker"] {
-                directories.push(node::metadata_dir(&config));
+                directories.push(metadata_dir(&config));
             }
         }
         directories.sort();

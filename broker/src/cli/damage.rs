@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use wire::client::Client;
 
-use crate::api::log_dirs::{Damaged, DropDamagedRequest};
+use crate::api::broker::log_dirs::{Damaged, DropDamagedRequest};
 
 pub(super) async fn drop_damaged(
     client: &Client,

@@ -10,8 +10,8 @@ use wire::ids::{BrokerId, DirectoryId, random_uuid, uuid_to_string};
 
 use super::format::{force, lost_metadata};
 use super::run_node;
+use crate::api::controller::QUORUM_DIRECTORY;
 use crate::config::Properties;
-use crate::controller::QUORUM_DIRECTORY;
 use crate::node::{Node, StartError};
 
 /// Runs one node that is broker and controller in one, with nothing to set up.

@@ -14,9 +14,9 @@ use storage::MetaProperties;
 use uuid::Uuid;
 use wire::ids::{BrokerId, DirectoryId};
 
-use crate::config::{self, BrokerConfig, NodeConfig};
-use crate::controller::PriorState;
-use crate::node::{FoundersError, advertised_address, directories, metadata_dir, quorum_folder};
+use crate::api::controller::PriorState;
+use crate::config::{self, BrokerConfig, NodeConfig, metadata_dir};
+use crate::node::{FoundersError, advertised_address, directories, quorum_folder};
 
 /// Prepares a node's log directories for a cluster, with the flags of `kafka-storage format`.
 #[derive(Debug, Args)]

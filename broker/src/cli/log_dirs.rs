@@ -7,7 +7,7 @@ use clap::Args;
 use wire::client::Client;
 
 use super::{advice, damage, strays};
-use crate::api::log_dirs::{
+use crate::api::broker::log_dirs::{
     Directory, LogDirsReportRequest, Report, Restoration, RestoreLogDirsRequest, RestoredLog,
 };
 
@@ -41,7 +41,7 @@ pub(super) struct LogDirs {
 struct JsonReport {
     #[serde(flatten)]
     report: Report,
-    strays: Vec<crate::api::strays::StrayLog>,
+    strays: Vec<crate::api::broker::strays::StrayLog>,
 }
 
 impl LogDirs {

@@ -8,7 +8,7 @@ use wire::client::{CallError, Client};
 
 use super::log_dirs::bytes;
 use super::rebuild::{self, Options};
-use crate::api::strays::{StrayCommand, StrayLog};
+use crate::api::broker::strays::{StrayCommand, StrayLog};
 
 #[derive(Debug, Args)]
 pub(super) struct StrayOptions {

@@ -4,6 +4,7 @@
 //! is changed while it runs comes through the metadata, and [`Levels`] says which level wins.
 
 mod broker;
+mod directories;
 mod file;
 mod group;
 mod key;
@@ -13,6 +14,7 @@ mod security;
 mod topic;
 
 pub use broker::{BROKER, BrokerConfig};
+pub(crate) use directories::{is_cordoned, log_dirs, metadata_dir, not_a_directory};
 pub use file::{FileError, load, without_effect};
 pub use group::{GROUP, check_group, duration_of, group_key};
 pub use key::{ConfigError, Key, Kind, Properties, Update};

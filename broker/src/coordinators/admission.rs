@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use wire::ids::{ProducerEpoch, ProducerId, TopicPartition};
 
 use super::Coordinators;
-use crate::topic_creation::TRANSACTIONS_TOPIC;
+use crate::coordinators::internal_topics::TRANSACTIONS_TOPIC;
 
 /// The end of the producer's last transaction may be on its way to the partitions still: that is worth a
 /// short wait.

@@ -8,6 +8,7 @@ mod admission;
 mod batches;
 mod clock;
 mod config;
+pub mod internal_topics;
 mod lead;
 mod markers;
 mod peers;
@@ -32,9 +33,9 @@ use tokio_util::task::TaskTracker;
 use wire::ids::{BrokerId, ProducerId, TopicPartition};
 use wire::records::share_state::SharePartitionKey;
 
+use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::lifecycle::{Lifecycle, Metadata};
 use crate::replica::ReplicaManager;
-use crate::topic_creation::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 
 pub use admission::{Admissions, Applicant, Pass};
 pub use config::CoordinatorConfig;

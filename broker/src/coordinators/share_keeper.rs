@@ -20,8 +20,8 @@ use wire::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
 use wire::records::share_state::{SharePartitionKey, StateBatch};
 
 use super::peers::Peers;
+use crate::coordinators::internal_topics::SHARE_STATE_TOPIC;
 use crate::lifecycle::Metadata;
-use crate::topic_creation::SHARE_STATE_TOPIC;
 
 /// A coordinator that moves is waited for so long, with these pauses.
 const PATIENCE: Duration = Duration::from_secs(10);

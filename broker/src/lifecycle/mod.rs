@@ -2,6 +2,7 @@
 //! requests, also within one process, so Apache Kafka's controllers work as well.
 
 mod controllers;
+pub(crate) mod heartbeat;
 mod metadata_fetcher;
 mod registration;
 mod replay;

@@ -21,9 +21,9 @@ use uuid::Uuid;
 use wire::ids::{BrokerEpoch, DirectoryId, Offset};
 
 use super::controllers::{ControllerError, Controllers};
+use super::heartbeat::{BrokerHeartbeat, BrokerHeartbeatAnswer};
 use super::state::{Event, State};
 use super::{LifecycleConfig, Metadata};
-use crate::controller::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatAnswer};
 
 /// Between two attempts while the controller cannot be reached or is not ready.
 const BACKOFF: Duration = Duration::from_millis(100);

@@ -10,8 +10,8 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
 use prometheus_client::metrics::MetricType;
 use storage::DirectoryStatus;
 
-use crate::broker::Broker;
-use crate::server::Admission;
+use crate::api::broker::Broker;
+use crate::network::Admission;
 
 /// A broker's directories, partitions and queues.
 pub struct BrokerCollector {

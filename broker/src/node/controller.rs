@@ -15,12 +15,12 @@ use uuid::Uuid;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::{StartError, advertised, directories, settings};
-use crate::config::{BrokerConfig, NodeConfig, Properties};
-use crate::controller::{
+use crate::api::controller::{
     ControllerCollector, ControllerNode, ControllerSettings, PriorState, QUORUM_DIRECTORY, other_controllers,
 };
+use crate::config::{BrokerConfig, NodeConfig, Properties, log_dirs, metadata_dir};
 use crate::lifecycle::AdvertisedListener;
-use crate::server::{Admission, Listener, Server, ServerMetrics, Service as _};
+use crate::network::{Admission, Listener, Server, ServerMetrics, Service as _};
 
 /// A failure to determine the initial voters.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +70,7 @@ pub enum FoundersError {
 
 /// Where a controller keeps the quorum's files.
 pub(crate) fn quorum_folder(config: &BrokerConfig) -> PathBuf {
-    settings::metadata_dir(config).join(QUORUM_DIRECTORY)
+    metadata_dir(config).join(QUORUM_DIRECTORY)
 }
 
 /// A controller that is served on its listeners.
@@ -98,7 +98,7 @@ impl RunningController {
         }
         let addresses: Vec<_> =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
-        let directory = settings::metadata_dir(config);
+        let directory = metadata_dir(config);
         let folder = quorum_folder(config);
         let found = MetaProperties::read(&directory)?.or_else(|| rebuild_identity(config, cluster_id));
         let identity = found.as_ref().and_then(|found| found.directory_id).unwrap_or_default();
@@ -142,9 +142,7 @@ impl RunningController {
         });
         let (stop, connections) = (CancellationToken::new(), TaskTracker::new());
         // In a log directory, the broker does that.
-        if let Some(found) =
-            found.filter(|_| !(node.is_broker && settings::log_dirs(config).contains(&directory)))
-        {
+        if let Some(found) = found.filter(|_| !(node.is_broker && log_dirs(config).contains(&directory))) {
             connections.spawn(stop.clone().run_until_cancelled_owned(keep_identity(directory, found)));
         }
         for listener in listeners {
@@ -180,7 +178,7 @@ fn rebuild_identity(config: &BrokerConfig, cluster_id: &str) -> Option<MetaPrope
     let voter = recorded_founders(&quorum).ok()??.remove(&node_id).filter(|_| has_begun(&quorum))?;
     let directory_id = Some(DirectoryId(voter.directory));
     let identity = MetaProperties { cluster_id: cluster_id.to_owned(), node_id, directory_id };
-    match identity.write(&settings::metadata_dir(config)) {
+    match identity.write(&metadata_dir(config)) {
         Ok(()) => tracing::warn!("rebuilt the missing meta.properties of the metadata directory"),
         Err(error) => {
             tracing::warn!(%error, "cannot rebuild the missing meta.properties of the metadata directory")
@@ -240,7 +238,7 @@ fn founders(
     let mut founders = match recorded {
         Some(recorded) => recorded,
         None if node.voters.is_empty() && is_new => {
-            return Err(FoundersError::Unfounded { directory: settings::metadata_dir(config) });
+            return Err(FoundersError::Unfounded { directory: metadata_dir(config) });
         }
         None => {
             let listener = addresses.first().map(|(name, _)| name.clone()).unwrap_or_default();

@@ -19,21 +19,21 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use wire::ids::BrokerId;
 
-use crate::api::{FollowerSessions, Sessions};
-use crate::broker::Broker;
-use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, Properties, check_enforced};
+use crate::api::broker::Broker;
+use crate::config::{
+    BrokerConfig, ConfigError, Levels, NodeConfig, Properties, check_enforced, log_dirs, metadata_dir,
+    not_a_directory,
+};
 use crate::coordinators::{CoordinatorConfig, Coordinators};
 use crate::lifecycle::{AdvertisedListener, Lifecycle, LifecycleConfig, Standing};
 use crate::metrics::BrokerCollector;
-use crate::replica::ReplicaManager;
-use crate::server::{Admission, Listener, ListenerError, Server, ServerMetrics, Service as _};
+use crate::network::{Admission, Listener, ListenerError, Server, ServerMetrics, Service as _};
+use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
 pub use controller::FoundersError;
 use controller::RunningController;
 pub(crate) use controller::quorum_folder;
 use metrics::ServedMetrics;
-pub(crate) use settings::{log_dirs, metadata_dir};
-pub(crate) use settings_watch::not_a_directory;
 
 /// The timeout of a controlled shutdown.
 const HANDOVER_MAX: Duration = Duration::from_secs(30);
@@ -305,8 +305,8 @@ impl RunningBroker {
 /// Every directory that a node needs: for logs, and for a controller's metadata.
 #[must_use]
 pub fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
-    let mut directories = settings::log_dirs(config);
-    let metadata = settings::metadata_dir(config);
+    let mut directories = log_dirs(config);
+    let metadata = metadata_dir(config);
     if !directories.contains(&metadata) {
         directories.push(metadata);
     }

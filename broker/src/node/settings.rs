@@ -1,32 +1,13 @@
 //! Derives each component's settings from the configuration.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use storage::{BallastFailure, LogConfig, StorageConfig};
 use wire::ids::BrokerId;
 
-use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig};
+use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, log_dirs};
+use crate::network::{Limits, SocketOptions};
 use crate::replica::{FetcherConfig, ReplicaConfig};
-use crate::server::{Limits, SocketOptions};
-
-/// The directories of the logs, each once.
-pub(crate) fn log_dirs(config: &BrokerConfig) -> Vec<PathBuf> {
-    let mut directories: Vec<PathBuf> = Vec::new();
-    for directory in config.log_dirs.as_ref().unwrap_or(&config.log_dir) {
-        let directory = PathBuf::from(directory);
-        if !directories.contains(&directory) {
-            directories.push(directory);
-        }
-    }
-    directories
-}
-
-/// Where a controller keeps its log.
-pub(crate) fn metadata_dir(config: &BrokerConfig) -> PathBuf {
-    let configured = config.metadata_log_dir.as_ref().map(PathBuf::from);
-    configured.or_else(|| log_dirs(config).into_iter().next()).unwrap_or_default()
-}
 
 /// A topic's settings where it has none of its own.
 pub(super) fn log_defaults(config: &BrokerConfig, levels: &Levels) -> Result<LogConfig, ConfigError> {

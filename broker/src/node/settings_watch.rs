@@ -1,19 +1,16 @@
 //! Settings that the log directories have to know of while the broker runs.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use metadata::{Holds, Movement};
 use wire::ids::Offset;
 
-use crate::broker::Broker;
-use crate::config::BrokerConfig;
+use crate::api::broker::Broker;
+use crate::config::is_cordoned;
 
 /// A hold can end by itself.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Stands for all directories in `cordoned.log.dirs`.
-const ALL: &str = "*";
 
 /// Tells the log directories what is set for them, now and whenever it changes.
 pub(super) async fn follow(broker: Arc<Broker>) {
@@ -38,16 +35,4 @@ pub(super) async fn follow(broker: Arc<Broker>) {
             () = tokio::time::sleep(INTERVAL) => {}
         }
     }
-}
-
-fn is_cordoned(config: &BrokerConfig, path: &Path) -> bool {
-    config.cordoned_log_dirs.iter().any(|cordoned| cordoned == ALL || Path::new(cordoned) == path)
-}
-
-/// The first entry of a `cordoned.log.dirs` value that is not one of this broker's directories.
-pub(crate) fn not_a_directory<'a>(config: &BrokerConfig, cordoned: &'a str) -> Option<&'a str> {
-    let directories = super::settings::log_dirs(config);
-    let is_known =
-        |path: &str| path == ALL || directories.iter().any(|directory| directory == Path::new(path));
-    cordoned.split(',').map(str::trim).find(|path| !path.is_empty() && !is_known(path))
 }

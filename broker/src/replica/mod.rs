@@ -5,6 +5,7 @@ mod copy;
 mod dependents;
 mod directories;
 mod error;
+pub(crate) mod fetch;
 mod fetch_session;
 mod fetcher;
 mod isr;
@@ -22,6 +23,7 @@ mod throttle;
 mod waiting_room;
 
 pub use error::ReplicaError;
+pub use fetch::{FollowerSessions, Sessions};
 pub use fetcher::FetcherConfig;
 pub use manager::{ReplicaConfig, ReplicaManager};
 pub(crate) use news::{News, Subscription};

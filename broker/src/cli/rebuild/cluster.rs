@@ -8,8 +8,8 @@ use kafka_protocol::messages::DescribeClusterRequest;
 use wire::client::Client;
 use wire::ids::TopicId;
 
-use crate::api::log_dirs::LogDirsReportRequest;
-use crate::api::strays::{StrayCommand, StrayLog};
+use crate::api::broker::log_dirs::LogDirsReportRequest;
+use crate::api::broker::strays::{StrayCommand, StrayLog};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time that brokers get to recover the logs of one topic.

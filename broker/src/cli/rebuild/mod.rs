@@ -16,8 +16,9 @@ use wire::client::Client;
 use wire::ids::{LeaderEpoch, TopicId};
 
 use self::cluster::Brokers;
-use crate::api::strays::StrayLog;
-use crate::topic_creation::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal, property};
+use crate::api::broker::strays::StrayLog;
+use crate::api::broker::topic_creation::property;
+use crate::coordinators::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 
 /// Registers topics again from the stray logs on all brokers. Start every broker first.
 #[derive(Debug, Args)]

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::api::strays::StrayLog;
+use crate::api::broker::strays::StrayLog;
 
 /// More missing partitions than this suggest a directory such as `orders-20240131`, not a lost disk.
 const MISSING_MAX: usize = 1000;

@@ -1,0 +1,68 @@
+//! The context of the broker's request handlers: the parts of one running broker.
+
+use std::sync::Arc;
+
+use metadata::MetadataImage;
+use metadata::image::ConfigResource;
+use storage::LogManager;
+use tokio::sync::watch;
+use wire::ids::BrokerId;
+
+use crate::config::{BrokerConfig, Levels, NodeConfig, Properties};
+use crate::coordinators::Coordinators;
+use crate::lifecycle::{Controllers, Metadata};
+use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
+use crate::share::Shares;
+
+/// One running broker. Handlers get it as an `Arc`; its parts have their own owners and locks.
+#[derive(Debug)]
+pub struct Broker {
+    /// `node.id`.
+    pub node_id: BrokerId,
+    /// The cluster that the log directories belong to.
+    pub cluster_id: String,
+    /// The static configuration.
+    pub config: BrokerConfig,
+    /// Its roles and listeners.
+    pub node: NodeConfig,
+    /// The properties that `config` was read from.
+    pub properties: Properties,
+    /// The cluster's metadata as far as this broker has applied it.
+    pub metadata: watch::Receiver<Metadata>,
+    /// The way to the active controller.
+    pub controllers: Arc<Controllers>,
+    /// The log directories and the logs in them.
+    pub logs: Arc<LogManager>,
+    /// The partitions that this broker leads and follows.
+    pub replicas: Arc<ReplicaManager>,
+    /// The groups and transactions that this broker keeps.
+    pub coordinators: Arc<Coordinators>,
+    /// The share partitions that this broker leads.
+    pub shares: Arc<Shares>,
+    /// The consumers' fetch sessions.
+    pub fetch_sessions: Sessions,
+    /// The followers' fetch sessions.
+    pub follower_sessions: FollowerSessions,
+}
+
+impl Broker {
+    /// The newest metadata.
+    #[must_use]
+    pub fn image(&self) -> Arc<MetadataImage> {
+        Arc::clone(&self.metadata.borrow().image)
+    }
+
+    /// This broker's current configs at every level.
+    #[must_use]
+    pub fn levels(&self, image: &MetadataImage) -> Levels {
+        Levels {
+            file: self.properties.clone(),
+            cluster: configs(image, &ConfigResource::Broker(None)),
+            broker: configs(image, &ConfigResource::Broker(Some(self.node_id))),
+        }
+    }
+}
+
+fn configs(image: &MetadataImage, resource: &ConfigResource) -> Properties {
+    image.configs(resource).map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}

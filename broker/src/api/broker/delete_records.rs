@@ -1,0 +1,105 @@
+//! DeleteRecords: advances a partition's log start offset. The response waits until the in-sync followers
+//! have it too, so the next leader does not serve the records either. A saturated directory with the only
+//! in-sync replica accepts it without a leader, because it frees space.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::join_all;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::delete_records_response::{
+    DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
+};
+use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use tokio::time::Instant;
+use uuid::Uuid;
+use wire::ids::{LeaderEpoch, Offset};
+
+use crate::api::broker::Broker;
+use crate::network::{Answer, RequestContext};
+
+/// Asks for everything that is committed.
+const HIGH_WATERMARK: i64 = -1;
+/// Between two looks at the followers.
+const PAUSE: Duration = Duration::from_millis(20);
+
+pub(super) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: DeleteRecordsRequest,
+) -> Answer<DeleteRecordsResponse> {
+    let broker = Arc::clone(broker);
+    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
+    let deadline = Instant::now() + timeout;
+    let deleted = async move {
+        let topics = request.topics.into_iter().map(|topic| delete_from(&broker, topic, deadline));
+        DeleteRecordsResponse::default().with_topics(join_all(topics).await)
+    };
+    Answer::Later(deleted.boxed())
+}
+
+async fn delete_from(
+    broker: &Broker,
+    topic: DeleteRecordsTopic,
+    deadline: Instant,
+) -> DeleteRecordsTopicResult {
+    let name = &topic.name.0;
+    let partitions = topic.partitions.iter().map(async |asked| {
+        let result = DeleteRecordsPartitionResult::default().with_partition_index(asked.partition_index);
+        match delete(broker, name, asked, deadline).await {
+            Ok(start) => result.with_low_watermark(start.0),
+            Err(error) => result.with_low_watermark(-1).with_error_code(error.code()),
+        }
+    });
+    let partitions = join_all(partitions).await;
+    DeleteRecordsTopicResult::default().with_name(topic.name.clone()).with_partitions(partitions)
+}
+
+async fn delete(
+    broker: &Broker,
+    topic: &str,
+    asked: &DeleteRecordsPartition,
+    deadline: Instant,
+) -> Result<Offset, ResponseError> {
+    let partition = broker.replicas.find(topic, Uuid::nil(), asked.partition_index);
+    let partition = partition.map_err(|error| error.response_error())?;
+    let is_alone = is_last_in_sync(broker, topic, asked.partition_index);
+    if !is_alone {
+        partition.check_epoch(LeaderEpoch::NONE, true).map_err(|error| error.response_error())?;
+    }
+    let log = partition.log();
+    let committed = log.high_watermark();
+    let start = match asked.offset {
+        HIGH_WATERMARK => committed,
+        offset if (0..=committed.0).contains(&offset) => Offset(offset),
+        _ => return Err(ResponseError::OffsetOutOfRange),
+    };
+    if start > log.start_offset() {
+        partition.set_start_offset(start).await.map_err(|error| error.response_error())?;
+    }
+    while !is_alone
+        && !partition
+            .leading(|leader| leader.is_followed_from(start))
+            .ok_or(ResponseError::NotLeaderOrFollower)?
+    {
+        if Instant::now() >= deadline {
+            return Err(ResponseError::RequestTimedOut);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(log.start_offset())
+}
+
+/// Whether nobody leads the partition because only this broker could.
+fn is_last_in_sync(broker: &Broker, topic: &str, partition: i32) -> bool {
+    let image = broker.image();
+    let Some(partition) = image.topic(topic).and_then(|topic| topic.partitions.get(&partition)) else {
+        return false;
+    };
+    let mut candidates = partition.isr.iter().chain(&partition.eligible).chain(&partition.last_eligible);
+    partition.leader.is_none()
+        && candidates.next() == Some(&broker.node_id)
+        && candidates.all(|candidate| *candidate == broker.node_id)
+}

@@ -1,0 +1,102 @@
+//! Fetch: records for consumers and for the brokers that follow.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
+use kafka_protocol::messages::{FetchRequest, FetchResponse, TopicName};
+use storage::StoredRecords;
+use tokio::time::Instant;
+use wire::ids::{BrokerEpoch, BrokerId};
+
+use crate::api::broker::Broker;
+use crate::network::{Answer, Frame, Reply, RequestContext};
+use crate::replica::DEBUGGING_REPLICA;
+use crate::replica::fetch::{Answers, Fetch, Follower, Reader};
+
+pub(super) async fn handle(
+    broker: &Arc<Broker>,
+    asked: &RequestContext,
+    request: FetchRequest,
+) -> Answer<FetchResponse> {
+    let now = Instant::now();
+    let fetch = Fetch {
+        reader: reader(&request),
+        deadline: now + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or_default()),
+        bytes_min: usize::try_from(request.min_bytes).unwrap_or_default(),
+        bytes_max: usize::try_from(request.max_bytes.min(broker.config.fetch_max_bytes)).unwrap_or_default(),
+        rack: request.rack_id.to_string(),
+    };
+    if let Reader::Follower(follower) = fetch.reader {
+        return follow(broker, asked, fetch, follower, request);
+    }
+    let context = match broker.fetch_sessions.begin(request, now) {
+        Ok(context) => context,
+        Err(error) => return FetchResponse::default().with_error_code(error.code()).into(),
+    };
+    let (broker, asked) = (Arc::clone(broker), asked.clone());
+    let frame = async move {
+        let mut answers = fetch.run(&broker.replicas, &context.wanted).await;
+        broker.fetch_sessions.answers(&context, &mut answers);
+        let (topics, records) = by_topic(answers);
+        let response = FetchResponse::default().with_session_id(context.session_id).with_responses(topics);
+        Frame::spliced::<FetchRequest>(&asked, &response, records)
+    };
+    // Begun only when its turn has come: half done behind a response that a slow client does not take, it
+    // would keep its place in the queue of a directory's reads from others.
+    Answer::Encoded(Reply::Later(frame.boxed()))
+}
+
+fn follow(
+    broker: &Arc<Broker>,
+    asked: &RequestContext,
+    fetch: Fetch,
+    follower: Follower,
+    request: FetchRequest,
+) -> Answer<FetchResponse> {
+    let (broker, asked) = (Arc::clone(broker), asked.clone());
+    let frame = async move {
+        let answered = broker.follower_sessions.answer(&broker.replicas, &fetch, follower, request).await;
+        let (response, answers) = match answered {
+            Ok((session_id, answers)) => (FetchResponse::default().with_session_id(session_id), answers),
+            Err(error) => (FetchResponse::default().with_error_code(error.code()), Answers::new()),
+        };
+        let (topics, records) = by_topic(answers);
+        Frame::spliced::<FetchRequest>(&asked, &response.with_responses(topics), records)
+    };
+    Answer::Encoded(Reply::Later(frame.boxed()))
+}
+
+fn reader(request: &FetchRequest) -> Reader {
+    let state = &request.replica_state;
+    match request.replica_id.0.max(state.replica_id.0) {
+        replica if replica >= 0 => {
+            Reader::Follower(Follower { id: BrokerId(replica), epoch: BrokerEpoch(state.replica_epoch) })
+        }
+        _ if [request.replica_id.0, state.replica_id.0].contains(&DEBUGGING_REPLICA) => Reader::Debugging,
+        _ if request.isolation_level == 1 => Reader::Committed,
+        _ => Reader::Uncommitted,
+    }
+}
+
+/// Partitions of one topic that follow each other share its entry. The records come apart, in the same order.
+fn by_topic(answers: Answers) -> (Vec<FetchableTopicResponse>, Vec<StoredRecords>) {
+    let mut topics: Vec<FetchableTopicResponse> = Vec::new();
+    let mut all_records = Vec::with_capacity(answers.len());
+    for (key, answer, records) in answers {
+        all_records.push(records);
+        match topics.last_mut() {
+            Some(topic) if topic.topic_id == key.topic_id && topic.topic.0 == key.topic => {
+                topic.partitions.push(answer);
+            }
+            _ => topics.push(
+                FetchableTopicResponse::default()
+                    .with_topic(TopicName(key.topic))
+                    .with_topic_id(key.topic_id)
+                    .with_partitions(vec![answer]),
+            ),
+        }
+    }
+    (topics, all_records)
+}

@@ -1,0 +1,89 @@
+//! FindCoordinator: which broker keeps a group, a transactional id or what a share group has read of a
+//! partition.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::find_coordinator_response::Coordinator;
+use kafka_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::broker::Broker;
+use crate::api::broker::topic_creation::create_missing;
+use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::network::RequestContext;
+
+/// The key types.
+const GROUP: i8 = 0;
+const TRANSACTION: i8 = 1;
+const SHARE_PARTITION: i8 = 2;
+
+/// Since this version one request can ask for many.
+const BATCHED: i16 = 4;
+
+pub(super) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: FindCoordinatorRequest,
+) -> FindCoordinatorResponse {
+    let find = |key| find(broker, context, request.key_type, key);
+    if context.api_version >= BATCHED {
+        let found = join_all(request.coordinator_keys.iter().cloned().map(find)).await;
+        return FindCoordinatorResponse::default().with_coordinators(found);
+    }
+    let found = find(request.key).await;
+    FindCoordinatorResponse::default()
+        .with_error_code(found.error_code)
+        .with_error_message(found.error_message)
+        .with_node_id(found.node_id)
+        .with_host(found.host)
+        .with_port(found.port)
+}
+
+async fn find(broker: &Broker, context: &RequestContext, kind: i8, key: StrBytes) -> Coordinator {
+    let located = match kind {
+        GROUP => locate(broker, context, OFFSETS_TOPIC, &key).await,
+        TRANSACTION => locate(broker, context, TRANSACTIONS_TOPIC, &key).await,
+        // group:topic-id:partition
+        SHARE_PARTITION if key.split(':').count() >= 3 => {
+            locate(broker, context, SHARE_STATE_TOPIC, &key).await
+        }
+        _ => Err(ResponseError::InvalidRequest),
+    };
+    match located {
+        Ok(located) => located.with_key(key),
+        Err(error) => Coordinator::default()
+            .with_key(key)
+            .with_error_code(error.code())
+            .with_error_message(Some(StrBytes::from_string(error.to_string())))
+            .with_node_id((-1).into())
+            .with_port(-1),
+    }
+}
+
+/// Finds the leader of the key's partition. Internal topics are created on first use.
+async fn locate(
+    broker: &Broker,
+    context: &RequestContext,
+    topic: &str,
+    key: &str,
+) -> Result<Coordinator, ResponseError> {
+    if broker.image().topic(topic).is_none() {
+        create_missing(broker, vec![topic.to_owned()]).await;
+    }
+    let image = broker.image();
+    let located = image.topic(topic).and_then(|topic| {
+        let partition = coordinator::partition_of(key, i32::try_from(topic.partitions.len()).ok()?);
+        let leader = topic.partitions.get(&partition)?.leader?;
+        let endpoint = image.endpoint(leader, &context.listener)?;
+        let host = StrBytes::from_string(endpoint.host.clone());
+        Some(
+            Coordinator::default()
+                .with_node_id(leader.0.into())
+                .with_host(host)
+                .with_port(endpoint.port.into()),
+        )
+    });
+    located.ok_or(ResponseError::CoordinatorNotAvailable)
+}

@@ -1,0 +1,112 @@
+//! Forwards a request to the controller unchanged, with its principal (KIP-590).
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, DefaultPrincipalData, EnvelopeRequest, RemoveRaftVoterRequest,
+};
+use kafka_protocol::protocol::{Encodable, Request, StrBytes};
+use tokio::time::Instant;
+use wire::request::{CodecError, RequestHeader, decode_response, encode};
+
+use crate::api::broker::Broker;
+use crate::api::controller::VOTER_CHANGE_MAX;
+use crate::lifecycle::ControllerError;
+use crate::network::{Answer, Principal, RequestContext};
+
+/// The time to wait for a new active controller.
+const PATIENCE: Duration = Duration::from_secs(10);
+const BACKOFF: Duration = Duration::from_millis(50);
+
+#[derive(Debug, thiserror::Error)]
+enum ForwardError {
+    #[error(transparent)]
+    Codec(#[from] CodecError),
+    #[error(transparent)]
+    Controller(#[from] ControllerError),
+    #[error("the controller refused it: {0:?}")]
+    Refused(Option<ResponseError>),
+}
+
+pub(super) async fn handle<R: Request>(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: R,
+) -> Answer<R::Response> {
+    match forward(broker, context, &request).await {
+        Ok(response) => Answer::Now(response),
+        Err(error) => Answer::Disconnect(format!("cannot forward a request to the controller: {error}")),
+    }
+}
+
+async fn forward<R: Request>(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &R,
+) -> Result<R::Response, ForwardError> {
+    let version = context.api_version;
+    let header = RequestHeader {
+        api_key: R::KEY,
+        api_version: version,
+        correlation_id: context.correlation_id,
+        client_id: context.client_id.clone(),
+    };
+    // An envelope holds a message without its length.
+    let envelope = EnvelopeRequest::default()
+        .with_request_data(encode(&header, request)?.slice(4..))
+        .with_request_principal(Some(serialize(&context.principal)?))
+        .with_client_host_address(address(context.peer.ip()));
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let answer = if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&R::KEY) {
+            broker.controllers.call_apart(envelope.clone(), VOTER_CHANGE_MAX).await
+        } else {
+            broker.controllers.call(envelope.clone()).await
+        };
+        // Only what the controller has surely not begun may be sent again.
+        match answer {
+            Ok(response) if response.error_code == 0 => {
+                return Ok(decode_response::<R>(response.response_data.unwrap_or_default(), version)?);
+            }
+            Ok(response) => {
+                let error = ResponseError::try_from_code(response.error_code);
+                if error != Some(ResponseError::NotController) || Instant::now() >= deadline {
+                    return Err(ForwardError::Refused(error));
+                }
+            }
+            Err(error @ (ControllerError::Unknown | ControllerError::Connect { .. })) => {
+                if Instant::now() >= deadline {
+                    return Err(error.into());
+                }
+            }
+            Err(error) => return Err(error.into()),
+        }
+        tokio::time::sleep(BACKOFF).await;
+    }
+}
+
+/// As Kafka's `DefaultKafkaPrincipalBuilder` writes it: its version first.
+fn serialize(principal: &Principal) -> Result<Bytes, CodecError> {
+    let data = DefaultPrincipalData::default()
+        .with_type(StrBytes::from_string(principal.kind.to_string()))
+        .with_name(StrBytes::from_string(principal.name.to_string()));
+    let mut bytes = BytesMut::new();
+    bytes.put_i16(0);
+    data.encode(&mut bytes, 0).map_err(|error| CodecError::Unwritable {
+        message: "DefaultPrincipalData",
+        version: 0,
+        reason: error.to_string(),
+    })?;
+    Ok(bytes.freeze())
+}
+
+fn address(ip: IpAddr) -> Bytes {
+    match ip {
+        IpAddr::V4(ip) => Bytes::copy_from_slice(&ip.octets()),
+        IpAddr::V6(ip) => Bytes::copy_from_slice(&ip.octets()),
+    }
+}

@@ -1,0 +1,56 @@
+//! ConsumerGroupHeartbeat: membership and assignment in a consumer group (KIP-848).
+
+use std::sync::Arc;
+
+use coordinator::group::ConsumerHeartbeat;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+use kafka_protocol::protocol::StrBytes;
+
+use super::client;
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    mut request: ConsumerGroupHeartbeatRequest,
+) -> ConsumerGroupHeartbeatResponse {
+    let refused = |error: ResponseError, message: &'static str| {
+        let message = (!message.is_empty()).then(|| StrBytes::from_static_str(message));
+        ConsumerGroupHeartbeatResponse::default().with_error_code(error.code()).with_error_message(message)
+    };
+    if let Some(fault) = fault(&request, context.api_version) {
+        return refused(ResponseError::InvalidRequest, fault);
+    }
+    if request.member_id.is_empty() {
+        request.member_id = uuid::Uuid::new_v4().to_string().into();
+    }
+    let (group_id, client) = (request.group_id.clone(), client(context));
+    let step = |groups: &mut coordinator::group::Groups, reply, now| {
+        groups.consumer_heartbeat(ConsumerHeartbeat { request, client, reply }, now);
+    };
+    broker.coordinators.ask_groups(&group_id, step).await.unwrap_or_else(|error| refused(error, ""))
+}
+
+/// The reason why a request is invalid, if it is.
+fn fault(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Option<&'static str> {
+    let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
+    let owns_nothing = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
+    let joins = request.member_epoch == 0;
+    if request.group_id.is_empty() {
+        Some("GroupId can't be empty.")
+    } else if request.member_id.is_empty() && (version >= 1 || !joins) {
+        Some("MemberId can't be empty.")
+    } else if joins && request.rebalance_timeout_ms < 0 {
+        Some("RebalanceTimeoutMs must be provided in first request.")
+    } else if joins && !owns_nothing {
+        Some("TopicPartitions must be empty when (re-)joining.")
+    } else if joins && !subscribes {
+        Some("Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.")
+    } else if request.member_epoch < -2 {
+        Some("MemberEpoch is invalid.")
+    } else {
+        None
+    }
+}

@@ -1,0 +1,32 @@
+//! JoinGroup: a member wants to take part in the next generation of its group.
+
+use std::sync::Arc;
+
+use coordinator::group::{Join, refusal};
+use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
+
+use super::client;
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: JoinGroupRequest,
+) -> JoinGroupResponse {
+    let (group_id, member_id) = (request.group_id.clone(), request.member_id.clone());
+    let join = Join {
+        request,
+        client: client(context),
+        takes_id_first: context.api_version >= 4,
+        can_skip_assignment: context.api_version >= 9,
+    };
+    let answer =
+        broker.coordinators.ask_groups(&group_id, |groups, reply, now| groups.join(join, reply, now)).await;
+    let mut answer = answer.unwrap_or_else(|error| refusal(member_id, error));
+    if context.api_version < 7 {
+        // It could not be null yet.
+        answer.protocol_name.get_or_insert_default();
+    }
+    answer
+}

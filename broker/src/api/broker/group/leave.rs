@@ -1,0 +1,41 @@
+//! LeaveGroup: members go, by themselves or sent by an administrator.
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::leave_group_request::MemberIdentity;
+use kafka_protocol::messages::leave_group_response::MemberResponse;
+use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
+
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+/// Since this version several members can leave at once (KIP-345).
+const BATCHED: i16 = 3;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: LeaveGroupRequest,
+) -> LeaveGroupResponse {
+    let alone = MemberIdentity::default().with_member_id(request.member_id);
+    let members = if context.api_version < BATCHED { vec![alone] } else { request.members };
+    let group_id = &request.group_id;
+    let left = broker.coordinators.with_groups(group_id, |groups, now| {
+        let leave = |member: MemberIdentity| {
+            let error_code = groups.leave(group_id, &member, now).map_or_else(|error| error.code(), |()| 0);
+            MemberResponse::default()
+                .with_member_id(member.member_id)
+                .with_group_instance_id(member.group_instance_id)
+                .with_error_code(error_code)
+        };
+        members.into_iter().map(leave).collect::<Vec<_>>()
+    });
+    match left {
+        Err(error) => LeaveGroupResponse::default().with_error_code(error.code()),
+        Ok(members) if context.api_version < BATCHED => {
+            let error_code = members.first().map_or(0, |member| member.error_code);
+            LeaveGroupResponse::default().with_error_code(error_code)
+        }
+        Ok(members) => LeaveGroupResponse::default().with_members(members),
+    }
+}

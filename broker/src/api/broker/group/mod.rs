@@ -1,0 +1,117 @@
+//! The requests of consumer groups.
+
+pub(super) mod consumer_describe;
+pub(super) mod consumer_heartbeat;
+pub(super) mod delete;
+pub(super) mod describe;
+pub(super) mod heartbeat;
+pub(super) mod join;
+pub(super) mod leave;
+pub(super) mod list;
+pub(super) mod offset_commit;
+pub(super) mod offset_delete;
+pub(super) mod offset_fetch;
+pub(super) mod sync;
+
+use coordinator::group::{Client, CommittedOffset};
+use coordinator::journal::{Millis, owned_text};
+use kafka_protocol::ResponseError;
+use kafka_protocol::protocol::StrBytes;
+use wire::ids::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
+
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+/// The member's client, as Kafka describes it.
+pub(super) fn client(context: &RequestContext) -> Client {
+    let host = StrBytes::from_string(format!("/{}", context.peer.ip().to_canonical()));
+    Client { id: context.client_id.clone().unwrap_or_default(), host }
+}
+
+/// The name of the topic that has this id.
+pub(super) fn topic_name(broker: &Broker, id: TopicId) -> Option<TopicName> {
+    Some(broker.metadata.borrow().image.topic_by_id(id)?.name.clone())
+}
+
+/// An offset as a client wants to keep it.
+pub(super) struct GivenOffset {
+    pub(super) partition: i32,
+    pub(super) offset: Offset,
+    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) metadata: Option<StrBytes>,
+}
+
+/// A partition, and whether its offset can be committed.
+type Checked = (i32, Result<(), ResponseError>);
+
+/// Offsets that are about to be committed, by a consumer or in a transaction, and what each partition is
+/// answered. `T` is how the client names a topic.
+pub(super) struct Committing<'a, T> {
+    broker: &'a Broker,
+    now: Millis,
+    expires_at: Option<Millis>,
+    offsets: Vec<(TopicPartition, CommittedOffset)>,
+    topics: Vec<(T, Vec<Checked>)>,
+}
+
+impl<'a, T> Committing<'a, T> {
+    /// A negative retention time leaves it to the broker's configuration.
+    pub(super) fn new(broker: &'a Broker, retention_time_ms: i64) -> Self {
+        let now = broker.coordinators.now();
+        let expires_at = (retention_time_ms >= 0).then(|| now.saturating_add(retention_time_ms));
+        Self { broker, now, expires_at, offsets: Vec::new(), topics: Vec::new() }
+    }
+
+    /// Adds the offsets of a topic, whose name is not known where there is none of its id.
+    pub(super) fn add(
+        &mut self,
+        topic: T,
+        name: Option<&TopicName>,
+        offsets: impl Iterator<Item = GivenOffset>,
+    ) {
+        let check = |given: GivenOffset| {
+            let name = name.ok_or(ResponseError::UnknownTopicId);
+            (given.partition, name.and_then(|name| self.check(name, &given)))
+        };
+        let added = offsets.map(check).collect();
+        self.topics.push((topic, added));
+    }
+
+    /// Takes an offset, unless the partition does not exist or the client's note is too long.
+    fn check(&mut self, topic: &TopicName, given: &GivenOffset) -> Result<(), ResponseError> {
+        let partition = given.partition;
+        let image = &self.broker.metadata.borrow().image;
+        if image.topic(topic.as_str()).is_none_or(|topic| !topic.partitions.contains_key(&partition)) {
+            return Err(ResponseError::UnknownTopicOrPartition);
+        }
+        let metadata = given.metadata.as_ref().map(owned_text).unwrap_or_default();
+        if metadata.len() > self.broker.coordinators.group_config().offset_metadata_max_bytes {
+            return Err(ResponseError::OffsetMetadataTooLarge);
+        }
+        let committed = CommittedOffset {
+            offset: given.offset,
+            leader_epoch: given.leader_epoch,
+            metadata,
+            committed_at: self.now,
+            expires_at: self.expires_at,
+        };
+        self.offsets.push((TopicPartition { topic: topic.clone(), partition }, committed));
+        Ok(())
+    }
+
+    /// The offsets that can be committed.
+    pub(super) fn take_offsets(&mut self) -> Vec<(TopicPartition, CommittedOffset)> {
+        std::mem::take(&mut self.offsets)
+    }
+
+    /// Each topic with the error codes of its partitions, once it is known what came of the commit.
+    pub(super) fn answers(
+        self,
+        committed: Result<(), ResponseError>,
+    ) -> impl Iterator<Item = (T, Vec<(i32, i16)>)> {
+        let code = move |(partition, added): Checked| {
+            (partition, added.and(committed).map_or_else(|error| error.code(), |()| 0))
+        };
+        self.topics.into_iter().map(move |(topic, added)| (topic, added.into_iter().map(code).collect()))
+    }
+}

@@ -1,0 +1,144 @@
+//! OffsetFetch: how far groups have read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use coordinator::group::Groups;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::OffsetFetchResponse;
+use kafka_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
+};
+use kafka_protocol::protocol::StrBytes;
+use wire::ids::{TopicId, TopicName, TopicPartition};
+use wire::messages::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
+
+use super::topic_name;
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+/// Since this version one request can ask for many groups.
+const BATCHED: i16 = 8;
+/// Since this version topics are named by their ids.
+const BY_ID: i16 = 10;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: OffsetFetchRequest,
+) -> OffsetFetchResponse {
+    let fetcher = Fetcher { broker, by_id: context.api_version >= BY_ID, stable: request.require_stable };
+    if context.api_version >= BATCHED {
+        let groups = request.groups.into_iter().map(|group| fetcher.fetch(group)).collect();
+        return OffsetFetchResponse::default().with_groups(groups);
+    }
+    let topics = request.topics.map(|topics| {
+        let topic = |OffsetFetchRequestTopic { name, partition_indexes }| OffsetFetchRequestTopics {
+            name,
+            partition_indexes,
+            ..OffsetFetchRequestTopics::default()
+        };
+        topics.into_iter().map(topic).collect()
+    });
+    let group =
+        OffsetFetchRequestGroup { group_id: request.group_id, topics, ..OffsetFetchRequestGroup::default() };
+    let fetched = fetcher.fetch(group);
+    OffsetFetchResponse::default()
+        .with_error_code(fetched.error_code)
+        .with_topics(fetched.topics.into_iter().map(alone).collect())
+}
+
+/// The topic as the response has it that is about one group.
+fn alone(topic: OffsetFetchResponseTopics) -> OffsetFetchResponseTopic {
+    let partition = |partition: OffsetFetchResponsePartitions| {
+        OffsetFetchResponsePartition::default()
+            .with_partition_index(partition.partition_index)
+            .with_committed_offset(partition.committed_offset)
+            .with_committed_leader_epoch(partition.committed_leader_epoch)
+            .with_metadata(partition.metadata)
+            .with_error_code(partition.error_code)
+    };
+    let partitions = topic.partitions.into_iter().map(partition).collect();
+    OffsetFetchResponseTopic::default().with_name(topic.name).with_partitions(partitions)
+}
+
+/// The options of an OffsetFetch request.
+struct Fetcher<'a> {
+    broker: &'a Broker,
+    by_id: bool,
+    /// Whether to refuse what an open transaction may change.
+    stable: bool,
+}
+
+impl Fetcher<'_> {
+    fn fetch(&self, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
+        let group_id = group.group_id;
+        let response = OffsetFetchResponseGroup::default().with_group_id(group_id.clone().into());
+        let fetched = self.broker.coordinators.with_groups(&group_id, |groups, _| {
+            groups.may_fetch(&group_id, group.member_id.as_ref(), group.member_epoch)?;
+            let topics = group.topics.unwrap_or_else(|| self.all_topics(groups, &group_id));
+            Ok(topics.into_iter().map(|topic| self.fetch_topic(groups, &group_id, topic)).collect())
+        });
+        match fetched.flatten() {
+            Ok(topics) => response.with_topics(topics),
+            Err(error) => response.with_error_code(ResponseError::code(&error)),
+        }
+    }
+
+    /// Those that the group has offsets of, and, where they are named by ids, that there still are.
+    fn all_topics(&self, groups: &Groups, group_id: &StrBytes) -> Vec<OffsetFetchRequestTopics> {
+        let mut topics = BTreeMap::<_, Vec<i32>>::new();
+        for TopicPartition { topic, partition } in groups.committed_partitions(group_id) {
+            topics.entry(topic).or_default().push(partition);
+        }
+        let image = &self.broker.metadata.borrow().image;
+        let topic = |(name, partition_indexes): (TopicName, _)| {
+            let topic_id = image.topic(name.as_str()).map(|topic| topic.id);
+            (topic_id.is_some() || !self.by_id).then(|| OffsetFetchRequestTopics {
+                name,
+                topic_id: topic_id.unwrap_or_default(),
+                partition_indexes,
+            })
+        };
+        topics.into_iter().filter_map(topic).collect()
+    }
+
+    fn fetch_topic(
+        &self,
+        groups: &Groups,
+        group_id: &StrBytes,
+        topic: OffsetFetchRequestTopics,
+    ) -> OffsetFetchResponseTopics {
+        let name = self.name(topic.name, topic.topic_id);
+        let partition = |index: i32| {
+            let nothing = OffsetFetchResponsePartitions::default()
+                .with_partition_index(index)
+                .with_committed_offset(-1)
+                .with_metadata(Some(StrBytes::default()));
+            let committed = name.clone().ok_or(ResponseError::UnknownTopicId).and_then(|topic| {
+                groups.committed_offset(group_id, &TopicPartition { topic, partition: index }, self.stable)
+            });
+            match committed {
+                Ok(Some(committed)) => nothing
+                    .with_committed_offset(committed.offset.0)
+                    .with_committed_leader_epoch(committed.leader_epoch.0)
+                    .with_metadata(Some(committed.metadata.clone())),
+                Ok(None) => nothing,
+                Err(error) => nothing.with_error_code(error.code()),
+            }
+        };
+        let partitions = topic.partition_indexes.into_iter().map(partition).collect();
+        let name = StrBytes::from_string(name.map(|name| name.to_string()).unwrap_or_default());
+        OffsetFetchResponseTopics::default()
+            .with_name(name.into())
+            .with_topic_id(topic.topic_id.0)
+            .with_partitions(partitions)
+    }
+
+    fn name(&self, name: TopicName, id: TopicId) -> Option<TopicName> {
+        if self.by_id { topic_name(self.broker, id) } else { Some(name) }
+    }
+}

@@ -1,0 +1,38 @@
+//! ListConfigResources: what can have configs of its own (KIP-1142).
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::list_config_resources_response::ConfigResource as Listed;
+use kafka_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
+use kafka_protocol::protocol::StrBytes;
+use metadata::image::ConfigResource;
+
+use super::describe_configs::BROKER_LOGGER;
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+const CLIENT_METRICS: i8 = 16;
+
+pub(super) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: ListConfigResourcesRequest,
+) -> ListConfigResourcesResponse {
+    let image = broker.image();
+    let mut found: Vec<(i8, String)> = Vec::new();
+    found.extend(image.topics().map(|topic| (2, topic.name.to_string())));
+    for broker in image.brokers() {
+        found.extend([(4, broker.id.to_string()), (BROKER_LOGGER, broker.id.to_string())]);
+    }
+    let configured = image
+        .configured()
+        .filter(|resource| matches!(resource, ConfigResource::ClientMetrics(_) | ConfigResource::Group(_)));
+    found.extend(configured.map(|resource| (resource.kind(), resource.name())));
+    // Version 0 was ListClientMetricsResources.
+    let asked = if context.api_version == 0 { vec![CLIENT_METRICS] } else { request.resource_types };
+    let listed =
+        found.into_iter().filter(|(kind, _)| asked.is_empty() || asked.contains(kind)).map(|(kind, name)| {
+            Listed::default().with_resource_type(kind).with_resource_name(StrBytes::from_string(name))
+        });
+    ListConfigResourcesResponse::default().with_config_resources(listed.collect())
+}

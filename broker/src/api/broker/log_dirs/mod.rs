@@ -1,0 +1,156 @@
+//! Private APIs for `plimsoll log-dirs`. Kafka's protocol cannot report or restore deleted files. They use
+//! the broker's listener, which works whatever was deleted on disk.
+
+pub(super) mod damage;
+pub(super) mod report;
+pub(super) mod restore;
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use kafka_protocol::protocol::Request;
+use serde::{Deserialize, Serialize};
+
+pub use self::damage::{Damaged, DropDamagedRequest, DropDamagedResponse, Dropped};
+use crate::network::opaque_message;
+
+/// Asks how the broker's log directories are.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LogDirsReportRequest(Bytes);
+
+/// A [`Report`] in JSON.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LogDirsReportResponse(Bytes);
+
+/// Asks the broker to put deleted files back from where they are still open.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RestoreLogDirsRequest(Bytes);
+
+/// A [`Restoration`] in JSON.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RestoreLogDirsResponse(Bytes);
+
+opaque_message!(
+    LogDirsReportRequest: 1, LogDirsReportResponse: 0, RestoreLogDirsRequest: 1, RestoreLogDirsResponse: 0
+);
+
+impl Request for LogDirsReportRequest {
+    /// Far from Kafka's own.
+    const KEY: i16 = 10_001;
+    type Response = LogDirsReportResponse;
+}
+
+impl Request for RestoreLogDirsRequest {
+    const KEY: i16 = 10_002;
+    type Response = RestoreLogDirsResponse;
+}
+
+impl LogDirsReportResponse {
+    /// Parses the report.
+    ///
+    /// # Errors
+    /// When it says something that this version does not understand.
+    pub fn read(&self) -> Result<Report, serde_json::Error> {
+        serde_json::from_slice(&self.0)
+    }
+}
+
+impl RestoreLogDirsResponse {
+    /// Parses the result.
+    ///
+    /// # Errors
+    /// When it says something that this version does not understand.
+    pub fn read(&self) -> Result<Restoration, serde_json::Error> {
+        serde_json::from_slice(&self.0)
+    }
+}
+
+pub(super) fn to_json(value: &impl Serialize) -> Bytes {
+    // Writing fails for no type that is used here.
+    serde_json::to_vec(value).unwrap_or_default().into()
+}
+
+/// The status of a broker's files.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Report {
+    /// The broker's `node.id`.
+    pub broker: i32,
+    /// Its log directories.
+    pub directories: Vec<Directory>,
+    /// Its damaged replicas.
+    #[serde(default)]
+    pub damaged: Vec<Damaged>,
+    /// Files that the process was started from and that were deleted since.
+    pub missing_files: Vec<PathBuf>,
+}
+
+/// The status of a log directory.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Directory {
+    /// Its path, as configured.
+    pub path: PathBuf,
+    /// `online`, `saturated`, `stalled`, `detached` or `offline`.
+    pub state: String,
+    /// Why it is not online.
+    pub reason: Option<String>,
+    /// The size of its filesystem.
+    pub total_bytes: u64,
+    /// The free bytes available to the broker.
+    pub usable_bytes: u64,
+    /// Held back for administration.
+    pub ballast_bytes: u64,
+    /// Whether it takes no new replicas (`cordoned.log.dirs`).
+    pub cordoned: bool,
+    /// The replicas there.
+    pub replicas: usize,
+    /// The size of their records.
+    pub records_bytes: u64,
+    /// Those whose files were deleted or replaced.
+    pub detached: Vec<Detached>,
+}
+
+/// A replica whose files were deleted or replaced.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Detached {
+    /// `topic-0`.
+    pub partition: String,
+    /// Which file is missing.
+    pub reason: String,
+}
+
+/// The result of restoring deleted files.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Restoration {
+    /// The broker's `node.id`.
+    pub broker: i32,
+    /// Its log directories.
+    pub directories: Vec<RestoredDirectory>,
+    /// Files that the process was started from, with what went wrong, if anything.
+    pub files: Vec<(PathBuf, Option<String>)>,
+}
+
+/// The result for one log directory.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RestoredDirectory {
+    /// Its path, as configured.
+    pub path: PathBuf,
+    /// Why nothing could be restored, if so.
+    pub error: Option<String>,
+    /// The replicas that had lost files.
+    pub logs: Vec<RestoredLog>,
+}
+
+/// The result for one replica.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct RestoredLog {
+    /// `topic-0`.
+    pub partition: String,
+    /// Why it could not be restored, if so.
+    pub error: Option<String>,
+    /// The size of the files that are back.
+    pub restored_bytes: u64,
+    /// The first and the last offset of each row of records that is gone.
+    pub lost_offsets: Vec<(i64, i64)>,
+    /// Other files that had the names, under those that they have now.
+    pub put_aside: Vec<PathBuf>,
+}

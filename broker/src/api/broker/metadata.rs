@@ -1,0 +1,133 @@
+//! Metadata: the brokers, and where each partition's leader is.
+
+use std::sync::Arc;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
+use kafka_protocol::protocol::StrBytes;
+use metadata::{MetadataImage, PartitionImage, TopicImage};
+use wire::ids::TopicId;
+
+use super::topics::{self, CLUSTER_OPERATIONS, OPERATIONS_OMITTED, TOPIC_OPERATIONS};
+use crate::api::broker::Broker;
+use crate::api::broker::topic_creation;
+use crate::network::RequestContext;
+
+pub(super) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: MetadataRequest,
+) -> MetadataResponse {
+    // Version 0 has no null: there an empty list asks for all topics.
+    let asked = request.topics.filter(|topics| context.api_version > 0 || !topics.is_empty());
+    if request.allow_auto_topic_creation && broker.config.auto_create_topics_enable {
+        let missing = missing(&broker.image(), asked.as_deref().unwrap_or_default());
+        topic_creation::create_missing(broker, missing).await;
+    }
+    let image = broker.image();
+    let view = View {
+        image: &image,
+        listener: &context.listener,
+        operations: if request.include_topic_authorized_operations {
+            TOPIC_OPERATIONS
+        } else {
+            OPERATIONS_OMITTED
+        },
+    };
+    let topics = match asked {
+        None => image.topics().map(|topic| view.topic(topic)).collect(),
+        Some(asked) => asked.into_iter().map(|asked| view.asked(asked)).collect(),
+    };
+    let brokers: Vec<_> = topics::reachable(&image, &context.listener)
+        .map(|(broker, endpoint)| {
+            MetadataResponseBroker::default()
+                .with_node_id(BrokerId(broker.id.0))
+                .with_host(StrBytes::from_string(endpoint.host.clone()))
+                .with_port(i32::from(endpoint.port))
+                .with_rack(broker.rack.clone().map(StrBytes::from_string))
+        })
+        .collect();
+    // Clients send what the controller decides to this broker, which forwards it: any will do, and this one
+    // is alive.
+    let controller = brokers.iter().find(|other| other.node_id.0 == broker.node_id.0).or(brokers.first());
+    let controller_id = controller.map_or(BrokerId(-1), |broker| broker.node_id);
+    let include_operations = request.include_cluster_authorized_operations;
+    MetadataResponse::default()
+        .with_cluster_id(Some(StrBytes::from_string(broker.cluster_id.clone())))
+        .with_controller_id(controller_id)
+        .with_brokers(brokers)
+        .with_cluster_authorized_operations(if include_operations {
+            CLUSTER_OPERATIONS
+        } else {
+            OPERATIONS_OMITTED
+        })
+        .with_topics(topics)
+}
+
+fn missing(image: &MetadataImage, asked: &[MetadataRequestTopic]) -> Vec<String> {
+    let names = asked.iter().filter(|topic| topic.topic_id.is_nil()).filter_map(|topic| topic.name.as_ref());
+    names.filter(|name| image.topic(name).is_none()).map(|name| name.to_string()).collect()
+}
+
+/// The metadata as one client sees it.
+struct View<'a> {
+    image: &'a MetadataImage,
+    listener: &'a str,
+    operations: i32,
+}
+
+impl View<'_> {
+    fn asked(&self, asked: MetadataRequestTopic) -> MetadataResponseTopic {
+        let found = match &asked.name {
+            Some(name) if asked.topic_id.is_nil() => self.image.topic(name),
+            _ => self.image.topic_by_id(TopicId(asked.topic_id)),
+        };
+        if let Some(topic) = found {
+            return self.topic(topic);
+        }
+        let error = match &asked.name {
+            _ if !asked.topic_id.is_nil() => ResponseError::UnknownTopicId,
+            Some(name) if !topics::is_valid_name(name) => ResponseError::InvalidTopicException,
+            _ => ResponseError::UnknownTopicOrPartition,
+        };
+        MetadataResponseTopic::default()
+            .with_error_code(error.code())
+            .with_name(asked.name)
+            .with_topic_id(asked.topic_id)
+            .with_topic_authorized_operations(self.operations)
+    }
+
+    fn topic(&self, topic: &TopicImage) -> MetadataResponseTopic {
+        let partitions = topic.partitions.iter().map(|(index, partition)| self.partition(*index, partition));
+        MetadataResponseTopic::default()
+            .with_name(Some(topics::name(&topic.name)))
+            .with_topic_id(topic.id.0)
+            .with_is_internal(topics::is_internal(topic.name.as_str()))
+            .with_partitions(partitions.collect())
+            .with_topic_authorized_operations(self.operations)
+    }
+
+    fn partition(&self, index: i32, partition: &PartitionImage) -> MetadataResponsePartition {
+        let leader = partition.leader.or_else(|| topics::explaining_broker(self.image, partition));
+        let error = match leader {
+            None => Some(ResponseError::LeaderNotAvailable),
+            Some(leader) if self.image.endpoint(leader, self.listener).is_none() => {
+                Some(ResponseError::ListenerNotFound)
+            }
+            Some(_) => None,
+        };
+        let leader = leader.filter(|_| error.is_none());
+        MetadataResponsePartition::default()
+            .with_error_code(error.map_or(0, |error| error.code()))
+            .with_partition_index(index)
+            .with_leader_id(leader.map_or(BrokerId(-1), |leader| BrokerId(leader.0)))
+            .with_leader_epoch(partition.leader_epoch.0)
+            .with_replica_nodes(topics::ids(&partition.replicas))
+            .with_isr_nodes(topics::ids(&partition.isr))
+            .with_offline_replicas(topics::offline_replicas(self.image, partition))
+    }
+}

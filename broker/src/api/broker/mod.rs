@@ -1,0 +1,119 @@
+//! The broker listener's APIs: one module each, and the dispatch table.
+
+use kafka_protocol::messages::*;
+use wire::messages::{
+    DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest,
+    WriteTxnMarkersRequest,
+};
+use wire::share::{ShareAcknowledgeRequest, ShareFetchRequest};
+
+use self::log_dirs::{DropDamagedRequest, LogDirsReportRequest, RestoreLogDirsRequest};
+use self::strays::StraysRequest;
+use crate::network::{RequestContext, apis};
+
+mod alter_replica_log_dirs;
+mod api_versions;
+mod context;
+mod delete_records;
+mod describe_cluster;
+mod describe_configs;
+mod describe_log_dirs;
+mod describe_producers;
+mod describe_topic_partitions;
+mod fetch;
+mod find_coordinator;
+mod forward;
+mod group;
+mod incremental_alter_configs;
+mod list_config_resources;
+mod list_offsets;
+pub mod log_dirs;
+mod metadata;
+mod offset_for_leader_epoch;
+mod produce;
+mod share;
+mod share_state;
+pub mod strays;
+pub mod topic_creation;
+mod topics;
+mod transaction;
+
+pub use context::Broker;
+
+apis! { Broker, permits, share::left:
+    ProduceRequest 3..=13 => produce,
+    FetchRequest 4..=18 => fetch,
+    ListOffsetsRequest 1..=11 => list_offsets,
+    DeleteRecordsRequest 0..=2 => delete_records,
+    OffsetForLeaderEpochRequest 2..=4 => offset_for_leader_epoch,
+    DescribeLogDirsRequest 1..=5 => describe_log_dirs,
+    AlterReplicaLogDirsRequest 1..=2 => alter_replica_log_dirs,
+    DescribeProducersRequest 0..=0 => describe_producers,
+    MetadataRequest 0..=13 => metadata,
+    ApiVersionsRequest 0..=4 => api_versions,
+    DescribeConfigsRequest 1..=4 => describe_configs,
+    DescribeClusterRequest 0..=2 => describe_cluster,
+    ListConfigResourcesRequest 0..=1 => list_config_resources,
+    DescribeTopicPartitionsRequest 0..=0 => describe_topic_partitions,
+
+    FindCoordinatorRequest 0..=6 => find_coordinator,
+    JoinGroupRequest 0..=9 => group::join,
+    SyncGroupRequest 0..=5 => group::sync,
+    HeartbeatRequest 0..=4 => group::heartbeat,
+    LeaveGroupRequest 0..=5 => group::leave,
+    OffsetCommitRequest 2..=10 => group::offset_commit,
+    // Version 1 cannot say that a group as a whole has no response: its clients would begin again.
+    OffsetFetchRequest 2..=10 => group::offset_fetch,
+    OffsetDeleteRequest 0..=0 => group::offset_delete,
+    DescribeGroupsRequest 0..=6 => group::describe,
+    ListGroupsRequest 0..=5 => group::list,
+    DeleteGroupsRequest 0..=2 => group::delete,
+    ConsumerGroupHeartbeatRequest 0..=1 => group::consumer_heartbeat,
+    ConsumerGroupDescribeRequest 0..=1 => group::consumer_describe,
+
+    ShareGroupHeartbeatRequest 1..=1 => share::heartbeat,
+    ShareGroupDescribeRequest 1..=1 => share::describe,
+    ShareFetchRequest 1..=2 => share::fetch,
+    ShareAcknowledgeRequest 1..=2 => share::acknowledge,
+    DescribeShareGroupOffsetsRequest 0..=0 => share::describe_offsets,
+    AlterShareGroupOffsetsRequest 0..=0 => share::alter_offsets,
+    DeleteShareGroupOffsetsRequest 0..=0 => share::delete_offsets,
+    InitializeShareGroupStateRequest 0..=0 => share_state::initialize,
+    ReadShareGroupStateRequest 0..=0 => share_state::read,
+    WriteShareGroupStateRequest 0..=0 => share_state::write,
+    DeleteShareGroupStateRequest 0..=0 => share_state::delete,
+    ReadShareGroupStateSummaryRequest 0..=0 => share_state::summary,
+
+    InitProducerIdRequest 0..=5 => transaction::init_producer_id,
+    AddPartitionsToTxnRequest 0..=5 => transaction::add_partitions,
+    AddOffsetsToTxnRequest 0..=4 => transaction::add_offsets,
+    EndTxnRequest 0..=5 => transaction::end,
+    TxnOffsetCommitRequest 0..=5 => transaction::offset_commit,
+    WriteTxnMarkersRequest 1..=2 => transaction::write_markers,
+    DescribeTransactionsRequest 0..=0 => transaction::describe,
+    ListTransactionsRequest 0..=2 => transaction::list,
+
+    IncrementalAlterConfigsRequest 0..=1 => incremental_alter_configs,
+    CreateTopicsRequest 2..=7 => forward,
+    DeleteTopicsRequest 1..=6 => forward,
+    AlterConfigsRequest 0..=2 => forward,
+    CreatePartitionsRequest 0..=3 => forward,
+    ElectLeadersRequest 0..=2 => forward,
+    AlterPartitionReassignmentsRequest 0..=1 => forward,
+    ListPartitionReassignmentsRequest 0..=0 => forward,
+    DescribeQuorumRequest 0..=2 => forward,
+    AddRaftVoterRequest 0..=0 => forward,
+    RemoveRaftVoterRequest 0..=0 => forward,
+    UpdateFeaturesRequest 0..=2 => forward,
+    UnregisterBrokerRequest 0..=0 => forward,
+
+    DropDamagedRequest 0..=0 => log_dirs::damage,
+    LogDirsReportRequest 0..=0 => log_dirs::report,
+    RestoreLogDirsRequest 0..=0 => log_dirs::restore,
+    StraysRequest 0..=0 => strays,
+}
+
+/// No authorizer is configured: everyone may do everything, as in Kafka.
+fn permits(_broker: &Broker, _context: &RequestContext) -> bool {
+    true
+}

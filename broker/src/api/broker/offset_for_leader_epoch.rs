@@ -1,0 +1,46 @@
+//! OffsetForLeaderEpoch: where an epoch's records end, so that a client can tell whether its own were lost
+//! (KIP-320).
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
+use kafka_protocol::messages::offset_for_leader_epoch_response::{
+    EpochEndOffset, OffsetForLeaderTopicResult,
+};
+use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
+use uuid::Uuid;
+use wire::ids::{LeaderEpoch, Offset};
+
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+use crate::replica::ReplicaError;
+
+pub(super) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: OffsetForLeaderEpochRequest,
+) -> OffsetForLeaderEpochResponse {
+    let topics = request.topics.into_iter().map(|topic| {
+        let answer = |asked: &OffsetForLeaderPartition| {
+            let response = EpochEndOffset::default().with_partition(asked.partition);
+            match end(broker, &topic.topic.0, asked) {
+                Ok((epoch, end)) => response.with_leader_epoch(epoch.0).with_end_offset(end.0),
+                Err(error) => response.with_error_code(error.response_error().code()),
+            }
+        };
+        let partitions = topic.partitions.iter().map(answer).collect();
+        OffsetForLeaderTopicResult::default().with_topic(topic.topic).with_partitions(partitions)
+    });
+    OffsetForLeaderEpochResponse::default().with_topics(topics.collect())
+}
+
+fn end(
+    broker: &Broker,
+    topic: &str,
+    asked: &OffsetForLeaderPartition,
+) -> Result<(LeaderEpoch, Offset), ReplicaError> {
+    let partition = broker.replicas.find(topic, Uuid::nil(), asked.partition)?;
+    partition.check_epoch(LeaderEpoch(asked.current_leader_epoch), true)?;
+    let found = partition.log().end_offset_for_epoch(LeaderEpoch(asked.leader_epoch));
+    Ok(found.unwrap_or((LeaderEpoch::NONE, Offset(-1))))
+}

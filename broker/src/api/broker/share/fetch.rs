@@ -1,0 +1,206 @@
+//! ShareFetch: records for a member of a share group, and what it says of those that it had.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{FutureExt as _, Stream, StreamExt as _};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::share_fetch_response::{
+    AcquiredRecords, LeaderIdAndEpoch, PartitionData, ShareFetchableTopicResponse,
+};
+use kafka_protocol::messages::{self, ShareFetchResponse as Response};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use wire::ids::TopicId;
+use wire::share::{ShareFetchRequest, ShareFetchResponse};
+
+use super::{Asked, Given, GivenBatch, abandon, by_topic, member};
+use crate::api::broker::Broker;
+use crate::network::{Answer, RequestContext};
+use crate::share::{Portion, Shared, Turn, Wanted};
+
+/// A member that names no limit gets so many records.
+const RECORDS_MAX: i32 = 500;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: ShareFetchRequest,
+) -> Answer<ShareFetchResponse> {
+    let (broker, peer) = (Arc::clone(broker), context.peer);
+    Answer::Later(async move { ShareFetchResponse(fetch(&broker, peer, request).await) }.boxed())
+}
+
+/// The result for one partition.
+#[derive(Default)]
+struct Outcome {
+    acknowledged: Option<Result<(), ResponseError>>,
+    fetched: Option<Result<Portion, ResponseError>>,
+}
+
+async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) -> Response {
+    let ShareFetchRequest { body: request, is_limit_strict, .. } = request;
+    let now = Instant::now();
+    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or_default());
+    let wanted = Wanted {
+        bytes_max: usize::try_from(request.max_bytes.min(broker.config.fetch_max_bytes)).unwrap_or_default(),
+        records_max: if request.max_records > 0 { request.max_records } else { RECORDS_MAX }.into(),
+        is_limit_strict,
+        portion: request.batch_size.max(1).into(),
+    };
+    let asked = asked(peer, request);
+    let turn = match asked.begin(broker, true).await {
+        Ok(turn) => turn,
+        Err(error) => return Response::default().with_error_code(error.code()),
+    };
+    let mut outcomes: Vec<(Shared, Outcome)> = Vec::new();
+    for (partition, acknowledged) in asked.acknowledge(broker).await {
+        outcomes.push((partition, Outcome { acknowledged: Some(acknowledged), fetched: None }));
+    }
+    match turn {
+        Turn::End(partitions) => abandon(broker, &asked.member, &partitions).await,
+        Turn::Read(partitions) => {
+            if asked.epoch == 0 {
+                check(broker, &asked, &partitions).await;
+            }
+            for (partition, fetched) in read(broker, &asked, &partitions, wanted, now + wait).await {
+                match outcomes.iter_mut().find(|(known, _)| *known == partition) {
+                    Some((_, outcome)) => outcome.fetched = Some(fetched),
+                    None => {
+                        outcomes.push((partition, Outcome { acknowledged: None, fetched: Some(fetched) }))
+                    }
+                }
+            }
+        }
+    }
+    outcomes.sort_by_key(|(partition, _)| *partition);
+    let topic = |topic: TopicId| ShareFetchableTopicResponse::default().with_topic_id(topic.0);
+    let topics = by_topic(outcomes, topic, |topic, index, outcome| {
+        topic.partitions.push(answer(index, outcome));
+    });
+    Response::default()
+        .with_acquisition_lock_timeout_ms(broker.shares.lock_ms(&asked.member.group_id))
+        .with_responses(topics)
+}
+
+fn asked(peer: SocketAddr, request: messages::ShareFetchRequest) -> Asked {
+    let given = request.topics.into_iter().flat_map(|topic| {
+        let id = TopicId(topic.topic_id);
+        topic.partitions.into_iter().map(move |partition| {
+            let batches = partition.acknowledgement_batches.into_iter().map(|batch| GivenBatch {
+                first: batch.first_offset,
+                last: batch.last_offset,
+                types: batch.acknowledge_types,
+            });
+            Given { partition: (id, partition.partition_index), batches: batches.collect() }
+        })
+    });
+    let forgotten = request.forgotten_topics_data.into_iter().flat_map(|topic| {
+        let id = TopicId(topic.topic_id);
+        topic.partitions.into_iter().map(move |partition| (id, partition))
+    });
+    Asked {
+        peer,
+        member: member(request.group_id, request.member_id),
+        epoch: request.share_session_epoch,
+        given: given.collect(),
+        forgotten: forgotten.collect(),
+    }
+}
+
+/// Somebody may have made the group begin elsewhere since it last read here.
+async fn check(broker: &Broker, asked: &Asked, partitions: &[Shared]) {
+    let checks = partitions.iter().map(async |partition| {
+        if let Some(open) = broker.shares.find(&asked.member.group_id, *partition).await
+            && let Err(error) = open.check(&broker.shares).await
+        {
+            tracing::debug!(group = %asked.member.group_id, %error, "cannot read the share partition's state");
+        }
+    });
+    join_all(checks).await;
+}
+
+/// Reads until there is something to tell, or the time is over.
+async fn read(
+    broker: &Broker,
+    asked: &Asked,
+    partitions: &[Shared],
+    wanted: Wanted,
+    deadline: Instant,
+) -> Vec<(Shared, Result<Portion, ResponseError>)> {
+    let (bell, mut over) = (Arc::new(Notify::new()), false);
+    loop {
+        let (mut told, mut seats, mut left) = (Vec::new(), Vec::new(), wanted);
+        let mut opening = broker.shares.open_all(&asked.member.group_id, partitions);
+        while left.bytes_max > 0 && left.records_max > 0 {
+            // A response that has content does not wait for further share partitions to initialize.
+            let next = if told.is_empty() {
+                next_open(&mut opening, &bell, deadline).await
+            } else {
+                opening.next().now_or_never().flatten()
+            };
+            let Some((partition, open)) = next else { break };
+            let fetched = match open {
+                Ok(open) => {
+                    // Register the watcher before reading, so a concurrent append is not missed.
+                    seats.push(open.wait(&bell));
+                    open.fetch(&broker.shares, &asked.member.member_id, left).await
+                }
+                Err(error) => Err(error),
+            };
+            if let Ok(Some(portion)) = &fetched {
+                left.bytes_max = left.bytes_max.saturating_sub(portion.records.len());
+                left.records_max -= portion.count();
+                broker.shares.sessions.served(&asked.member, &partition);
+            }
+            told.extend(fetched.transpose().map(|fetched| (partition, fetched)));
+        }
+        if over || !told.is_empty() {
+            return told;
+        }
+        over = tokio::time::timeout_at(deadline, bell.notified()).await.is_err();
+    }
+}
+
+/// The next partition to read, unless an earlier one gets records first or the deadline passes.
+async fn next_open<T>(
+    opening: &mut (impl Stream<Item = T> + Unpin),
+    bell: &Notify,
+    deadline: Instant,
+) -> Option<T> {
+    tokio::select! {
+        biased;
+        next = opening.next() => next,
+        () = bell.notified() => {
+            // Keep the notification for the next waiter.
+            bell.notify_one();
+            None
+        }
+        () = tokio::time::sleep_until(deadline) => None,
+    }
+}
+
+fn answer(index: i32, Outcome { acknowledged, fetched }: Outcome) -> PartitionData {
+    let code = |outcome: Option<ResponseError>| outcome.map_or(0, |error| error.code());
+    let nobody = LeaderIdAndEpoch::default().with_leader_id(-1).with_leader_epoch(-1);
+    let answer = PartitionData::default()
+        .with_partition_index(index)
+        .with_current_leader(nobody)
+        .with_acknowledge_error_code(code(acknowledged.and_then(Result::err)))
+        .with_records(Some(bytes::Bytes::new()));
+    match fetched {
+        None => answer,
+        Some(Err(error)) => answer.with_error_code(error.code()),
+        Some(Ok(Portion { acquired, records })) => {
+            let acquired = acquired.iter().map(|acquired| {
+                AcquiredRecords::default()
+                    .with_first_offset(acquired.first.0)
+                    .with_last_offset(acquired.last.0)
+                    .with_delivery_count(acquired.deliveries)
+            });
+            answer.with_records(Some(records)).with_acquired_records(acquired.collect())
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! ShareGroupHeartbeat: membership and assignment in a share group.
+
+use std::sync::Arc;
+
+use coordinator::group::{Groups, ShareHeartbeat};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::broker::Broker;
+use crate::api::broker::group::client;
+use crate::network::RequestContext;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: ShareGroupHeartbeatRequest,
+) -> ShareGroupHeartbeatResponse {
+    let refused = |error: ResponseError, message: Option<&'static str>| {
+        ShareGroupHeartbeatResponse::default()
+            .with_error_code(error.code())
+            .with_error_message(message.map(StrBytes::from_static_str))
+    };
+    if let Some(fault) = fault(&request) {
+        return refused(ResponseError::InvalidRequest, Some(fault));
+    }
+    let (group_id, client) = (request.group_id.clone(), client(context));
+    let step = |groups: &mut Groups, reply, now| {
+        groups.share_heartbeat(ShareHeartbeat { request, client, reply }, now);
+    };
+    broker.coordinators.ask_groups(&group_id, step).await.unwrap_or_else(|error| refused(error, None))
+}
+
+/// The reason why a request is invalid, if it is.
+fn fault(request: &ShareGroupHeartbeatRequest) -> Option<&'static str> {
+    let subscribes = request.subscribed_topic_names.as_ref().is_some_and(|names| !names.is_empty());
+    if request.group_id.is_empty() {
+        Some("GroupId can't be empty.")
+    } else if request.member_id.is_empty() {
+        Some("MemberId can't be empty.")
+    } else if request.member_epoch == 0 && !subscribes {
+        Some("SubscribedTopicNames must be set in first request.")
+    } else if request.member_epoch < -1 {
+        Some("MemberEpoch is invalid.")
+    } else {
+        None
+    }
+}

@@ -1,0 +1,117 @@
+//! The requests of share groups (KIP-932).
+
+pub(super) mod acknowledge;
+pub(super) mod alter_offsets;
+pub(super) mod delete_offsets;
+pub(super) mod describe;
+pub(super) mod describe_offsets;
+pub(super) mod fetch;
+pub(super) mod heartbeat;
+mod verdicts;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures::future::join_all;
+use kafka_protocol::ResponseError;
+use kafka_protocol::protocol::StrBytes;
+use tokio::time::Instant;
+use wire::ids::TopicId;
+
+use crate::api::broker::Broker;
+use crate::share::{Member, Shared, Turn};
+
+use verdicts::{GivenBatch, verdicts};
+
+/// A member's acknowledgements for one partition.
+struct Given {
+    partition: Shared,
+    batches: Vec<GivenBatch>,
+}
+
+/// A request within a member's share session.
+struct Asked {
+    peer: SocketAddr,
+    member: Member,
+    epoch: i32,
+    given: Vec<Given>,
+    forgotten: Vec<Shared>,
+}
+
+impl Asked {
+    /// Takes the request for the next of its session, which begins to read what the request names where
+    /// `reads` is true.
+    async fn begin(&self, broker: &Broker, reads: bool) -> Result<Turn, ResponseError> {
+        if self.member.group_id.is_empty() || self.member.member_id.is_empty() {
+            return Err(ResponseError::InvalidRequest);
+        }
+        // Nobody can have records before the session.
+        if self.epoch == 0 && self.given.iter().any(|given| !given.batches.is_empty()) {
+            return Err(ResponseError::InvalidRequest);
+        }
+        let added = self.given.iter().map(|given| given.partition).filter(|_| reads);
+        let sessions = &broker.shares.sessions;
+        let (turn, left) =
+            sessions.next(&self.member, self.peer, self.epoch, added, &self.forgotten, Instant::now())?;
+        abandon(broker, &self.member, &left).await;
+        Ok(turn)
+    }
+
+    /// Passes the member's word on, and returns what came of it for each partition that it spoke of.
+    async fn acknowledge(&self, broker: &Broker) -> Vec<(Shared, Result<(), ResponseError>)> {
+        let given = self.given.iter().filter(|given| !given.batches.is_empty());
+        let outcomes = given.map(async |Given { partition, batches }| {
+            let outcome = async {
+                let verdicts = verdicts(batches)?;
+                let open = broker.shares.open(&self.member.group_id, *partition).await?;
+                open.acknowledge(&self.member.member_id, &verdicts, broker.shares.now()).await
+            };
+            (*partition, outcome.await)
+        });
+        join_all(outcomes).await
+    }
+}
+
+/// Members whose connection is closed give back what they have: others can continue with it at once.
+pub(super) fn left(broker: &Arc<Broker>, peer: SocketAddr) {
+    let sessions = broker.shares.sessions.left(peer);
+    if !sessions.is_empty() {
+        let broker = Arc::clone(broker);
+        tokio::spawn(async move {
+            for (member, partitions) in sessions {
+                abandon(&broker, &member, &partitions).await;
+            }
+        });
+    }
+}
+
+/// A member gives back what it has of these partitions.
+async fn abandon(broker: &Broker, member: &Member, partitions: &[Shared]) {
+    for partition in partitions {
+        if let Some(open) = broker.shares.find(&member.group_id, *partition).await {
+            open.abandon(&member.member_id);
+        }
+    }
+}
+
+fn member(group_id: Option<kafka_protocol::messages::GroupId>, member_id: Option<StrBytes>) -> Member {
+    Member { group_id: group_id.map(|id| id.0).unwrap_or_default(), member_id: member_id.unwrap_or_default() }
+}
+
+/// Results of partitions by their topics.
+fn by_topic<T, R>(
+    partitions: Vec<(Shared, T)>,
+    new: impl Fn(TopicId) -> R,
+    push: impl Fn(&mut R, i32, T),
+) -> Vec<R> {
+    let mut topics: Vec<(TopicId, R)> = Vec::new();
+    for ((topic_id, partition), result) in partitions {
+        if topics.last().is_none_or(|(last, _)| *last != topic_id) {
+            topics.push((topic_id, new(topic_id)));
+        }
+        if let Some((_, topic)) = topics.last_mut() {
+            push(topic, partition, result);
+        }
+    }
+    topics.into_iter().map(|(_, topic)| topic).collect()
+}

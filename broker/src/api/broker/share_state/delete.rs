@@ -1,0 +1,32 @@
+//! DeleteShareGroupState: what a share group has read of partitions is forgotten.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use kafka_protocol::messages::delete_share_group_state_response::{DeleteStateResult, PartitionResult};
+use kafka_protocol::messages::{DeleteShareGroupStateRequest, DeleteShareGroupStateResponse};
+
+use super::key;
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: DeleteShareGroupStateRequest,
+) -> DeleteShareGroupStateResponse {
+    let group_id = &request.group_id;
+    let topics = request.topics.iter().map(async |topic| {
+        let partitions = topic.partitions.iter().map(async |asked| {
+            let key = key(group_id, topic.topic_id, asked.partition);
+            let done = broker.coordinators.ask_share_states(&key, |states, reply, now| {
+                states.delete(key.clone(), reply, now);
+            });
+            let error_code = done.await.flatten().map_or_else(|error| error.code(), |()| 0);
+            PartitionResult::default().with_partition(asked.partition).with_error_code(error_code)
+        });
+        let partitions = join_all(partitions).await;
+        DeleteStateResult::default().with_topic_id(topic.topic_id).with_partitions(partitions)
+    });
+    DeleteShareGroupStateResponse::default().with_results(join_all(topics).await)
+}

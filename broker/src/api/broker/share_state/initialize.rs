@@ -1,0 +1,36 @@
+//! InitializeShareGroupState: a share group begins with partitions, or begins again.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use kafka_protocol::messages::initialize_share_group_state_response::{
+    InitializeStateResult, PartitionResult,
+};
+use kafka_protocol::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
+use wire::ids::Offset;
+
+use super::key;
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: InitializeShareGroupStateRequest,
+) -> InitializeShareGroupStateResponse {
+    let group_id = &request.group_id;
+    let topics = request.topics.iter().map(async |topic| {
+        let partitions = topic.partitions.iter().map(async |asked| {
+            let key = key(group_id, topic.topic_id, asked.partition);
+            let (state_epoch, start) = (asked.state_epoch, Offset(asked.start_offset));
+            let done = broker.coordinators.ask_share_states(&key, |states, reply, now| {
+                states.initialize(key.clone(), state_epoch, start, reply, now);
+            });
+            let error_code = done.await.flatten().map_or_else(|error| error.code(), |()| 0);
+            PartitionResult::default().with_partition(asked.partition).with_error_code(error_code)
+        });
+        let partitions = join_all(partitions).await;
+        InitializeStateResult::default().with_topic_id(topic.topic_id).with_partitions(partitions)
+    });
+    InitializeShareGroupStateResponse::default().with_results(join_all(topics).await)
+}

@@ -1,0 +1,54 @@
+//! ReadShareGroupState: the leader of partitions takes over where a share group was.
+
+use std::sync::Arc;
+
+use coordinator::share::ShareState;
+use futures::future::join_all;
+use kafka_protocol::messages::read_share_group_state_response::{
+    PartitionResult, ReadStateResult, StateBatch,
+};
+use kafka_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupStateResponse};
+use wire::ids::LeaderEpoch;
+
+use super::key;
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: ReadShareGroupStateRequest,
+) -> ReadShareGroupStateResponse {
+    let group_id = &request.group_id;
+    let topics = request.topics.iter().map(async |topic| {
+        let partitions = topic.partitions.iter().map(async |asked| {
+            let key = key(group_id, topic.topic_id, asked.partition);
+            let leader_epoch = LeaderEpoch(asked.leader_epoch);
+            let read = broker.coordinators.ask_share_states(&key, |states, reply, now| {
+                states.read(key.clone(), leader_epoch, reply, now);
+            });
+            let result = PartitionResult::default().with_partition(asked.partition);
+            match read.await.flatten() {
+                Ok(state) => with_state(result, &state),
+                Err(error) => result.with_start_offset(-1).with_error_code(error.code()),
+            }
+        });
+        let partitions = join_all(partitions).await;
+        ReadStateResult::default().with_topic_id(topic.topic_id).with_partitions(partitions)
+    });
+    ReadShareGroupStateResponse::default().with_results(join_all(topics).await)
+}
+
+fn with_state(result: PartitionResult, state: &ShareState) -> PartitionResult {
+    let batches = state.batches().into_iter().map(|batch| {
+        StateBatch::default()
+            .with_first_offset(batch.first_offset.0)
+            .with_last_offset(batch.last_offset.0)
+            .with_delivery_state(batch.delivery_state)
+            .with_delivery_count(batch.delivery_count)
+    });
+    result
+        .with_state_epoch(state.state_epoch)
+        .with_start_offset(state.start.0)
+        .with_state_batches(batches.collect())
+}

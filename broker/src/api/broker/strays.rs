@@ -1,0 +1,142 @@
+//! A private API that lists, relabels and deletes a broker's stray logs. Its bodies are JSON.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kafka_protocol::protocol::Request;
+use serde::{Deserialize, Serialize};
+use storage::{Stray, StrayError};
+use wire::client::Client;
+use wire::ids::{LeaderEpoch, ParseUuidError};
+
+use crate::api::broker::Broker;
+use crate::network::{RequestContext, opaque_message};
+
+/// A command on stray logs.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StraysRequest(Bytes);
+
+/// The strays that the command applied to, or an error message.
+#[derive(Clone, Debug, PartialEq)]
+pub struct StraysResponse(Bytes);
+
+opaque_message!(StraysRequest: 1, StraysResponse: 0);
+
+impl Request for StraysRequest {
+    const KEY: i16 = 10_020;
+    type Response = StraysResponse;
+}
+
+/// An operation on strays. A `path` selects a listed stray by its path or directory name, and is never
+/// opened.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum StrayCommand {
+    List,
+    /// Opens the log to find its [`end`](StrayLog::end).
+    Inspect {
+        path: PathBuf,
+    },
+    SetTopicId {
+        path: PathBuf,
+        topic_id: String,
+    },
+    Delete {
+        path: PathBuf,
+    },
+}
+
+/// The description of a stray log.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StrayLog {
+    pub(crate) broker: i32,
+    pub(crate) path: PathBuf,
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) topic_id: Option<String>,
+    pub(crate) size_bytes: u64,
+    /// The latest leader epoch and the end offset. The greatest pair marks the most complete replica.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) end: Option<(i32, i64)>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum CommandError {
+    #[error("malformed request: {0}")]
+    Malformed(#[from] serde_json::Error),
+    #[error("this broker has no stray log {}; `plimsoll log-dirs` lists them", .0.display())]
+    Unknown(PathBuf),
+    #[error("several log directories have a stray named {}: give its whole path", .0.display())]
+    Ambiguous(PathBuf),
+    #[error(transparent)]
+    TopicId(#[from] ParseUuidError),
+    #[error(transparent)]
+    Storage(#[from] StrayError),
+}
+
+impl StrayCommand {
+    /// Sends the command to a broker.
+    pub(crate) async fn send(&self, client: &Client) -> anyhow::Result<Vec<StrayLog>> {
+        let response = client.call(StraysRequest(serde_json::to_vec(self)?.into())).await?;
+        serde_json::from_slice::<Result<_, String>>(&response.0)?.map_err(anyhow::Error::msg)
+    }
+}
+
+pub(super) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: StraysRequest,
+) -> StraysResponse {
+    let result = execute(broker, &request.0).await.map_err(|error| error.to_string());
+    StraysResponse(super::log_dirs::to_json(&result))
+}
+
+async fn execute(broker: &Broker, request: &[u8]) -> Result<Vec<StrayLog>, CommandError> {
+    let logs = &broker.logs;
+    let described = match serde_json::from_slice(request)? {
+        StrayCommand::List => {
+            return Ok(logs.strays(|_| true).iter().map(|stray| describe(broker, stray)).collect());
+        }
+        StrayCommand::Inspect { path } => {
+            let stray = find(broker, &path)?;
+            let (epoch, offset) = logs.stray_end(&stray).await?;
+            StrayLog {
+                end: Some((epoch.unwrap_or(LeaderEpoch::NONE).0, offset.0)),
+                ..describe(broker, &stray)
+            }
+        }
+        StrayCommand::SetTopicId { path, topic_id } => {
+            let stray = find(broker, &path)?;
+            logs.set_stray_topic_id(&stray, topic_id.parse()?).await?;
+            StrayLog { topic_id: Some(topic_id), ..describe(broker, &stray) }
+        }
+        StrayCommand::Delete { path } => {
+            let stray = find(broker, &path)?;
+            logs.delete_stray(&stray).await?;
+            tracing::warn!(path = %stray.path.display(), "deleted a stray log on an operator's request");
+            describe(broker, &stray)
+        }
+    };
+    Ok(vec![described])
+}
+
+fn find(broker: &Broker, path: &Path) -> Result<Stray, CommandError> {
+    match broker.logs.strays(|stray| path.file_name().is_some() && stray.path.ends_with(path)).as_slice() {
+        [] => Err(CommandError::Unknown(path.to_owned())),
+        [stray] => Ok(stray.clone()),
+        _ => Err(CommandError::Ambiguous(path.to_owned())),
+    }
+}
+
+fn describe(broker: &Broker, stray: &Stray) -> StrayLog {
+    StrayLog {
+        broker: broker.node_id.0,
+        path: stray.path.clone(),
+        topic: stray.partition.topic.to_string(),
+        partition: stray.partition.partition,
+        topic_id: stray.topic_id.map(|id| id.to_string()),
+        size_bytes: stray.size_bytes,
+        end: None,
+    }
+}

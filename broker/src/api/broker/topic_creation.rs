@@ -1,0 +1,115 @@
+//! Topics that are made because someone uses them.
+
+use std::time::Duration;
+
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use metadata::{MetadataImage, TopicImage};
+
+use crate::api::broker::Broker;
+use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+
+/// A client that asked is kept waiting for so long, so that its first response has the topic with its
+/// leaders.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Asks the controller for topics that are not there, and waits until they have leaders. What goes wrong is
+/// logged: the client will find the topic missing and ask again.
+pub async fn create_missing(broker: &Broker, names: Vec<String>) {
+    let topics: Vec<_> =
+        names.iter().filter(|name| may_create(broker, name)).map(|name| topic(broker, name)).collect();
+    if topics.is_empty() {
+        return;
+    }
+    let timeout_ms = i32::try_from(PATIENCE.as_millis()).unwrap_or(i32::MAX);
+    let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
+    let response = match broker.controllers.call(request).await {
+        Ok(response) => response,
+        Err(error) => return tracing::warn!(?names, %error, "cannot auto-create topics"),
+    };
+    for topic in response.topics.iter().filter(|topic| topic.error_code != 0) {
+        let reason = topic.error_message.as_deref().unwrap_or_default();
+        // Another client was faster: TOPIC_ALREADY_EXISTS.
+        if topic.error_code != 36 {
+            tracing::warn!(topic = &**topic.name, code = topic.error_code, reason, "a topic was not created");
+        }
+    }
+    let created = |image: &MetadataImage| names.iter().all(|name| image.topic(name).is_some_and(has_leaders));
+    let mut metadata = broker.metadata.clone();
+    let _ = tokio::time::timeout(PATIENCE, metadata.wait_for(|metadata| created(&metadata.image))).await;
+}
+
+/// An empty topic must not take the name of stray logs: its clients would not notice that records are
+/// missing.
+fn may_create(broker: &Broker, name: &str) -> bool {
+    let has_strays = !broker.logs.strays(|stray| stray.partition.topic.as_str() == name).is_empty();
+    if has_strays {
+        tracing::warn!(
+            topic = name,
+            "not auto-creating a topic that has stray logs; see `plimsoll log-dirs`"
+        );
+    }
+    wire::ids::TopicName::is_valid(name) && !has_strays
+}
+
+fn has_leaders(topic: &TopicImage) -> bool {
+    topic.partitions.values().all(|partition| partition.leader.is_some())
+}
+
+fn topic(broker: &Broker, name: &str) -> CreatableTopic {
+    let config = &broker.config;
+    let (partitions, replicas, segment_bytes) = match name {
+        OFFSETS_TOPIC => (
+            config.offsets_topic_num_partitions,
+            config.offsets_topic_replication_factor,
+            Some(config.offsets_topic_segment_bytes),
+        ),
+        TRANSACTIONS_TOPIC => (
+            config.transaction_state_log_num_partitions,
+            config.transaction_state_log_replication_factor,
+            Some(config.transaction_state_log_segment_bytes),
+        ),
+        SHARE_STATE_TOPIC => (
+            config.share_coordinator_state_topic_num_partitions,
+            config.share_coordinator_state_topic_replication_factor,
+            Some(config.share_coordinator_state_topic_segment_bytes),
+        ),
+        // The controller's own defaults.
+        _ => (-1, -1, None),
+    };
+    let mut configs = Vec::new();
+    if let Some(bytes) = segment_bytes {
+        configs.extend([
+            property("segment.bytes", &bytes.to_string()),
+            property("compression.type", "producer"),
+        ]);
+    }
+    match name {
+        OFFSETS_TOPIC => configs.push(property("cleanup.policy", "compact")),
+        TRANSACTIONS_TOPIC => configs.extend([
+            property("cleanup.policy", "compact"),
+            property("min.insync.replicas", &config.transaction_state_log_min_isr.to_string()),
+            property("unclean.leader.election.enable", "false"),
+        ]),
+        // Its records add to each other. Its coordinator deletes what it does not need any more.
+        SHARE_STATE_TOPIC => configs.extend([
+            property("cleanup.policy", "delete"),
+            property("retention.ms", "-1"),
+            property("retention.bytes", "-1"),
+            property("min.insync.replicas", &config.share_coordinator_state_topic_min_isr.to_string()),
+        ]),
+        _ => {}
+    }
+    CreatableTopic::default()
+        .with_name(TopicName(StrBytes::from_string(name.to_owned())))
+        .with_num_partitions(partitions)
+        .with_replication_factor(i16::try_from(replicas).unwrap_or(i16::MAX))
+        .with_configs(configs)
+}
+
+pub(crate) fn property(name: &'static str, value: &str) -> CreatableTopicConfig {
+    CreatableTopicConfig::default()
+        .with_name(StrBytes::from_static_str(name))
+        .with_value(Some(StrBytes::from_string(value.to_owned())))
+}

@@ -1,0 +1,48 @@
+//! DescribeTransactions: where transactional ids stand.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use coordinator::transaction::Transaction;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
+use kafka_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionalId};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::broker::Broker;
+use crate::network::RequestContext;
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: DescribeTransactionsRequest,
+) -> DescribeTransactionsResponse {
+    let describe = |id: TransactionalId| {
+        let known = broker.coordinators.with_transactions(&id, |known, _| known.get(&id).map(state));
+        let known = known.and_then(|known| known.ok_or(ResponseError::TransactionalIdNotFound));
+        known
+            .unwrap_or_else(|error| TransactionState::default().with_error_code(error.code()))
+            .with_transactional_id(id)
+    };
+    let states = request.transactional_ids.into_iter().map(describe).collect();
+    DescribeTransactionsResponse::default().with_transaction_states(states)
+}
+
+fn state(transaction: &Transaction) -> TransactionState {
+    let mut topics = BTreeMap::<&str, Vec<i32>>::new();
+    for partition in &transaction.partitions {
+        topics.entry(partition.topic.as_str()).or_default().push(partition.partition);
+    }
+    let topic = |(name, partitions): (&str, _)| {
+        TopicData::default()
+            .with_topic(StrBytes::from_string(name.to_owned()).into())
+            .with_partitions(partitions)
+    };
+    TransactionState::default()
+        .with_transaction_state(transaction.status.name().into())
+        .with_transaction_timeout_ms(transaction.timeout_ms)
+        .with_transaction_start_time_ms(transaction.started_at.unwrap_or(-1))
+        .with_producer_id(transaction.producer.id.0.into())
+        .with_producer_epoch(transaction.producer.epoch.0)
+        .with_topics(topics.into_iter().map(topic).collect())
+}

@@ -1,0 +1,87 @@
+//! WriteTxnMarkers: a coordinator has the end of a transaction written into the partitions that this broker
+//! leads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use coordinator::journal::Producer;
+use futures::future::join_all;
+use kafka_protocol::ResponseError;
+use storage::Origin;
+use tokio::time::Instant;
+use uuid::Uuid;
+use wire::batch::{BatchBuilder, Marker};
+use wire::ids::TopicPartition;
+use wire::messages::{
+    WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
+    WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
+
+use crate::api::broker::Broker;
+use crate::coordinators::internal_topics::OFFSETS_TOPIC;
+use crate::network::RequestContext;
+use crate::replica::Acks;
+
+/// The coordinator comes again when the followers were too slow.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Since this version of transactions (KIP-890) a marker is of the producer's next epoch.
+const EPOCH_PER_TRANSACTION: i8 = 2;
+
+/// The end of a transaction.
+#[derive(Clone, Copy)]
+struct End {
+    producer: Producer,
+    marker: Marker,
+    is_of_next_epoch: bool,
+}
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: WriteTxnMarkersRequest,
+) -> WriteTxnMarkersResponse {
+    let markers = join_all(request.markers.into_iter().map(|marker| write(broker, marker))).await;
+    WriteTxnMarkersResponse { markers }
+}
+
+async fn write(broker: &Broker, asked: WritableTxnMarker) -> WritableTxnMarkerResult {
+    let end = End {
+        producer: Producer { id: asked.producer_id, epoch: asked.producer_epoch },
+        marker: Marker { committed: asked.transaction_result, coordinator_epoch: asked.coordinator_epoch.0 },
+        is_of_next_epoch: asked.transaction_version >= EPOCH_PER_TRANSACTION,
+    };
+    let topics = asked.topics.into_iter().map(async |topic| {
+        let partitions = topic.partition_indexes.iter().map(async |partition| {
+            let written = write_to(broker, TopicPartition::new(topic.name.as_str(), *partition), end).await;
+            WritableTxnMarkerPartitionResult {
+                partition_index: *partition,
+                error_code: written.map_or_else(|error| error.code(), |()| 0),
+            }
+        });
+        let partitions = join_all(partitions).await;
+        WritableTxnMarkerTopicResult { name: topic.name.clone(), partitions }
+    });
+    WritableTxnMarkerResult { producer_id: asked.producer_id, topics: join_all(topics).await }
+}
+
+async fn write_to(broker: &Broker, to: TopicPartition, end: End) -> Result<(), ResponseError> {
+    let End { producer, marker, is_of_next_epoch } = end;
+    // A later write in this transaction would leave it open forever.
+    broker.coordinators.end_admission(&to, producer.id).await;
+    if to.topic.as_str() == OFFSETS_TOPIC {
+        // The coordinator must know in which order commits and ends are in its log.
+        let step = |groups: &mut coordinator::group::Groups, reply, _| {
+            groups.write_end(producer, marker, is_of_next_epoch, reply);
+        };
+        return broker.coordinators.ask_groups_of(to.partition, step).await.flatten();
+    }
+    let replica = broker.replicas.find(to.topic.as_str(), Uuid::nil(), to.partition);
+    let replica = replica.map_err(|error| error.response_error())?;
+    let batch = BatchBuilder::marker(producer.id, producer.epoch, marker, broker.coordinators.now());
+    let acks = Acks::All(Instant::now() + TIMEOUT);
+    replica
+        .append(batch, Origin::of_marker(is_of_next_epoch), acks)
+        .await
+        .map_err(|error| error.response_error())?;
+    Ok(())
+}

@@ -1,0 +1,90 @@
+//! The requests that are answered by records: each is decided on by a function of the crate `metadata`.
+
+use std::sync::Arc;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::*;
+use kafka_protocol::protocol::Request;
+use metadata::controller::{self, Draft};
+
+use super::ControllerNode;
+use crate::network::{Answer, RequestContext};
+
+/// A request that the active controller decides on.
+pub(super) trait Decision: Request + Send + 'static {
+    /// The response, and records in the draft.
+    fn decide(self, draft: &mut Draft<'_>) -> Self::Response;
+
+    /// The response of a controller that is not the active one, where the response has a place for it.
+    fn elsewhere() -> Option<Self::Response>;
+}
+
+pub(super) async fn handle<R: Decision>(
+    node: &Arc<ControllerNode>,
+    _context: &RequestContext,
+    request: R,
+) -> Answer<R::Response>
+where
+    R::Response: Send,
+{
+    match node.controller.decide(|draft| request.decide(draft)).await {
+        Ok(response) => Answer::Now(response),
+        Err(error) => R::elsewhere().map_or_else(|| Answer::Disconnect(error.to_string()), Answer::Now),
+    }
+}
+
+/// Requests whose response has an error for each of their parts.
+macro_rules! by_part {
+    ($($request:ident -> $response:ident: $decide:expr;)*) => {$(
+        impl Decision for $request {
+            fn decide(self, draft: &mut Draft<'_>) -> $response {
+                $decide(draft, self)
+            }
+
+            fn elsewhere() -> Option<$response> {
+                None
+            }
+        }
+    )*};
+}
+
+/// Requests whose response has an error for all of them.
+macro_rules! as_a_whole {
+    ($($request:ident -> $response:ident: $decide:expr;)*) => {$(
+        impl Decision for $request {
+            fn decide(self, draft: &mut Draft<'_>) -> $response {
+                $decide(draft, self).unwrap_or_else(|refusal| {
+                    tracing::debug!(request = stringify!($request), reason = refusal.message, "refused");
+                    $response::default().with_error_code(refusal.error.code())
+                })
+            }
+
+            fn elsewhere() -> Option<$response> {
+                Some($response::default().with_error_code(ResponseError::NotController.code()))
+            }
+        }
+    )*};
+}
+
+by_part! {
+    CreateTopicsRequest -> CreateTopicsResponse: controller::create_topics;
+    DeleteTopicsRequest -> DeleteTopicsResponse: controller::delete_topics;
+    CreatePartitionsRequest -> CreatePartitionsResponse: controller::create_partitions;
+    AlterConfigsRequest -> AlterConfigsResponse: controller::alter_configs;
+    IncrementalAlterConfigsRequest -> IncrementalAlterConfigsResponse: controller::incremental_alter_configs;
+    ElectLeadersRequest -> ElectLeadersResponse: controller::elect_leaders;
+    AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse: controller::alter_reassignments;
+    ListPartitionReassignmentsRequest -> ListPartitionReassignmentsResponse:
+        |draft: &mut Draft<'_>, request| controller::list_reassignments(draft.image(), &request);
+    UpdateFeaturesRequest -> UpdateFeaturesResponse: controller::update_features;
+}
+
+as_a_whole! {
+    BrokerHeartbeatRequest -> BrokerHeartbeatResponse: |draft, request| controller::heartbeat(draft, &request);
+    AlterPartitionRequest -> AlterPartitionResponse: controller::alter_partition;
+    AssignReplicasToDirsRequest -> AssignReplicasToDirsResponse: controller::assign_replicas;
+    AllocateProducerIdsRequest -> AllocateProducerIdsResponse:
+        |draft, request| controller::allocate_producer_ids(draft, &request);
+    UnregisterBrokerRequest -> UnregisterBrokerResponse:
+        |draft, request| controller::unregister(draft, &request).map(|()| UnregisterBrokerResponse::default());
+}

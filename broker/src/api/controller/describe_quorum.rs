@@ -1,0 +1,137 @@
+//! DescribeQuorum: who votes, who follows, and how far each is (KIP-595).
+
+use std::sync::Arc;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::describe_quorum_response::{
+    Listener, Node, PartitionData, ReplicaState, TopicData,
+};
+use kafka_protocol::messages::fetch_request::FetchPartition;
+use kafka_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
+use kafka_protocol::protocol::StrBytes;
+use metadata::quorum::VoterState;
+use uuid::Uuid;
+use wire::ids::{BrokerId, Offset};
+
+use super::ControllerNode;
+use crate::network::{Answer, RequestContext};
+
+/// Observers that have not asked for the log for so long are not spoken of any more.
+const SILENT_MAX_MS: i64 = 300_000;
+
+/// A broker's position in the metadata log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Observer {
+    directory: Uuid,
+    end_offset: i64,
+    fetched_at: Instant,
+    fetched_at_ms: i64,
+    caught_up_at_ms: i64,
+}
+
+pub(super) async fn handle(
+    node: &Arc<ControllerNode>,
+    context: &RequestContext,
+    request: DescribeQuorumRequest,
+) -> Answer<DescribeQuorumResponse> {
+    let leadership = node.member.leadership().borrow().clone();
+    let Some((leader, _)) = leadership.leader.filter(|_| leadership.active) else {
+        let error = ResponseError::NotLeaderOrFollower.code();
+        return Answer::Now(DescribeQuorumResponse::default().with_error_code(error));
+    };
+    let voters = node.member.voters();
+    let end = node.member.log().committed().borrow().end.0;
+    let version = context.api_version;
+    let known =
+        |states: Vec<ReplicaState>| states.into_iter().map(|state| known_in(version, state)).collect();
+    let partition = PartitionData::default()
+        .with_leader_id(leader.0.into())
+        .with_leader_epoch(leadership.epoch.0)
+        .with_high_watermark(end)
+        .with_current_voters(known(voters.iter().map(|state| voter(state, end)).collect()))
+        .with_observers(known(node.observers(&voters)));
+    let topics = request.topics.into_iter().map(|topic| {
+        TopicData::default().with_topic_name(topic.topic_name).with_partitions(vec![partition.clone()])
+    });
+    let topics = topics.collect();
+    let nodes = voters.into_iter().filter(|_| version >= 2).map(described);
+    Answer::Now(DescribeQuorumResponse::default().with_topics(topics).with_nodes(nodes.collect()))
+}
+
+/// Leaves out what came with later versions.
+fn known_in(version: i16, mut state: ReplicaState) -> ReplicaState {
+    if version < 1 {
+        (state.last_fetch_timestamp, state.last_caught_up_timestamp) = (-1, -1);
+    }
+    if version < 2 {
+        state.replica_directory_id = Uuid::nil();
+    }
+    state
+}
+
+/// A voter is behind by as many entries as it lacks, each of which has at least one record.
+fn voter(state: &VoterState, end: i64) -> ReplicaState {
+    let behind = i64::try_from(state.entries_behind.unwrap_or_default()).unwrap_or(end);
+    ReplicaState::default()
+        .with_replica_id(state.id.0.into())
+        .with_replica_directory_id(state.voter.directory)
+        .with_log_end_offset(end.saturating_sub(behind).max(0))
+}
+
+fn described(state: VoterState) -> Node {
+    let listener = Listener::default()
+        .with_name(StrBytes::from_string(state.voter.listener))
+        .with_host(StrBytes::from_string(state.voter.host))
+        .with_port(state.voter.port);
+    Node::default().with_node_id(state.id.0.into()).with_listeners(vec![listener])
+}
+
+impl ControllerNode {
+    /// Remembers how far a broker is that asks for the log.
+    pub(super) fn observe(&self, replica: BrokerId, partition: &FetchPartition) {
+        if replica == BrokerId::NONE {
+            return;
+        }
+        let (now_ms, end) = (now_ms(), self.member.log().committed().borrow().end.0);
+        let mut observers = self.observers.lock();
+        let caught_up_at_ms = observers.get(&replica).map_or(-1, |last| last.caught_up_at_ms);
+        let observer = Observer {
+            directory: partition.replica_directory_id,
+            end_offset: partition.fetch_offset,
+            fetched_at: Instant::now(),
+            fetched_at_ms: now_ms,
+            caught_up_at_ms: if partition.fetch_offset >= end { now_ms } else { caught_up_at_ms },
+        };
+        observers.insert(replica, observer);
+        drop(observers);
+        self.controller.followed(replica, Offset(partition.fetch_offset));
+    }
+
+    /// When a broker last asked this controller for the log.
+    pub(super) fn heard_of(&self, broker: BrokerId) -> Option<Instant> {
+        let observers = self.observers.lock();
+        observers.get(&broker).map(|observer| observer.fetched_at)
+    }
+
+    fn observers(&self, voters: &[VoterState]) -> Vec<ReplicaState> {
+        let mut observers = self.observers.lock();
+        observers.retain(|_, observer| now_ms() - observer.fetched_at_ms < SILENT_MAX_MS);
+        let others = observers.iter().filter(|(id, _)| voters.iter().all(|state| state.id != **id));
+        others
+            .map(|(id, observer)| {
+                ReplicaState::default()
+                    .with_replica_id(id.0.into())
+                    .with_replica_directory_id(observer.directory)
+                    .with_log_end_offset(observer.end_offset)
+                    .with_last_fetch_timestamp(observer.fetched_at_ms)
+                    .with_last_caught_up_timestamp(observer.caught_up_at_ms)
+            })
+            .collect()
+    }
+}
+
+fn now_ms() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis());
+    i64::try_from(now).unwrap_or(i64::MAX)
+}

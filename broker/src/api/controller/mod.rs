@@ -1,0 +1,205 @@
+//! The controller's listener: what brokers, other controllers and tools ask of it. What it decides is in the
+//! crate `metadata`.
+
+mod api_versions;
+mod bootstrap_servers;
+mod broker_heartbeat;
+mod broker_registration;
+mod checkpoint;
+mod decisions;
+mod describe_cluster;
+mod describe_quorum;
+mod envelope;
+mod fetch;
+mod fetch_snapshot;
+mod health;
+mod own_address;
+mod prior_state;
+mod quorum_call;
+mod rules;
+mod silence;
+mod voters;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::messages::*;
+use metadata::controller::{Controller, ControllerConfig};
+use metadata::quorum::{Checkpoint, Folder, Member, QuorumConfig, StartError, StartOptions, Voter};
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+use wire::ids::BrokerId as NodeId;
+
+use crate::config::{BrokerConfig, Properties};
+use crate::lifecycle::heartbeat::BrokerHeartbeat;
+use crate::network::{RequestContext, apis};
+pub(crate) use bootstrap_servers::other_controllers;
+use describe_quorum::Observer;
+pub(crate) use health::ControllerCollector;
+pub(crate) use prior_state::{PriorState, QUORUM_DIRECTORY};
+use quorum_call::{Addressee, Network, QuorumCallRequest};
+use rules::ConfigRules;
+pub(crate) use voters::VOTER_CHANGE_MAX;
+
+/// The initial size of the log and snapshot files. They grow with the metadata.
+const FILE_BYTES: u64 = 4 << 20;
+/// The number of leader heartbeats per election timeout.
+const HEARTBEATS: u32 = 10;
+
+apis! { ControllerNode, permits:
+    ApiVersionsRequest 0..=4 => api_versions,
+    QuorumCallRequest 0..=1 => quorum_call,
+    FetchRequest 12..=18 => fetch,
+    FetchSnapshotRequest 0..=1 => fetch_snapshot,
+    EnvelopeRequest 0..=0 => envelope,
+    BrokerRegistrationRequest 2..=4 => broker_registration,
+    BrokerHeartbeat 0..=2 => broker_heartbeat,
+    AlterPartitionRequest 2..=3 => decisions,
+    AssignReplicasToDirsRequest 0..=0 => decisions,
+    AllocateProducerIdsRequest 0..=0 => decisions,
+    UnregisterBrokerRequest 0..=0 => decisions,
+    CreateTopicsRequest 2..=7 => decisions,
+    DeleteTopicsRequest 1..=6 => decisions,
+    CreatePartitionsRequest 0..=3 => decisions,
+    AlterConfigsRequest 0..=2 => decisions,
+    IncrementalAlterConfigsRequest 0..=1 => decisions,
+    ElectLeadersRequest 0..=2 => decisions,
+    AlterPartitionReassignmentsRequest 0..=1 => decisions,
+    ListPartitionReassignmentsRequest 0..=0 => decisions,
+    UpdateFeaturesRequest 0..=2 => decisions,
+    DescribeClusterRequest 0..=2 => describe_cluster,
+    DescribeQuorumRequest 0..=2 => describe_quorum,
+    AddRaftVoterRequest 0..=0 => voters::add,
+    RemoveRaftVoterRequest 0..=0 => voters::remove,
+    UpdateRaftVoterRequest 0..=0 => voters::update,
+}
+
+/// No authorizer is configured: everyone may do everything, as in Kafka.
+fn permits(_node: &ControllerNode, _context: &RequestContext) -> bool {
+    true
+}
+
+/// One running controller. It leads, or knows who does.
+pub struct ControllerNode {
+    cluster_id: String,
+    addressee: Addressee,
+    member: Arc<Member>,
+    controller: Controller,
+    /// The brokers that follow the metadata log from here.
+    observers: Mutex<BTreeMap<NodeId, Observer>>,
+    stop: CancellationToken,
+}
+
+/// The settings of a controller.
+#[derive(Clone, Debug)]
+pub struct ControllerSettings {
+    /// The cluster that its directory was formatted for.
+    pub cluster_id: String,
+    /// Where its log is kept.
+    pub folder: PathBuf,
+    /// The members of a new quorum; one that exists knows its own.
+    pub voters: BTreeMap<NodeId, Voter>,
+    /// Where the others reach this controller, unless that is configured for the whole quorum.
+    pub own: Option<Voter>,
+    /// The static configuration.
+    pub properties: Properties,
+}
+
+impl ControllerNode {
+    /// Starts the controller; it is served by a [`Listener`](crate::network::Listener).
+    ///
+    /// # Errors
+    /// When its log cannot be used.
+    pub async fn start(config: &BrokerConfig, settings: ControllerSettings) -> Result<Arc<Self>, StartError> {
+        Self::start_with(config, settings, StartOptions::default()).await
+    }
+
+    pub(crate) async fn start_with(
+        config: &BrokerConfig,
+        settings: ControllerSettings,
+        mut options: StartOptions,
+    ) -> Result<Arc<Self>, StartError> {
+        let checkpoint = Checkpoint::beside(&settings.folder);
+        options.applied_index = checkpoint.read();
+        options.stall_timeout = Some(milliseconds(config.log_dir_stall_timeout_ms));
+        let is_forced = options.first_producer_id.is_some();
+        let election = milliseconds(config.controller_quorum_election_timeout_ms.into());
+        let folder = Folder::new(&settings.folder);
+        let quorum = QuorumConfig {
+            id: NodeId(config.node_id),
+            disk: Arc::new(folder.clone()),
+            file_bytes: FILE_BYTES,
+            heartbeat: (election / HEARTBEATS).max(Duration::from_millis(10)),
+            seed: rand::random(),
+        };
+        let addressee = Addressee::new(quorum.id, settings.own.clone().unwrap_or_default());
+        let network = Network::new(config.node_id, &settings.cluster_id);
+        let member = Member::start_with(quorum, settings.voters, network, options).await?;
+        let balance = milliseconds(config.leader_imbalance_check_interval_seconds.saturating_mul(1000));
+        let controller = ControllerConfig {
+            session_timeout: milliseconds(config.broker_session_timeout_ms.into()),
+            balance_interval: config.auto_leader_rebalance_enable.then_some(balance),
+        };
+        let rules = ConfigRules::new(config, settings.properties);
+        let controller = Controller::start(Arc::clone(&member), Arc::new(rules), controller);
+        let (cluster_id, observers) = (settings.cluster_id, Mutex::default());
+        let stop = CancellationToken::new();
+        tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder)));
+        tokio::spawn(
+            stop.clone().run_until_cancelled_owned(checkpoint::maintain(Arc::clone(&member), checkpoint)),
+        );
+        if is_forced {
+            let finish = checkpoint::finish_forced(Arc::clone(&member), settings.folder);
+            tokio::spawn(stop.clone().run_until_cancelled_owned(finish));
+        }
+        let node =
+            Arc::new(Self { cluster_id, addressee, member, controller, observers, stop: stop.clone() });
+        if let Some(own) = settings.own {
+            let tell = own_address::tell(Arc::clone(&node), NodeId(config.node_id), own);
+            tokio::spawn(stop.clone().run_until_cancelled_owned(tell));
+        }
+        tokio::spawn(stop.run_until_cancelled_owned(silence::watch(Arc::clone(&node))));
+        Ok(node)
+    }
+
+    /// Ends its part in the quorum. Requests that come later are refused.
+    pub async fn stop(&self) {
+        self.stop.cancel();
+        self.controller.stop().await;
+        self.member.stop().await;
+    }
+}
+
+impl std::fmt::Debug for ControllerNode {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ControllerNode").field("cluster_id", &self.cluster_id).finish_non_exhaustive()
+    }
+}
+
+/// Restores the quorum's files if they are deleted.
+async fn guard(folder: Folder) {
+    const INTERVAL: Duration = Duration::from_secs(1);
+    let mut is_told = false;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let folder = folder.clone();
+        // It panics on no path.
+        let Ok(mended) = tokio::task::spawn_blocking(move || folder.mend()).await else { return };
+        match &mended {
+            Ok(mended) if !mended.is_empty() => {
+                tracing::warn!(?mended, "rewrote quorum files that were deleted");
+            }
+            Err(error) if !is_told => {
+                tracing::error!(%error, "quorum files were deleted and cannot be rewritten yet: do not stop this controller");
+            }
+            _ => {}
+        }
+        is_told = mended.is_err();
+    }
+}
+
+fn milliseconds(time_ms: i64) -> Duration {
+    Duration::from_millis(u64::try_from(time_ms).unwrap_or_default())
+}

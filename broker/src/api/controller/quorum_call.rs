@@ -1,0 +1,188 @@
+//! What controllers say to each other: the quorum's RPCs, as an API of its own in Kafka's frames.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, VersionRange};
+use metadata::quorum::{CallError, FORMAT_VERSION, Transport, Voter, is_status_request};
+use parking_lot::Mutex;
+use uuid::Uuid;
+use wire::client::Client;
+use wire::ids::{BrokerId, DirectoryId};
+
+use super::ControllerNode;
+use crate::network::{Answer, RequestContext, opaque_message};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The destination, followed by an RPC that only the quorum decodes.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct QuorumCallRequest(Bytes);
+
+/// Its response; empty where it was for someone else, or the receiver is out of the quorum.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct QuorumCallResponse(Bytes);
+
+opaque_message!(QuorumCallResponse: 0);
+
+impl Message for QuorumCallRequest {
+    /// API version `n` carries format version `n + 1`, so ApiVersions negotiates the format.
+    const VERSIONS: VersionRange = VersionRange { min: 0, max: FORMAT_VERSION as i16 - 1 };
+    const DEPRECATED_VERSIONS: Option<VersionRange> = None;
+}
+
+impl HeaderVersion for QuorumCallRequest {
+    fn header_version(_version: i16) -> i16 {
+        1
+    }
+}
+
+impl Encodable for QuorumCallRequest {
+    fn encode<B: ByteBufMut>(&self, buf: &mut B, _version: i16) -> anyhow::Result<()> {
+        buf.put_slice(&self.0);
+        Ok(())
+    }
+
+    fn compute_size(&self, _version: i16) -> anyhow::Result<usize> {
+        Ok(self.0.len())
+    }
+}
+
+impl Decodable for QuorumCallRequest {
+    fn decode<B: ByteBuf>(buf: &mut B, _version: i16) -> anyhow::Result<Self> {
+        Ok(Self(buf.get_bytes(buf.remaining())))
+    }
+}
+
+impl Request for QuorumCallRequest {
+    /// Far from Kafka's own.
+    const KEY: i16 = 10_000;
+    type Response = QuorumCallResponse;
+}
+
+/// The destination of an RPC. A wrong address must not make a controller vote twice or accept another
+/// cluster's log, and a controller with a new disk has lost its votes (KIP-853).
+#[derive(Debug)]
+struct Address {
+    cluster_id: Bytes,
+    id: BrokerId,
+    directory: Uuid,
+}
+
+impl Address {
+    fn before(&self, call: &[u8]) -> Bytes {
+        let mut bytes = BytesMut::new();
+        bytes.put_i32(self.id.0);
+        bytes.put_u128(self.directory.as_u128());
+        bytes.put_u64(self.cluster_id.len() as u64);
+        [&bytes, &*self.cluster_id, call].concat().into()
+    }
+
+    fn take(bytes: &mut Bytes) -> Option<Self> {
+        let id = BrokerId(bytes.try_get_i32().ok()?);
+        let directory = Uuid::from_u128(bytes.try_get_u128().ok()?);
+        let length =
+            usize::try_from(bytes.try_get_u64().ok()?).ok().filter(|length| *length <= bytes.len())?;
+        Some(Self { cluster_id: bytes.split_to(length), id, directory })
+    }
+}
+
+/// This controller, as calls have to name it.
+#[derive(Debug)]
+pub(super) struct Addressee {
+    id: BrokerId,
+    own: Voter,
+    /// Rate-limits the warning, because a misdirected peer retries many times a second.
+    complaint: Once,
+}
+
+impl Addressee {
+    pub(super) const fn new(id: BrokerId, own: Voter) -> Self {
+        Self { id, own, complaint: Once::new() }
+    }
+}
+
+pub(super) async fn handle(
+    node: &Arc<ControllerNode>,
+    context: &RequestContext,
+    QuorumCallRequest(mut call): QuorumCallRequest,
+) -> Answer<QuorumCallResponse> {
+    let Some(to) = Address::take(&mut call) else {
+        return Answer::Disconnect("a quorum request has no destination replica key".to_owned());
+    };
+    let me = &node.addressee;
+    let is_for_me = to.id == me.id || (to.id == BrokerId::NONE && is_status_request(&call));
+    if to.cluster_id != node.cluster_id || !is_for_me || !me.own.is_in(to.directory) {
+        me.complaint.call_once(|| {
+            tracing::warn!(
+                peer = %context.peer,
+                cluster = %to.cluster_id.escape_ascii(),
+                controller = %to.id,
+                directory = %DirectoryId(to.directory),
+                "refusing quorum requests for another controller; if this one has a new disk, remove the \
+                 old voter and add this one"
+            );
+        });
+        return Answer::Now(QuorumCallResponse(Bytes::new()));
+    }
+    Answer::Now(QuorumCallResponse(node.member.answer(&call).await.unwrap_or_default()))
+}
+
+/// Locked while it connects, so that only one attempt runs at a time.
+type Connection = Arc<tokio::sync::Mutex<Option<Arc<Client>>>>;
+
+/// One connection to each other controller.
+#[derive(Debug)]
+pub(super) struct Network {
+    client_id: String,
+    cluster_id: Bytes,
+    connections: Mutex<HashMap<String, Connection>>,
+}
+
+impl Network {
+    pub(super) fn new(node_id: i32, cluster_id: &str) -> Self {
+        let cluster_id = cluster_id.to_owned().into();
+        Self { client_id: format!("controller-{node_id}"), cluster_id, connections: Mutex::default() }
+    }
+
+    async fn connected(&self, voter: &Voter) -> Result<Arc<Client>, CallError> {
+        let address = wire::address::join(&voter.host, voter.port);
+        let connection = Arc::clone(self.connections.lock().entry(address.clone()).or_default());
+        let mut connection = connection.lock_owned().await;
+        if let Some(client) = connection.as_ref().filter(|client| !client.is_closed()) {
+            return Ok(Arc::clone(client));
+        }
+        let client_id = self.client_id.clone();
+        // Connecting takes two round trips. It outlives a call that times out, or a slow link would never get
+        // connected.
+        let connecting = tokio::spawn(async move {
+            let client = tokio::time::timeout(CONNECT_TIMEOUT, Client::connect(address, &client_id)).await?;
+            Ok(Arc::clone(connection.insert(Arc::new(client.map_err(io::Error::other)?))))
+        });
+        connecting.await.unwrap_or_else(|error| Err(error.into())).map_err(CallError::Unreachable)
+    }
+}
+
+impl Transport for Network {
+    async fn version(&self, voter: &Voter) -> Result<u8, CallError> {
+        let version = self.connected(voter).await?.version::<QuorumCallRequest>();
+        let version = version.map_err(|error| CallError::Unreachable(io::Error::other(error)))?;
+        Ok(u8::try_from(version + 1).unwrap_or(FORMAT_VERSION))
+    }
+
+    async fn call(&self, id: BrokerId, voter: &Voter, request: Bytes) -> Result<Bytes, CallError> {
+        let client = self.connected(voter).await?;
+        let to = Address { cluster_id: self.cluster_id.clone(), id, directory: voter.directory };
+        match client.call(QuorumCallRequest(to.before(&request))).await {
+            Ok(QuorumCallResponse(answer)) if answer.is_empty() => Err(CallError::Unreachable(
+                io::Error::other("it is out of the quorum, or another controller is at its address"),
+            )),
+            Ok(QuorumCallResponse(answer)) => Ok(answer),
+            Err(error) => Err(CallError::Failed(io::Error::other(error))),
+        }
+    }
+}

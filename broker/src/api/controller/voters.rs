@@ -1,0 +1,136 @@
+//! AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter: controllers come, go and move while the cluster runs
+//! (KIP-853).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::update_raft_voter_response::CurrentLeader;
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
+    UpdateRaftVoterRequest, UpdateRaftVoterResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+use metadata::quorum::{MembershipError, Voter};
+use uuid::Uuid;
+use wire::ids::BrokerId;
+
+use super::{ControllerNode, milliseconds};
+use crate::network::RequestContext;
+
+/// The timeout of a voter change. Kafka's tools give up after 30 s and would not show the cause. A new
+/// controller keeps its progress for the next attempt.
+pub(crate) const VOTER_CHANGE_MAX: Duration = Duration::from_secs(20);
+/// A voter that has not taken one entry by then is down.
+const ROLL_CALL_MAX: Duration = Duration::from_secs(3);
+
+/// Why the voters stay as they are.
+#[derive(Debug, thiserror::Error)]
+enum ChangeError {
+    #[error("the request is for cluster {asked}, this is cluster {own}")]
+    OtherCluster { asked: String, own: String },
+    #[error("a controller needs a non-negative id and a listener")]
+    Incomplete,
+    #[error(transparent)]
+    Membership(#[from] MembershipError),
+}
+
+/// The response's error and its text.
+fn outcome(changed: Result<(), ChangeError>) -> (i16, Option<StrBytes>) {
+    use MembershipError::{Absent, Busy, Duplicate, Last, Needed, NotLeading, Unknown};
+    let Err(error) = changed else { return (0, None) };
+    let code = match error {
+        ChangeError::OtherCluster { .. } => ResponseError::InconsistentClusterId,
+        ChangeError::Incomplete | ChangeError::Membership(Last | Needed(_)) => ResponseError::InvalidRequest,
+        ChangeError::Membership(NotLeading) => ResponseError::NotController,
+        ChangeError::Membership(Duplicate(_)) => ResponseError::DuplicateVoter,
+        ChangeError::Membership(Unknown(_)) => ResponseError::VoterNotFound,
+        ChangeError::Membership(Absent { .. } | Busy) => ResponseError::RequestTimedOut,
+    };
+    (code.code(), Some(StrBytes::from_string(error.to_string())))
+}
+
+/// The controller that a request is about, if it is about this cluster.
+fn subject(node: &ControllerNode, cluster_id: Option<&str>, id: i32) -> Result<BrokerId, ChangeError> {
+    match cluster_id.filter(|asked| !asked.is_empty() && *asked != node.cluster_id) {
+        Some(asked) => {
+            Err(ChangeError::OtherCluster { asked: asked.to_owned(), own: node.cluster_id.clone() })
+        }
+        None if id < 0 => Err(ChangeError::Incomplete),
+        None => Ok(BrokerId(id)),
+    }
+}
+
+fn voter(directory: Uuid, listener: &str, host: &str, port: u16) -> Voter {
+    Voter { directory, listener: listener.to_owned(), host: host.to_owned(), port }
+}
+
+/// AddRaftVoter.
+pub(super) mod add {
+    use super::*;
+
+    pub(in crate::api::controller) async fn handle(
+        node: &Arc<ControllerNode>,
+        _context: &RequestContext,
+        request: AddRaftVoterRequest,
+    ) -> AddRaftVoterResponse {
+        let added = async {
+            let id = subject(node, request.cluster_id.as_deref(), request.voter_id)?;
+            let at = request.listeners.first().ok_or(ChangeError::Incomplete)?;
+            let voter = voter(request.voter_directory_id, &at.name, &at.host, at.port);
+            let patience = milliseconds(request.timeout_ms.into()).min(VOTER_CHANGE_MAX);
+            Ok(node.member.add_voter(id, voter, patience).await?)
+        };
+        let (code, text) = outcome(added.await);
+        AddRaftVoterResponse::default().with_error_code(code).with_error_message(text)
+    }
+}
+
+/// RemoveRaftVoter.
+pub(super) mod remove {
+    use super::*;
+
+    pub(in crate::api::controller) async fn handle(
+        node: &Arc<ControllerNode>,
+        _context: &RequestContext,
+        request: RemoveRaftVoterRequest,
+    ) -> RemoveRaftVoterResponse {
+        let removed = async {
+            let id = subject(node, request.cluster_id.as_deref(), request.voter_id)?;
+            Ok(node.member.remove_voter(id, request.voter_directory_id, ROLL_CALL_MAX).await?)
+        };
+        let (code, text) = outcome(removed.await);
+        RemoveRaftVoterResponse::default().with_error_code(code).with_error_message(text)
+    }
+}
+
+/// UpdateRaftVoter.
+pub(super) mod update {
+    use super::*;
+
+    pub(in crate::api::controller) async fn handle(
+        node: &Arc<ControllerNode>,
+        _context: &RequestContext,
+        request: UpdateRaftVoterRequest,
+    ) -> UpdateRaftVoterResponse {
+        let updated = async {
+            let id = subject(node, request.cluster_id.as_deref(), request.voter_id)?;
+            let at = request.listeners.first().ok_or(ChangeError::Incomplete)?;
+            let voter = voter(request.voter_directory_id, &at.name, &at.host, at.port);
+            Ok(node.member.update_voter(id, voter).await?)
+        };
+        let response = UpdateRaftVoterResponse::default().with_error_code(outcome(updated.await).0);
+        let leadership = node.member.leadership().borrow().clone();
+        match leadership.leader {
+            None => response,
+            // A controller with a new address may not know the leader, because no peer reaches it.
+            Some((id, leader)) => response.with_current_leader(
+                CurrentLeader::default()
+                    .with_leader_id(id.0.into())
+                    .with_leader_epoch(leadership.epoch.0)
+                    .with_host(StrBytes::from_string(leader.host))
+                    .with_port(leader.port.into()),
+            ),
+        }
+    }
+}

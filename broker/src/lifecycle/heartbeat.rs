@@ -1,0 +1,75 @@
+//! BrokerHeartbeat: version 2 (KIP-1066) is newer than kafka-protocol, which reads it as version 1 and keeps
+//! the field that was added as an unknown one.
+
+use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, VersionRange};
+
+use wire::ids::DirectoryId;
+use wire::records::schema::{Field, Layout};
+
+/// The newest version that kafka-protocol knows.
+const KNOWN: i16 = 1;
+
+/// The number of the field in which a broker names its cordoned directories.
+const CORDONED: i32 = 1;
+const WITH_CORDONED: Layout = Layout { version: 2, flexible: true };
+
+/// A request of version 2 as well.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct BrokerHeartbeat(pub(crate) BrokerHeartbeatRequest);
+
+/// Its response, which has not changed.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct BrokerHeartbeatAnswer(pub(crate) BrokerHeartbeatResponse);
+
+impl BrokerHeartbeat {
+    /// A heartbeat that names the directories which take no new replicas, once they are known. Controllers of
+    /// version 1 skip that.
+    pub(crate) fn new(mut request: BrokerHeartbeatRequest, cordoned: Option<Vec<DirectoryId>>) -> Self {
+        if cordoned.is_some() {
+            let mut field = Vec::new();
+            cordoned.encode(WITH_CORDONED, &mut field);
+            request.unknown_tagged_fields.insert(CORDONED, field.into());
+        }
+        Self(request)
+    }
+}
+
+macro_rules! newer {
+    ($($name:ident($inner:ident)),*) => {$(
+        impl Message for $name {
+            const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
+            const DEPRECATED_VERSIONS: Option<VersionRange> = None;
+        }
+
+        impl HeaderVersion for $name {
+            fn header_version(version: i16) -> i16 {
+                $inner::header_version(version.min(KNOWN))
+            }
+        }
+
+        impl Encodable for $name {
+            fn encode<B: ByteBufMut>(&self, buf: &mut B, version: i16) -> anyhow::Result<()> {
+                self.0.encode(buf, version.min(KNOWN))
+            }
+
+            fn compute_size(&self, version: i16) -> anyhow::Result<usize> {
+                self.0.compute_size(version.min(KNOWN))
+            }
+        }
+
+        impl Decodable for $name {
+            fn decode<B: ByteBuf>(buf: &mut B, version: i16) -> anyhow::Result<Self> {
+                $inner::decode(buf, version.min(KNOWN)).map(Self)
+            }
+        }
+    )*};
+}
+
+newer!(BrokerHeartbeat(BrokerHeartbeatRequest), BrokerHeartbeatAnswer(BrokerHeartbeatResponse));
+
+impl Request for BrokerHeartbeat {
+    const KEY: i16 = BrokerHeartbeatRequest::KEY;
+    type Response = BrokerHeartbeatAnswer;
+}

@@ -1,0 +1,236 @@
+//! A listener's service: a table of APIs with their versions and handlers.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use kafka_protocol::protocol::{Request, StrBytes, VersionRange};
+use storage::StoredRecords;
+use wire::request::{CodecError, encode_response, encode_spliced};
+
+/// The identity of a connection's client.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Principal {
+    /// `User`, for all that Kafka itself knows.
+    pub kind: Arc<str>,
+    /// The name within its kind.
+    pub name: Arc<str>,
+}
+
+impl Principal {
+    /// The principal of an unauthenticated client.
+    #[must_use]
+    pub fn anonymous() -> Self {
+        Self { kind: "User".into(), name: "ANONYMOUS".into() }
+    }
+}
+
+impl fmt::Display for Principal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.kind, self.name)
+    }
+}
+
+/// All that a handler may want to know of a request besides its body.
+#[derive(Clone, Debug)]
+pub struct RequestContext {
+    /// The listener's name, as in `listeners`.
+    pub listener: Arc<str>,
+    /// The client's principal.
+    pub principal: Principal,
+    /// From where.
+    pub peer: SocketAddr,
+    /// The client's own name for itself.
+    pub client_id: Option<StrBytes>,
+    /// The API asked for.
+    pub api_key: i16,
+    /// The version of request and response.
+    pub api_version: i16,
+    /// Goes back with the response.
+    pub correlation_id: i32,
+}
+
+/// An API and the versions that are served, hence advertised.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Api {
+    /// The name of its request's type.
+    pub request: &'static str,
+    /// Its number.
+    pub key: i16,
+    /// From the oldest to the newest.
+    pub versions: VersionRange,
+}
+
+impl Api {
+    /// Its name in Kafka's documentation.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        self.request.trim_end_matches("Request")
+    }
+}
+
+/// A handler's answer. Requests of one connection are begun in order, each once the one before has returned
+/// its response; responses are sent in order, too.
+pub enum Answer<T> {
+    /// The response.
+    Now(T),
+    /// The ordered part is done (a batch is in its log's queue), so the connection's next request may begin.
+    /// The response follows.
+    Later(BoxFuture<'static, T>),
+    /// The client wants none (`acks=0`).
+    None,
+    /// There can be none, for this reason: the connection is closed, so that the client asks again.
+    Disconnect(String),
+    /// The handler has encoded it itself.
+    Encoded(Reply),
+}
+
+impl<T> From<T> for Answer<T> {
+    fn from(response: T) -> Self {
+        Self::Now(response)
+    }
+}
+
+/// A response ready to be sent.
+pub enum Frame {
+    /// In memory.
+    Whole(Bytes),
+    /// With records that are sent from where they are stored.
+    Spliced {
+        /// The records, each with the bytes that precede it.
+        parts: Vec<(Bytes, StoredRecords)>,
+        /// The bytes after the last records.
+        tail: Bytes,
+    },
+}
+
+impl Frame {
+    /// Its size on the wire.
+    pub(super) fn size_bytes(&self) -> usize {
+        match self {
+            Self::Whole(bytes) => bytes.len(),
+            Self::Spliced { parts, tail } => {
+                let parts = parts.iter().map(|(before, records)| before.len() + records.size_bytes());
+                parts.sum::<usize>() + tail.len()
+            }
+        }
+    }
+
+    /// Encodes a response to a request `R` that has a [placeholder](wire::splice) for each of `records` that
+    /// is not empty, in the same order.
+    ///
+    /// # Errors
+    /// When the version cannot carry it.
+    pub fn spliced<R: Request>(
+        context: &RequestContext,
+        response: &R::Response,
+        records: impl IntoIterator<Item = StoredRecords>,
+    ) -> Result<Self, CodecError> {
+        let (parts, tail) = encode_spliced::<R>(context.correlation_id, context.api_version, response)?;
+        let records = records.into_iter().filter(|records| records.size_bytes() > 0);
+        let parts = parts.into_iter().zip(records).map(|((before, _), records)| (before, records));
+        Ok(Self::Spliced { parts: parts.collect(), tail })
+    }
+}
+
+/// An [`Answer`] made ready to be sent.
+pub enum Reply {
+    /// A frame.
+    Now(Result<Frame, CodecError>),
+    /// A frame that is still waited for.
+    Later(BoxFuture<'static, Result<Frame, CodecError>>),
+    /// Nothing is sent.
+    None,
+    /// The connection ends, for this reason.
+    Disconnect(String),
+}
+
+impl Reply {
+    /// Encodes a response to a request `R`.
+    pub fn new<R: Request + 'static>(context: &RequestContext, answer: Answer<R::Response>) -> Self
+    where
+        R::Response: Send,
+    {
+        let (correlation_id, version) = (context.correlation_id, context.api_version);
+        let encode =
+            move |response| encode_response::<R>(correlation_id, version, &response).map(Frame::Whole);
+        match answer {
+            Answer::Now(response) => Self::Now(encode(response)),
+            Answer::Later(response) => Self::Later(response.map(encode).boxed()),
+            Answer::None => Self::None,
+            Answer::Disconnect(reason) => Self::Disconnect(reason),
+            Answer::Encoded(reply) => reply,
+        }
+    }
+}
+
+/// Serves requests: the broker's clients, or the controller's.
+pub trait Service: Send + Sync + 'static {
+    /// The APIs that are served and advertised.
+    const APIS: &[Api];
+
+    /// The one authorization point: every request passes it before its body is read.
+    fn permits(&self, context: &RequestContext) -> bool;
+
+    /// Releases the state of a closed connection.
+    fn left(self: &Arc<Self>, _peer: SocketAddr) {}
+
+    /// Decodes and carries out one request whose API and version are in [`APIS`](Self::APIS).
+    ///
+    /// # Errors
+    /// When the body is malformed: the connection is closed.
+    fn call(
+        self: &Arc<Self>,
+        context: RequestContext,
+        body: Bytes,
+    ) -> impl Future<Output = Result<Reply, CodecError>> + Send;
+}
+
+/// Implements [`Service`] by a table: one line for each API, with its request type, the versions served and
+/// the module whose `handle(service: &Arc<Self>, context: &RequestContext, request)` returns the response or
+/// an [`Answer`]. The paths after the service are its [`permits`](Service::permits) and
+/// [`left`](Service::left).
+macro_rules! apis {
+    ($service:ty, $permits:path $(, $left:path)?: $($request:ident $min:literal..=$max:literal => $module:path,)*) => {
+        $(const _: () = {
+            let known = <$request as kafka_protocol::protocol::Message>::VERSIONS;
+            assert!(known.min <= $min && $max <= known.max, "an advertised API version cannot be decoded");
+        };)*
+
+        impl $crate::network::Service for $service {
+            const APIS: &[$crate::network::Api] = &[$($crate::network::Api {
+                request: stringify!($request),
+                key: <$request as kafka_protocol::protocol::Request>::KEY,
+                versions: kafka_protocol::protocol::VersionRange { min: $min, max: $max },
+            }),*];
+
+            fn permits(&self, context: &$crate::network::RequestContext) -> bool {
+                $permits(self, context)
+            }
+
+            $(fn left(self: &std::sync::Arc<Self>, peer: std::net::SocketAddr) {
+                $left(self, peer);
+            })?
+
+            async fn call(
+                self: &std::sync::Arc<Self>,
+                context: $crate::network::RequestContext,
+                body: bytes::Bytes,
+            ) -> Result<$crate::network::Reply, wire::request::CodecError> {
+                match context.api_key {
+                    $(<$request as kafka_protocol::protocol::Request>::KEY => {
+                        use $module as api;
+                        let request = wire::request::decode::<$request>(body, context.api_version)?;
+                        let answer = api::handle(self, &context, request).await.into();
+                        Ok($crate::network::Reply::new::<$request>(&context, answer))
+                    })*
+                    api_key => Err(wire::request::CodecError::Unserved { api_key, version: context.api_version }),
+                }
+            }
+        }
+    };
+}
+pub(crate) use apis;

@@ -1,0 +1,309 @@
+//! Fetches of followers. A follower names its partitions once (KIP-227); from then on a fetch looks only at
+//! those that have changed, so that it costs by what happens and not by how many partitions there are.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_request::FetchPartition;
+use kafka_protocol::messages::fetch_response::PartitionData;
+use parking_lot::Mutex;
+use storage::StoredRecords;
+use tokio::time::{Instant, timeout_at};
+use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+
+use super::read::{Answers, Fetch, diverging, refused};
+use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Key, forgotten, named, next_epoch};
+use crate::replica::{News, Partition, ReplicaManager, Subscription, Throttle};
+
+/// A following broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Follower {
+    pub(crate) id: BrokerId,
+    pub(crate) epoch: BrokerEpoch,
+}
+
+/// A session that its follower has not used for so long is lost to it.
+const IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// The sessions of all followers, by their ids. Each follower has as many as it has connections.
+#[derive(Debug, Default)]
+pub struct FollowerSessions(Mutex<HashMap<i32, Arc<Session>>>);
+
+#[derive(Debug)]
+struct Session {
+    /// 0 for a request that wants no session.
+    id: i32,
+    follower: BrokerId,
+    used: Mutex<Instant>,
+    news: Arc<News>,
+    /// Held by a request until it is answered. One that comes while the last still waits, on a connection
+    /// that its follower has given up, begins a new session.
+    state: tokio::sync::Mutex<State>,
+}
+
+/// The partitions that a follower fetches.
+#[derive(Debug, Default)]
+struct State {
+    next_epoch: i32,
+    places: HashMap<Key, u64>,
+    wanted: HashMap<u64, Wanted>,
+    next_place: u64,
+    /// The partitions to look at, those first that were served least lately.
+    pending: VecDeque<u64>,
+}
+
+#[derive(Debug)]
+struct Wanted {
+    key: Key,
+    asked: FetchPartition,
+    replica: Option<Watched>,
+    /// The high watermark and log start offset last sent to the follower.
+    told: Option<(i64, i64)>,
+    is_pending: bool,
+    was_served: bool,
+}
+
+/// A replica whose changes are told to a session.
+#[derive(Debug)]
+struct Watched {
+    partition: Arc<Partition>,
+    subscription: Arc<Subscription>,
+}
+
+impl Drop for Watched {
+    fn drop(&mut self) {
+        self.partition.subscribers().remove(&self.subscription);
+    }
+}
+
+impl FollowerSessions {
+    /// Answers a follower's fetch: its session's id, and what there is to tell.
+    pub(crate) async fn answer(
+        &self,
+        replicas: &ReplicaManager,
+        fetch: &Fetch,
+        follower: Follower,
+        request: FetchRequest,
+    ) -> Result<(i32, Answers), ResponseError> {
+        let session = self.session(follower.id, request.session_id, request.session_epoch)?;
+        let mut state = session.state.lock().await;
+        state.begin(request)?;
+        state.note(replicas, follower, &session.news);
+        let mut over = state.wanted.is_empty();
+        loop {
+            state.hear(&session.news);
+            let answers = state.look(replicas, fetch, follower).await;
+            if over || fetch.is_enough(&answers) {
+                state.tell(&answers, &replicas.throttles().leader);
+                return Ok((session.id, answers));
+            }
+            over = timeout_at(fetch.deadline, session.news.ring()).await.is_err();
+        }
+    }
+
+    fn session(&self, follower: BrokerId, id: i32, epoch: i32) -> Result<Arc<Session>, ResponseError> {
+        let begin = |id| {
+            let (used, state) = (Mutex::new(Instant::now()), tokio::sync::Mutex::default());
+            Arc::new(Session { id, follower, used, news: Arc::default(), state })
+        };
+        let mut sessions = self.0.lock();
+        match epoch {
+            FINAL_EPOCH | INITIAL_EPOCH => {
+                // A follower that has restarted does not name its last session.
+                sessions.retain(|_, session| {
+                    session.id != id && (session.follower != follower || !session.is_forgotten())
+                });
+                if epoch == FINAL_EPOCH {
+                    return Ok(begin(0));
+                }
+                let session = begin(rand::random_range(1..i32::MAX));
+                sessions.insert(session.id, Arc::clone(&session));
+                Ok(session)
+            }
+            _ => {
+                let session = sessions.get(&id).filter(|session| session.follower == follower);
+                let session = session.ok_or(ResponseError::FetchSessionIdNotFound)?;
+                *session.used.lock() = Instant::now();
+                Ok(Arc::clone(session))
+            }
+        }
+    }
+}
+
+impl Session {
+    fn is_forgotten(&self) -> bool {
+        self.used.lock().elapsed() > IDLE_MAX
+    }
+}
+
+impl State {
+    /// Takes in what a request changes.
+    fn begin(&mut self, mut request: FetchRequest) -> Result<(), ResponseError> {
+        if request.session_epoch > INITIAL_EPOCH && request.session_epoch != self.next_epoch {
+            return Err(ResponseError::InvalidFetchSessionEpoch);
+        }
+        self.next_epoch = next_epoch(request.session_epoch);
+        for key in forgotten(&mut request) {
+            if let Some(place) = self.places.remove(&key) {
+                self.wanted.remove(&place);
+            }
+        }
+        for (key, asked) in named(request) {
+            let place = match self.places.get(&key) {
+                Some(place) => *place,
+                None => self.add(key.detached()),
+            };
+            if let Some(wanted) = self.wanted.get_mut(&place) {
+                wanted.asked = asked;
+            }
+            self.pend(place);
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, key: Key) -> u64 {
+        let place = self.next_place;
+        self.next_place += 1;
+        self.places.insert(key.clone(), place);
+        let asked = FetchPartition::default();
+        let wanted = Wanted { key, asked, replica: None, told: None, is_pending: false, was_served: false };
+        self.wanted.insert(place, wanted);
+        place
+    }
+
+    fn pend(&mut self, place: u64) {
+        if let Some(wanted) = self.wanted.get_mut(&place)
+            && !std::mem::replace(&mut wanted.is_pending, true)
+        {
+            self.pending.push_back(place);
+        }
+    }
+
+    fn hear(&mut self, news: &News) {
+        news.take().into_iter().for_each(|place| self.pend(place));
+    }
+
+    /// Notes how far the follower is: it has all before the offset that it asks from. Those that are out of
+    /// sync are noted each time, as what keeps them out may pass.
+    fn note(&mut self, replicas: &ReplicaManager, follower: Follower, news: &Arc<News>) {
+        let eligible = replicas.may_join(follower.id, follower.epoch);
+        for place in &self.pending {
+            if let Some(wanted) = self.wanted.get_mut(place) {
+                wanted.find(replicas, news, *place);
+                wanted.note(follower, eligible);
+            }
+        }
+    }
+
+    /// Reads what the pending partitions have for the follower. Those that have nothing are pending no
+    /// longer.
+    async fn look(&mut self, replicas: &ReplicaManager, fetch: &Fetch, follower: Follower) -> Answers {
+        let (mut answers, mut total) = (Answers::new(), 0);
+        for place in &self.pending {
+            let Some(wanted) = self.wanted.get_mut(place) else { continue };
+            if wanted.is_held_back(replicas, follower) {
+                continue;
+            }
+            let (answer, records) = wanted.look(replicas, fetch, total).await.unwrap_or_else(refused);
+            total += records.size_bytes();
+            let told = Some((answer.high_watermark, answer.log_start_offset));
+            let failed = answer.error_code != 0 || answer.diverging_epoch.end_offset >= 0;
+            let is_news = failed || records.size_bytes() > 0 || wanted.told != told;
+            wanted.is_pending = is_news || !wanted.is_settled(follower);
+            if is_news {
+                answers.push((
+                    wanted.key.clone(),
+                    answer.with_partition_index(wanted.asked.partition),
+                    records,
+                ));
+            }
+        }
+        let wanted = &self.wanted;
+        self.pending.retain(|place| wanted.get(place).is_some_and(|wanted| wanted.is_pending));
+        answers
+    }
+
+    /// Remembers what the follower is told. Partitions with records are served last the next time, so that
+    /// none is starved.
+    fn tell(&mut self, answers: &Answers, throttle: &Throttle) {
+        for (key, answer, records) in answers {
+            let wanted = self.places.get(key).and_then(|place| self.wanted.get_mut(place));
+            if let Some(wanted) = wanted {
+                wanted.told = Some((answer.high_watermark, answer.log_start_offset));
+                wanted.was_served = records.size_bytes() > 0;
+                if wanted.replica.as_ref().is_some_and(|watched| watched.partition.throttled().as_leader()) {
+                    throttle.pass(records.size_bytes(), Instant::now());
+                }
+            }
+        }
+        let wanted = &mut self.wanted;
+        let was_served =
+            |place: &u64| wanted.get_mut(place).is_some_and(|wanted| std::mem::take(&mut wanted.was_served));
+        self.pending.make_contiguous().sort_by_cached_key(was_served);
+    }
+}
+
+impl Wanted {
+    fn find(&mut self, replicas: &ReplicaManager, news: &Arc<News>, place: u64) {
+        if self.replica.is_none() {
+            let found = replicas.find(&self.key.topic, self.key.topic_id, self.asked.partition);
+            self.replica = found.ok().map(|partition| {
+                let subscription = news.subscription(place);
+                partition.subscribers().add(Arc::clone(&subscription));
+                Watched { partition, subscription }
+            });
+        }
+    }
+
+    fn note(&self, follower: Follower, eligible: bool) {
+        let (asked, from) = (&self.asked, Offset(self.asked.fetch_offset));
+        if let Some(Watched { partition, .. }) = &self.replica
+            && partition.check_epoch(LeaderEpoch(asked.current_leader_epoch), true).is_ok()
+            && from <= partition.log().end_offset()
+            && diverging(partition, asked).is_ok_and(|diverging| diverging.is_none())
+        {
+            partition.fetched(follower.id, follower.epoch, (Offset(asked.log_start_offset), from), eligible);
+        }
+    }
+
+    /// Whether the follower is to wait, as it is not in sync and has had its share (KIP-73).
+    fn is_held_back(&self, replicas: &ReplicaManager, follower: Follower) -> bool {
+        self.replica.as_ref().is_some_and(|Watched { partition, .. }| {
+            partition.throttled().as_leader()
+                && replicas.throttles().leader.closed_until(Instant::now()).is_some()
+                && !partition.leading(|leader| leader.isr().contains(&follower.id)).unwrap_or_default()
+        })
+    }
+
+    async fn look(
+        &mut self,
+        replicas: &ReplicaManager,
+        fetch: &Fetch,
+        total: usize,
+    ) -> Result<(PartitionData, StoredRecords), ResponseError> {
+        let Some(Watched { partition, .. }) = &self.replica else {
+            let found = replicas.find(&self.key.topic, self.key.topic_id, self.asked.partition);
+            // It came since this request did, or there is none.
+            return Err(
+                found.map_or_else(|error| error.response_error(), |_| ResponseError::NotLeaderOrFollower)
+            );
+        };
+        let answer = fetch.read(replicas, partition, &self.asked, total).await;
+        if answer.is_err() {
+            // The next request looks for the replica again: this one may have been deleted.
+            self.replica = None;
+        }
+        answer
+    }
+
+    /// Whether nothing is left to do for the follower until the partition changes.
+    fn is_settled(&self, follower: Follower) -> bool {
+        self.replica.as_ref().is_some_and(|Watched { partition, .. }| {
+            Offset(self.asked.fetch_offset) >= partition.log().end_offset()
+                && partition.leading(|leader| leader.isr().contains(&follower.id)).unwrap_or_default()
+        })
+    }
+}

@@ -1,0 +1,10 @@
+//! Serves fetches from the local replicas, and keeps the fetch sessions of consumers and followers.
+
+mod follower;
+mod read;
+mod session;
+
+pub(crate) use follower::Follower;
+pub use follower::FollowerSessions;
+pub(crate) use read::{Answers, Fetch, Reader};
+pub use session::Sessions;

@@ -1,0 +1,238 @@
+//! Reads what a fetch asks for, and waits while there is too little.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_request::FetchPartition;
+use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, PartitionData};
+use storage::log::ReadError;
+use storage::{PartitionError, StoredRecords};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use wire::ids::{LeaderEpoch, Offset};
+use wire::splice::placeholder;
+
+use super::follower::Follower;
+use super::session::{Key, Wanted};
+use crate::replica::{Awaited, Partition, ReplicaError, ReplicaManager, Seat};
+
+/// The kind of reader, which sets the highest readable offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reader {
+    /// Another broker: to the end of the log.
+    Follower(Follower),
+    /// A repair or a tool that compares replicas: to the end of the log, whatever the replica's role.
+    Debugging,
+    /// A consumer, to the high watermark.
+    Uncommitted,
+    /// A consumer that wants no open or aborted transactions (`read_committed`), to the last stable offset.
+    Committed,
+}
+
+/// One fetch, apart from the partitions that it asks for.
+#[derive(Debug)]
+pub(crate) struct Fetch {
+    pub(crate) reader: Reader,
+    /// Answered by then, with whatever there is.
+    pub(crate) deadline: Instant,
+    /// Waits for this many bytes.
+    pub(crate) bytes_min: usize,
+    /// At most this many, unless a single batch is larger.
+    pub(crate) bytes_max: usize,
+    /// The consumer's rack, empty if it has not told.
+    pub(crate) rack: String,
+}
+
+/// A reader that wants more than there is would otherwise have everything read again with each record that
+/// comes.
+const GATHERING: Duration = Duration::from_millis(5);
+
+/// Each partition's response, with a placeholder for its records, and the records.
+pub(crate) type Answers = Vec<(Key, PartitionData, StoredRecords)>;
+
+fn size_bytes(answers: &Answers) -> usize {
+    answers.iter().map(|(.., records)| records.size_bytes()).sum()
+}
+
+impl Fetch {
+    /// Answers for each partition.
+    pub(crate) async fn run(&self, replicas: &ReplicaManager, wanted: &[Wanted]) -> Answers {
+        let found: Vec<_> = wanted
+            .iter()
+            .map(|(key, partition)| replicas.find(&key.topic, key.topic_id, partition.partition))
+            .collect();
+        let answers = self.read_all(replicas, &found, wanted).await;
+        if wanted.is_empty() || self.is_enough(&answers) {
+            return answers;
+        }
+        let bell = Arc::new(Notify::new());
+        let mut over = false;
+        loop {
+            // Register watchers before reading, so a concurrent append is not missed.
+            let _seats: Vec<Seat> = found
+                .iter()
+                .zip(wanted)
+                .filter_map(|(found, (_, partition))| {
+                    let awaited = self.awaited(Offset(partition.fetch_offset));
+                    found.as_ref().ok().map(|found| found.room().enter(awaited, &bell))
+                })
+                .collect();
+            let answers = self.read_all(replicas, &found, wanted).await;
+            if over || self.is_enough(&answers) {
+                return answers;
+            }
+            over = tokio::time::timeout_at(self.deadline, bell.notified()).await.is_err();
+            if !over && size_bytes(&answers) > 0 {
+                tokio::time::sleep_until(self.deadline.min(Instant::now() + GATHERING)).await;
+            }
+        }
+    }
+
+    fn awaited(&self, from: Offset) -> Awaited {
+        match self.reader {
+            Reader::Follower(..) | Reader::Debugging => Awaited::End(from),
+            Reader::Uncommitted => Awaited::HighWatermark(from),
+            Reader::Committed => Awaited::LastStable(from),
+        }
+    }
+
+    /// An error or a divergence is told at once.
+    pub(super) fn is_enough(&self, answers: &Answers) -> bool {
+        let told = |(_, answer, _): &(Key, PartitionData, StoredRecords)| {
+            answer.error_code != 0
+                || answer.diverging_epoch.end_offset >= 0
+                || answer.preferred_read_replica.0 >= 0
+        };
+        size_bytes(answers) >= self.bytes_min || answers.iter().any(told)
+    }
+
+    async fn read_all(
+        &self,
+        replicas: &ReplicaManager,
+        found: &[Result<Arc<Partition>, ReplicaError>],
+        wanted: &[Wanted],
+    ) -> Answers {
+        let mut answers = Answers::with_capacity(wanted.len());
+        let mut total = 0;
+        for (partition, (key, asked)) in found.iter().zip(wanted) {
+            let answer = match partition {
+                Ok(partition) => self.read(replicas, partition, asked, total).await,
+                Err(error) => Err(error.response_error()),
+            };
+            let (answer, records) = answer.unwrap_or_else(refused);
+            total += records.size_bytes();
+            answers.push((key.clone(), answer.with_partition_index(asked.partition), records));
+        }
+        answers
+    }
+
+    pub(super) async fn read(
+        &self,
+        replicas: &ReplicaManager,
+        partition: &Partition,
+        asked: &FetchPartition,
+        total: usize,
+    ) -> Result<(PartitionData, StoredRecords), ResponseError> {
+        let from_follower = matches!(self.reader, Reader::Follower(..));
+        if self.reader != Reader::Debugging {
+            partition
+                .check_epoch(LeaderEpoch(asked.current_leader_epoch), from_follower)
+                .map_err(|error| error.response_error())?;
+        }
+        let reached = partition.reached();
+        let log = partition.log();
+        let answer = PartitionData::default()
+            .with_high_watermark(reached.high_watermark.0)
+            .with_last_stable_offset(reached.last_stable.0)
+            .with_log_start_offset(log.start_offset().0)
+            .with_records(Some(bytes::Bytes::new()));
+        if let Some(diverging) = diverging(partition, asked)? {
+            return Ok((answer.with_diverging_epoch(diverging), StoredRecords::default()));
+        }
+        if !from_follower && let Some(nearer) = replicas.nearer_replica(partition, &self.rack) {
+            return Ok((answer.with_preferred_read_replica(nearer.0.into()), StoredRecords::default()));
+        }
+        let from = Offset(asked.fetch_offset);
+        let upto = match self.reader {
+            Reader::Follower(..) | Reader::Debugging => reached.end,
+            Reader::Uncommitted => reached.high_watermark,
+            Reader::Committed => reached.last_stable,
+        };
+        if from < log.start_offset() || from > reached.end {
+            return Err(ResponseError::OffsetOutOfRange);
+        }
+        let bytes_max = usize::try_from(asked.partition_max_bytes).unwrap_or_default();
+        let bytes_max = bytes_max.min(self.bytes_max.saturating_sub(total));
+        // The first batch of a response is sent whatever its size, so that a reader always gets on (KIP-74).
+        if from >= upto || (bytes_max == 0 && total > 0) {
+            return Ok((answer, StoredRecords::default()));
+        }
+        let read = async {
+            let records = log.find(from, bytes_max, upto, total == 0).await?;
+            let aborted = match self.reader {
+                Reader::Committed => Some(log.aborted_among(&records, from, upto).await?),
+                _ => None,
+            };
+            Ok::<_, PartitionError>((records, aborted))
+        };
+        // The next fetch tries this partition again. The others in this one must not wait for its disk.
+        let Some(read) = log.unless_reads_blocked(read).await else {
+            if self.reader == Reader::Debugging {
+                return Err(ResponseError::KafkaStorageError);
+            }
+            return Ok((answer, StoredRecords::default()));
+        };
+        let (records, aborted) = read.map_err(|error| match error {
+            // A repair must be able to tell a replica that lacks the records from one that is unavailable.
+            PartitionError::Read(ReadError::Damaged(_)) if self.reader == Reader::Debugging => {
+                ResponseError::CorruptMessage
+            }
+            error => error.response_error(),
+        })?;
+        let aborted = aborted.map(|aborted| {
+            let transaction = |aborted: storage::AbortedTransaction| {
+                AbortedTransaction::default()
+                    .with_producer_id(aborted.producer_id.0.into())
+                    .with_first_offset(aborted.first_offset.0)
+            };
+            aborted.into_iter().map(transaction).collect()
+        });
+        let placeholder = placeholder(records.size_bytes()).ok_or(ResponseError::MessageTooLarge)?;
+        Ok((answer.with_records(Some(placeholder)).with_aborted_transactions(aborted), records))
+    }
+}
+
+pub(super) fn refused(error: ResponseError) -> (PartitionData, StoredRecords) {
+    let answer = PartitionData::default()
+        .with_error_code(error.code())
+        .with_high_watermark(-1)
+        .with_last_stable_offset(-1)
+        .with_log_start_offset(-1);
+    (answer, StoredRecords::default())
+}
+
+/// Where the logs part, if what the reader has last was not written here (KIP-595).
+pub(super) fn diverging(
+    partition: &Partition,
+    asked: &FetchPartition,
+) -> Result<Option<EpochEndOffset>, ResponseError> {
+    if asked.last_fetched_epoch < 0 {
+        return Ok(None);
+    }
+    let (last, log) = (LeaderEpoch(asked.last_fetched_epoch), partition.log());
+    let (epoch, end) = match log.end_offset_for_epoch(last) {
+        Some(found) => found,
+        // No record here is of that epoch or a later one.
+        None if log.latest_epoch().is_none_or(|latest| latest < last) => {
+            (log.latest_epoch().unwrap_or_default(), log.end_offset())
+        }
+        None => return Err(ResponseError::OffsetOutOfRange),
+    };
+    // The reader's epoch may have been lost here with the damaged records. It must keep its copy of them.
+    if epoch < last && log.damage().iter().any(|damage| damage.offsets.end == end) {
+        return Err(ResponseError::KafkaStorageError);
+    }
+    let parts = epoch < last || end < Offset(asked.fetch_offset);
+    Ok(parts.then(|| EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end.0)))
+}

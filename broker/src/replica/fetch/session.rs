@@ -1,0 +1,287 @@
+//! Fetch sessions (KIP-227): a client says once which partitions it wants, then only what has changed.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchRequest};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::protocol::StrBytes;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+/// `min.incremental.fetch.session.eviction.ms`: a session that was used since then keeps its place.
+const IDLE_MIN: Duration = Duration::from_secs(120);
+/// The epoch of a request that wants no session, or ends one.
+pub(super) const FINAL_EPOCH: i32 = -1;
+/// The epoch of a request that wants a new session.
+pub(super) const INITIAL_EPOCH: i32 = 0;
+
+/// A partition as a fetch names it: by topic id from version 13 on, by name before.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Key {
+    pub(crate) topic: StrBytes,
+    pub(crate) topic_id: Uuid,
+    pub(crate) partition: i32,
+}
+
+impl Key {
+    /// A copy that does not keep the request's frame in memory.
+    pub(super) fn detached(&self) -> Self {
+        Self { topic: StrBytes::from_string(self.topic.to_string()), ..self.clone() }
+    }
+}
+
+/// A partition that a client wants records of, and from where.
+pub(crate) type Wanted = (Key, FetchPartition);
+
+/// All partitions of a fetch, including those from its session.
+#[derive(Debug)]
+pub(crate) struct Context {
+    /// The session that it belongs to, 0 for none.
+    pub(crate) session_id: i32,
+    /// Only what has changed is answered.
+    incremental: bool,
+    /// The partitions, those first that were served least lately.
+    pub(crate) wanted: Vec<Wanted>,
+}
+
+#[derive(Debug)]
+struct Session {
+    /// The epoch that the next request must have.
+    next_epoch: i32,
+    used: Instant,
+    /// Each partition's place in `wanted`.
+    places: HashMap<Key, u64>,
+    wanted: BTreeMap<u64, Entry>,
+    next_place: u64,
+}
+
+#[derive(Debug)]
+struct Entry {
+    wanted: Wanted,
+    /// The high watermark, log start offset and error flag last sent to the client.
+    told: Option<(i64, i64, bool)>,
+}
+
+/// All sessions of this broker.
+#[derive(Debug)]
+pub struct Sessions {
+    /// `max.incremental.fetch.session.cache.slots`.
+    max: usize,
+    open: Mutex<HashMap<i32, Session>>,
+}
+
+impl Sessions {
+    /// Room for `max` sessions.
+    #[must_use]
+    pub fn new(max: usize) -> Self {
+        Self { max, open: Mutex::default() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<i32, Session>> {
+        self.open.lock()
+    }
+
+    /// Puts together what a request asks for.
+    pub(crate) fn begin(&self, request: FetchRequest, now: Instant) -> Result<Context, ResponseError> {
+        let (id, epoch) = (request.session_id, request.session_epoch);
+        if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
+            if id != 0 {
+                self.lock().remove(&id);
+            }
+            let wanted: Vec<Wanted> = named(request).collect();
+            let session_id = if epoch == INITIAL_EPOCH { self.open(&wanted, now) } else { 0 };
+            return Ok(Context { session_id, incremental: false, wanted });
+        }
+        let mut sessions = self.lock();
+        let session = sessions.get_mut(&id).ok_or(ResponseError::FetchSessionIdNotFound)?;
+        if epoch != session.next_epoch {
+            return Err(ResponseError::InvalidFetchSessionEpoch);
+        }
+        session.next_epoch = next_epoch(epoch);
+        session.used = now;
+        session.update(request);
+        let wanted = session.wanted.values().map(|entry| entry.wanted.clone()).collect();
+        Ok(Context { session_id: id, incremental: true, wanted })
+    }
+
+    /// A new session's id, or 0 when there is no room for one.
+    fn open(&self, wanted: &[Wanted], now: Instant) -> i32 {
+        let mut sessions = self.lock();
+        if sessions.len() >= self.max {
+            let idle = sessions.iter().min_by_key(|(_, session)| session.used);
+            match idle.map(|(id, session)| (*id, session.used)) {
+                Some((id, used)) if now.saturating_duration_since(used) > IDLE_MIN => sessions.remove(&id),
+                _ => return 0,
+            };
+        }
+        let id = std::iter::repeat_with(|| rand::random_range(1..i32::MAX));
+        let Some(id) = id.into_iter().find(|id| !sessions.contains_key(id)) else { return 0 };
+        let mut session = Session {
+            next_epoch: next_epoch(INITIAL_EPOCH),
+            used: now,
+            places: HashMap::with_capacity(wanted.len()),
+            wanted: BTreeMap::new(),
+            next_place: 0,
+        };
+        for (key, partition) in wanted {
+            session.put((key.detached(), partition.clone()));
+        }
+        sessions.insert(id, session);
+        id
+    }
+
+    /// Whether a response has to name this partition: with no session, or when there is anything to tell.
+    /// Partitions with records are served last the next time, so that none is starved.
+    pub(crate) fn answers<T>(&self, context: &Context, answers: &mut Vec<(Key, PartitionData, T)>) {
+        if context.session_id == 0 {
+            return;
+        }
+        let mut sessions = self.lock();
+        let Some(session) = sessions.get_mut(&context.session_id) else { return };
+        answers.retain(|(key, answer, _)| session.tell(key, answer) || !context.incremental);
+    }
+}
+
+pub(super) fn next_epoch(epoch: i32) -> i32 {
+    if epoch == i32::MAX { 1 } else { epoch + 1 }
+}
+
+pub(super) fn named(request: FetchRequest) -> impl Iterator<Item = Wanted> {
+    request.topics.into_iter().flat_map(|topic| {
+        let (name, topic_id) = (topic.topic.0, topic.topic_id);
+        topic.partitions.into_iter().map(move |partition| {
+            (Key { topic: name.clone(), topic_id, partition: partition.partition }, partition)
+        })
+    })
+}
+
+pub(super) fn forgotten(request: &mut FetchRequest) -> impl Iterator<Item = Key> + use<> {
+    std::mem::take(&mut request.forgotten_topics_data).into_iter().flat_map(|topic| {
+        let (name, topic_id) = (topic.topic.0, topic.topic_id);
+        topic.partitions.into_iter().map(move |partition| Key { topic: name.clone(), topic_id, partition })
+    })
+}
+
+impl Session {
+    fn update(&mut self, mut request: FetchRequest) {
+        for key in forgotten(&mut request) {
+            if let Some(place) = self.places.remove(&key) {
+                self.wanted.remove(&place);
+            }
+        }
+        for (key, partition) in named(request) {
+            match self.places.get(&key).and_then(|place| self.wanted.get_mut(place)) {
+                Some(entry) => entry.wanted.1 = partition,
+                None => self.put((key.detached(), partition)),
+            }
+        }
+    }
+
+    fn put(&mut self, wanted: Wanted) {
+        self.places.insert(wanted.0.clone(), self.next_place);
+        self.wanted.insert(self.next_place, Entry { wanted, told: None });
+        self.next_place += 1;
+    }
+
+    /// Records the values sent to the client, and returns whether they changed.
+    fn tell(&mut self, key: &Key, answer: &PartitionData) -> bool {
+        let has_records = answer.records.as_ref().is_some_and(|records| !records.is_empty());
+        let Some(place) = self.places.get_mut(key) else { return true };
+        let Some(entry) = self.wanted.get_mut(place) else { return true };
+        let failed = answer.error_code != 0 || answer.diverging_epoch.end_offset >= 0;
+        let told = Some((answer.high_watermark, answer.log_start_offset, failed));
+        let news = has_records || failed || answer.preferred_read_replica.0 >= 0 || entry.told != told;
+        entry.told = told;
+        if has_records && let Some(entry) = self.wanted.remove(place) {
+            *place = self.next_place;
+            self.wanted.insert(self.next_place, entry);
+            self.next_place += 1;
+        }
+        news
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::TopicName;
+    use kafka_protocol::messages::fetch_request::{FetchTopic, ForgottenTopic};
+
+    use super::*;
+
+    const SESSIONS_MAX: usize = 100;
+
+    fn request(session_id: i32, session_epoch: i32, partitions: &[(i32, i64)]) -> FetchRequest {
+        let wanted = |&(partition, offset): &(i32, i64)| {
+            FetchPartition::default().with_partition(partition).with_fetch_offset(offset)
+        };
+        let topic = FetchTopic::default()
+            .with_topic(TopicName(StrBytes::from_static_str("a")))
+            .with_partitions(partitions.iter().map(wanted).collect());
+        FetchRequest::default()
+            .with_session_id(session_id)
+            .with_session_epoch(session_epoch)
+            .with_topics(vec![topic])
+    }
+
+    fn offsets(context: &Context) -> Vec<(i32, i64)> {
+        context.wanted.iter().map(|(key, partition)| (key.partition, partition.fetch_offset)).collect()
+    }
+
+    fn answer(sessions: &Sessions, context: &Context, high_watermark: i64, bytes: [usize; 2]) -> Vec<i32> {
+        let mut answers: Vec<_> = context
+            .wanted
+            .iter()
+            .map(|(key, _)| {
+                let records = vec![0; bytes[key.partition as usize]].into();
+                let data = PartitionData::default().with_high_watermark(high_watermark);
+                (key.clone(), data.with_records(Some(records)), ())
+            })
+            .collect();
+        sessions.answers(context, &mut answers);
+        answers.iter().map(|(key, ..)| key.partition).collect()
+    }
+
+    #[tokio::test]
+    async fn a_session_remembers_what_was_asked_and_what_was_told() {
+        let (sessions, now) = (Sessions::new(SESSIONS_MAX), Instant::now());
+        let first = sessions.begin(request(0, 0, &[(0, 5), (1, 6)]), now).unwrap();
+        assert_eq!(answer(&sessions, &first, 7, [1, 0]), [0, 1], "the first answer is whole");
+        let id = first.session_id;
+        let second = sessions.begin(request(id, 1, &[(0, 7)]), now).unwrap();
+        assert_eq!(offsets(&second), [(1, 6), (0, 7)], "who had records comes last");
+        assert_eq!(answer(&sessions, &second, 7, [0, 0]), [0; 0], "nothing new");
+        let third = sessions.begin(request(id, 2, &[]), now).unwrap();
+        assert_eq!(answer(&sessions, &third, 8, [0, 0]), [1, 0], "the high watermark has moved");
+        let forgotten = ForgottenTopic::default()
+            .with_topic(TopicName(StrBytes::from_static_str("a")))
+            .with_partitions(vec![1]);
+        let fourth = request(id, 3, &[]).with_forgotten_topics_data(vec![forgotten]);
+        assert_eq!(offsets(&sessions.begin(fourth, now).unwrap()), [(0, 7)]);
+    }
+
+    #[tokio::test]
+    async fn a_wrong_epoch_or_an_ended_session_is_refused() {
+        let (sessions, now) = (Sessions::new(SESSIONS_MAX), Instant::now());
+        let id = sessions.begin(request(0, 0, &[(0, 0)]), now).unwrap().session_id;
+        let error = sessions.begin(request(id, 2, &[]), now).unwrap_err();
+        assert_eq!(error, ResponseError::InvalidFetchSessionEpoch);
+        assert_eq!(sessions.begin(request(id, -1, &[(0, 0)]), now).unwrap().session_id, 0);
+        let error = sessions.begin(request(id, 1, &[]), now).unwrap_err();
+        assert_eq!(error, ResponseError::FetchSessionIdNotFound);
+    }
+
+    #[tokio::test]
+    async fn idle_sessions_make_room_for_new_ones() {
+        let (sessions, now) = (Sessions::new(SESSIONS_MAX), Instant::now());
+        for _ in 0..SESSIONS_MAX {
+            assert_ne!(sessions.begin(request(0, 0, &[]), now).unwrap().session_id, 0);
+        }
+        assert_eq!(sessions.begin(request(0, 0, &[]), now).unwrap().session_id, 0);
+        let later = now + IDLE_MIN + Duration::from_secs(1);
+        assert_ne!(sessions.begin(request(0, 0, &[]), later).unwrap().session_id, 0);
+        assert_eq!(sessions.lock().len(), SESSIONS_MAX);
+    }
+}

@@ -1,0 +1,50 @@
+//! The modules of `broker/src` depend on each other in one direction only.
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
+
+use std::path::{Path, PathBuf};
+
+/// Each module may use only those after it.
+const LAYERS: [&str; 12] = [
+    "cli",
+    "node",
+    "metrics",
+    "api",
+    "share",
+    "coordinators",
+    "replica",
+    "lifecycle",
+    "network",
+    "config",
+    "log_levels",
+    "program_files",
+];
+
+fn sources(path: &Path) -> Vec<PathBuf> {
+    if path.is_file() {
+        return vec![path.to_owned()];
+    }
+    path.read_dir().unwrap().flat_map(|entry| sources(&entry.unwrap().path())).collect()
+}
+
+fn rank(module: &str) -> usize {
+    LAYERS.iter().position(|layer| *layer == module).unwrap_or_else(|| panic!("{module} has no layer"))
+}
+
+#[test]
+fn no_module_uses_a_higher_layer() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let import = regex::Regex::new(r"\bcrate::(?:(\w+)|\{([\w, ]+)\})").unwrap();
+    for file in sources(&root) {
+        let relative = file.strip_prefix(&root).unwrap().with_extension("");
+        let module = relative.iter().next().unwrap().to_str().unwrap();
+        if ["lib", "main"].contains(&module) {
+            continue;
+        }
+        let source = std::fs::read_to_string(&file).unwrap();
+        for (_, [names]) in import.captures_iter(&source).map(|found| found.extract()) {
+            for used in names.split(", ") {
+                assert!(rank(used) >= rank(module), "{} uses {used}", file.display());
+            }
+        }
+    }
+}
