@@ -13,6 +13,7 @@ use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
 use super::log_dirs::bytes;
 use crate::api::broker::log_dirs::{Directory, LogDirsReportRequest};
 use crate::coordinators::internal_topics::is_internal;
+use crate::network::connector;
 
 /// Topics and replicas that are named for each directory.
 const NAMED: usize = 5;
@@ -62,7 +63,7 @@ impl Survey {
         directories.insert(me, described.results);
         for broker in metadata.brokers.iter().filter(|broker| broker.node_id.0 != me) {
             // An unreachable broker is not a move target.
-            let Ok(other) = Client::connect((&*broker.host, broker.port as u16), "plimsoll-advice").await
+            let Ok(other) = connector::connect((&*broker.host, broker.port as u16), "plimsoll-advice").await
             else {
                 continue;
             };

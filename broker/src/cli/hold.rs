@@ -12,6 +12,8 @@ use kafka_protocol::protocol::StrBytes;
 use metadata::Holds;
 use wire::client::Client;
 
+use crate::network::connector;
+
 /// The resource type of brokers; without a name all of them are meant.
 const BROKER: i8 = 4;
 const SET: i8 = 0;
@@ -39,7 +41,7 @@ pub(super) struct Hold {
 impl Hold {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let place = || format!("sending a request to the broker at {}", self.broker);
-        let client = Client::connect(self.broker.as_str(), "plimsoll-hold").await.with_context(place)?;
+        let client = connector::connect(self.broker.as_str(), "plimsoll-hold").await.with_context(place)?;
         if self.release {
             set(&client, None).await.with_context(place)?;
         } else if !self.movements.is_empty() {

@@ -4,12 +4,12 @@ use std::fmt::Write as _;
 
 use anyhow::Context as _;
 use clap::Args;
-use wire::client::Client;
 
 use super::{advice, damage, strays};
 use crate::api::broker::log_dirs::{
     Directory, LogDirsReportRequest, Report, Restoration, RestoreLogDirsRequest, RestoredLog,
 };
+use crate::network::connector;
 
 /// Shows how the log directories of a running broker are, and puts deleted files back.
 #[derive(Debug, Args)]
@@ -47,7 +47,8 @@ struct JsonReport {
 impl LogDirs {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let place = || format!("sending a request to the broker at {}", self.broker);
-        let client = Client::connect(self.broker.as_str(), "plimsoll-log-dirs").await.with_context(place)?;
+        let client =
+            connector::connect(self.broker.as_str(), "plimsoll-log-dirs").await.with_context(place)?;
         if self.strays.is_requested() {
             return self.strays.run(&client).await;
         }

@@ -1,5 +1,7 @@
 //! The broker's keys: this table is what is known of them, typed access included.
 
+use storage::log::defaults;
+
 use super::key::{ConfigError, Key, Kind, Properties, Update, Value};
 use super::topic::GZIP_LEVELS;
 use Kind::{Between, Boolean, Int, List, Long, OneOf, Ratio, SomeOf, Text};
@@ -108,30 +110,30 @@ keys! {
     /// Whether topics can be deleted.
     delete_topic_enable: bool = "delete.topic.enable", Boolean, Some("true"), ReadOnly;
     /// Minimum number of in-sync replicas for a write with acks=all.
-    min_insync_replicas: i32 = "min.insync.replicas", Int(1), Some("1"), ClusterWide;
+    min_insync_replicas: i32 = "min.insync.replicas", Int(1), Some(defaults::MIN_INSYNC_REPLICAS.text), ClusterWide;
     /// Whether an out-of-sync replica may become leader as a last resort, which can lose records.
-    unclean_leader_election_enable: bool = "unclean.leader.election.enable", Boolean, Some("false"), ClusterWide;
+    unclean_leader_election_enable: bool = "unclean.leader.election.enable", Boolean, Some(defaults::UNCLEAN_LEADER_ELECTION_ENABLE.text), ClusterWide;
     /// Whether leadership moves back to preferred replicas automatically.
     auto_leader_rebalance_enable: bool = "auto.leader.rebalance.enable", Boolean, Some("true"), ReadOnly;
     /// Seconds between preferred-leader imbalance checks.
     leader_imbalance_check_interval_seconds: i64 = "leader.imbalance.check.interval.seconds", Long(1), Some("300"), ReadOnly;
 
     /// Maximum size of a record batch.
-    message_max_bytes: i32 = "message.max.bytes", Int(0), Some("1048588"), ClusterWide;
+    message_max_bytes: i32 = "message.max.bytes", Int(0), Some(defaults::MAX_MESSAGE_BYTES.text), ClusterWide;
     /// Codec of stored batches; producer keeps the producer's codec.
-    compression_type: String = "compression.type", OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), Some("producer"), ClusterWide;
+    compression_type: String = "compression.type", OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), Some(defaults::COMPRESSION_TYPE.text), ClusterWide;
     /// Compression level if compression.type is gzip; -1 for the codec's default.
-    compression_gzip_level: String = "compression.gzip.level", OneOf(GZIP_LEVELS), Some("-1"), ClusterWide;
+    compression_gzip_level: String = "compression.gzip.level", OneOf(GZIP_LEVELS), Some(defaults::COMPRESSION_GZIP_LEVEL.text), ClusterWide;
     /// Accepted but without effect: the lz4 codec has one level.
-    compression_lz4_level: i32 = "compression.lz4.level", Between(1, 17), Some("9"), ClusterWide;
+    compression_lz4_level: i32 = "compression.lz4.level", Between(1, 17), Some(defaults::COMPRESSION_LZ4_LEVEL.text), ClusterWide;
     /// Compression level if compression.type is zstd.
-    compression_zstd_level: i32 = "compression.zstd.level", Between(-131_072, 22), Some("3"), ClusterWide;
+    compression_zstd_level: i32 = "compression.zstd.level", Between(-131_072, 22), Some(defaults::COMPRESSION_ZSTD_LEVEL.text), ClusterWide;
     /// Whether disk space for a new segment is reserved in advance, if it is available.
-    log_preallocate: bool = "log.preallocate", Boolean, Some("false"), ClusterWide;
+    log_preallocate: bool = "log.preallocate", Boolean, Some(defaults::PREALLOCATE.text), ClusterWide;
     /// Default cleanup policy: delete old segments, compact by key, or both.
-    log_cleanup_policy: Vec<String> = "log.cleanup.policy", SomeOf(&["compact", "delete"]), Some("delete"), ClusterWide;
+    log_cleanup_policy: Vec<String> = "log.cleanup.policy", SomeOf(&["compact", "delete"]), Some(defaults::CLEANUP_POLICY.text), ClusterWide;
     /// Segment size at which the log rolls.
-    log_segment_bytes: i32 = "log.segment.bytes", Int(1 << 20), Some("1073741824"), ClusterWide;
+    log_segment_bytes: i32 = "log.segment.bytes", Int(1 << 20), Some(defaults::SEGMENT_BYTES.text), ClusterWide;
     /// Segment age at which the log rolls.
     log_roll_ms: Option<i64> = "log.roll.ms", Long(1), None, ClusterWide;
     /// Segment age at which the log rolls, if log.roll.ms is not set.
@@ -147,39 +149,39 @@ keys! {
     /// Retention time, if neither log.retention.ms nor log.retention.minutes is set.
     log_retention_hours: i32 = "log.retention.hours", Int(-1), Some("168"), ReadOnly;
     /// Partition size above which the oldest segments are deleted; -1 for no limit.
-    log_retention_bytes: i64 = "log.retention.bytes", Long(-1), Some("-1"), ClusterWide;
+    log_retention_bytes: i64 = "log.retention.bytes", Long(-1), Some(defaults::RETENTION_BYTES.text), ClusterWide;
     /// Interval between retention checks.
     log_retention_check_interval_ms: i64 = "log.retention.check.interval.ms", Long(1), Some("300000"), ReadOnly;
     /// Delay before the files of a deleted segment are removed.
-    log_segment_delete_delay_ms: i64 = "log.segment.delete.delay.ms", Long(0), Some("60000"), ClusterWide;
+    log_segment_delete_delay_ms: i64 = "log.segment.delete.delay.ms", Long(0), Some(defaults::FILE_DELETE_DELAY_MS.text), ClusterWide;
     /// Bytes of log between index entries.
-    log_index_interval_bytes: i32 = "log.index.interval.bytes", Int(0), Some("4096"), ClusterWide;
+    log_index_interval_bytes: i32 = "log.index.interval.bytes", Int(0), Some(defaults::INDEX_INTERVAL_BYTES.text), ClusterWide;
     /// Index size at which the log rolls.
-    log_index_size_max_bytes: i32 = "log.index.size.max.bytes", Int(4), Some("10485760"), ClusterWide;
+    log_index_size_max_bytes: i32 = "log.index.size.max.bytes", Int(4), Some(defaults::SEGMENT_INDEX_BYTES.text), ClusterWide;
     /// Records after which a log is synced to disk.
-    log_flush_interval_messages: i64 = "log.flush.interval.messages", Long(1), Some("9223372036854775807"), ClusterWide;
+    log_flush_interval_messages: i64 = "log.flush.interval.messages", Long(1), Some(defaults::FLUSH_MESSAGES.text), ClusterWide;
     /// Time after which a log is synced to disk. If not set, writeback is left to the operating system.
     log_flush_interval_ms: Option<i64> = "log.flush.interval.ms", Long(0), None, ClusterWide;
     /// Interval between checkpoints of the recovery points and high watermarks.
     log_flush_offset_checkpoint_interval_ms: i32 = "log.flush.offset.checkpoint.interval.ms", Int(0), Some("60000"), ReadOnly;
     /// Whether record timestamps come from the producer or the broker.
-    log_message_timestamp_type: String = "log.message.timestamp.type", OneOf(&["CreateTime", "LogAppendTime"]), Some("CreateTime"), ClusterWide;
+    log_message_timestamp_type: String = "log.message.timestamp.type", OneOf(&["CreateTime", "LogAppendTime"]), Some(defaults::MESSAGE_TIMESTAMP_TYPE.text), ClusterWide;
     /// Maximum time that a record's timestamp may be behind the broker's clock.
-    log_message_timestamp_before_max_ms: i64 = "log.message.timestamp.before.max.ms", Long(0), Some("9223372036854775807"), ClusterWide;
+    log_message_timestamp_before_max_ms: i64 = "log.message.timestamp.before.max.ms", Long(0), Some(defaults::MESSAGE_TIMESTAMP_BEFORE_MAX_MS.text), ClusterWide;
     /// Maximum time that a record's timestamp may be ahead of the broker's clock.
-    log_message_timestamp_after_max_ms: i64 = "log.message.timestamp.after.max.ms", Long(0), Some("3600000"), ClusterWide;
+    log_message_timestamp_after_max_ms: i64 = "log.message.timestamp.after.max.ms", Long(0), Some(defaults::MESSAGE_TIMESTAMP_AFTER_MAX_MS.text), ClusterWide;
     /// Whether logs are compacted.
     log_cleaner_enable: bool = "log.cleaner.enable", Boolean, Some("true"), ReadOnly;
     /// Time that the cleaner sleeps when no log needs compaction.
     log_cleaner_backoff_ms: i64 = "log.cleaner.backoff.ms", Long(0), Some("15000"), ReadOnly;
     /// Time for which compaction retains tombstones.
-    log_cleaner_delete_retention_ms: i64 = "log.cleaner.delete.retention.ms", Long(0), Some("86400000"), ClusterWide;
+    log_cleaner_delete_retention_ms: i64 = "log.cleaner.delete.retention.ms", Long(0), Some(defaults::DELETE_RETENTION_MS.text), ClusterWide;
     /// Minimum uncompacted fraction of a log before it is compacted.
-    log_cleaner_min_cleanable_ratio: f64 = "log.cleaner.min.cleanable.ratio", Ratio, Some("0.5"), ClusterWide;
+    log_cleaner_min_cleanable_ratio: f64 = "log.cleaner.min.cleanable.ratio", Ratio, Some(defaults::MIN_CLEANABLE_DIRTY_RATIO.text), ClusterWide;
     /// Records younger than this are not compacted.
-    log_cleaner_min_compaction_lag_ms: i64 = "log.cleaner.min.compaction.lag.ms", Long(0), Some("0"), ClusterWide;
+    log_cleaner_min_compaction_lag_ms: i64 = "log.cleaner.min.compaction.lag.ms", Long(0), Some(defaults::MIN_COMPACTION_LAG_MS.text), ClusterWide;
     /// Records older than this are compacted, whatever the ratio.
-    log_cleaner_max_compaction_lag_ms: i64 = "log.cleaner.max.compaction.lag.ms", Long(1), Some("9223372036854775807"), ClusterWide;
+    log_cleaner_max_compaction_lag_ms: i64 = "log.cleaner.max.compaction.lag.ms", Long(1), Some(defaults::MAX_COMPACTION_LAG_MS.text), ClusterWide;
     /// Time after which the state of an inactive producer expires.
     producer_id_expiration_ms: i32 = "producer.id.expiration.ms", Int(1), Some("86400000"), ReadOnly;
 

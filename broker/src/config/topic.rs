@@ -1,5 +1,7 @@
 //! A topic's keys, and the broker's keys that stand in where a topic sets nothing.
 
+use storage::log::defaults;
+
 use super::key::{Key, Kind};
 use Kind::{Between, Boolean, Int, List, Long, OneOf, Ratio, SomeOf};
 
@@ -40,64 +42,64 @@ keys! {
     /// Every key that topics can set. All take effect at once.
     TOPIC:
     /// Cleanup policy: delete old segments, compact to the last record of each key, or both.
-    "cleanup.policy", SomeOf(&["compact", "delete"]), "delete", &[("log.cleanup.policy", 1)];
+    "cleanup.policy", SomeOf(&["compact", "delete"]), defaults::CLEANUP_POLICY.text, &[("log.cleanup.policy", 1)];
     /// Compression level if compression.type is gzip; -1 for the codec's default.
-    "compression.gzip.level", OneOf(GZIP_LEVELS), "-1", &[("compression.gzip.level", 1)];
+    "compression.gzip.level", OneOf(GZIP_LEVELS), defaults::COMPRESSION_GZIP_LEVEL.text, &[("compression.gzip.level", 1)];
     /// Accepted but without effect: the lz4 codec has one level.
-    "compression.lz4.level", Between(1, 17), "9", &[("compression.lz4.level", 1)];
+    "compression.lz4.level", Between(1, 17), defaults::COMPRESSION_LZ4_LEVEL.text, &[("compression.lz4.level", 1)];
     /// Codec of stored batches; producer keeps the producer's codec.
-    "compression.type", OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), "producer", &[("compression.type", 1)];
+    "compression.type", OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), defaults::COMPRESSION_TYPE.text, &[("compression.type", 1)];
     /// Compression level if compression.type is zstd.
-    "compression.zstd.level", Between(-131_072, 22), "3", &[("compression.zstd.level", 1)];
+    "compression.zstd.level", Between(-131_072, 22), defaults::COMPRESSION_ZSTD_LEVEL.text, &[("compression.zstd.level", 1)];
     /// Time for which compaction retains tombstones.
-    "delete.retention.ms", Long(0), "86400000", &[("log.cleaner.delete.retention.ms", 1)];
+    "delete.retention.ms", Long(0), defaults::DELETE_RETENTION_MS.text, &[("log.cleaner.delete.retention.ms", 1)];
     /// Delay before the files of a deleted segment are removed.
-    "file.delete.delay.ms", Long(0), "60000", &[("log.segment.delete.delay.ms", 1)];
+    "file.delete.delay.ms", Long(0), defaults::FILE_DELETE_DELAY_MS.text, &[("log.segment.delete.delay.ms", 1)];
     /// Records after which the log is synced to disk.
-    "flush.messages", Long(1), "9223372036854775807", &[("log.flush.interval.messages", 1)];
+    "flush.messages", Long(1), defaults::FLUSH_MESSAGES.text, &[("log.flush.interval.messages", 1)];
     /// Time after which the log is synced to disk.
-    "flush.ms", Long(0), "9223372036854775807", &[("log.flush.interval.ms", 1)];
+    "flush.ms", Long(0), defaults::FLUSH_MS.text, &[("log.flush.interval.ms", 1)];
     /// Replicas throttled as followers: comma-separated partition:broker, or *.
     "follower.replication.throttled.replicas", List, "", &[];
     /// Bytes of log between index entries.
-    "index.interval.bytes", Int(0), "4096", &[("log.index.interval.bytes", 1)];
+    "index.interval.bytes", Int(0), defaults::INDEX_INTERVAL_BYTES.text, &[("log.index.interval.bytes", 1)];
     /// Replicas throttled as leaders: comma-separated partition:broker, or *.
     "leader.replication.throttled.replicas", List, "", &[];
     /// Records older than this are compacted, whatever the ratio.
-    "max.compaction.lag.ms", Long(1), "9223372036854775807", &[("log.cleaner.max.compaction.lag.ms", 1)];
+    "max.compaction.lag.ms", Long(1), defaults::MAX_COMPACTION_LAG_MS.text, &[("log.cleaner.max.compaction.lag.ms", 1)];
     /// Maximum size of a record batch.
-    "max.message.bytes", Int(0), "1048588", &[("message.max.bytes", 1)];
+    "max.message.bytes", Int(0), defaults::MAX_MESSAGE_BYTES.text, &[("message.max.bytes", 1)];
     /// Maximum time that a record's timestamp may be ahead of the broker's clock.
-    "message.timestamp.after.max.ms", Long(0), "3600000", &[("log.message.timestamp.after.max.ms", 1)];
+    "message.timestamp.after.max.ms", Long(0), defaults::MESSAGE_TIMESTAMP_AFTER_MAX_MS.text, &[("log.message.timestamp.after.max.ms", 1)];
     /// Maximum time that a record's timestamp may be behind the broker's clock.
-    "message.timestamp.before.max.ms", Long(0), "9223372036854775807", &[("log.message.timestamp.before.max.ms", 1)];
+    "message.timestamp.before.max.ms", Long(0), defaults::MESSAGE_TIMESTAMP_BEFORE_MAX_MS.text, &[("log.message.timestamp.before.max.ms", 1)];
     /// Whether record timestamps come from the producer or the broker.
-    "message.timestamp.type", OneOf(&["CreateTime", "LogAppendTime"]), "CreateTime", &[("log.message.timestamp.type", 1)];
+    "message.timestamp.type", OneOf(&["CreateTime", "LogAppendTime"]), defaults::MESSAGE_TIMESTAMP_TYPE.text, &[("log.message.timestamp.type", 1)];
     /// Minimum uncompacted fraction of a log before it is compacted.
-    "min.cleanable.dirty.ratio", Ratio, "0.5", &[("log.cleaner.min.cleanable.ratio", 1)];
+    "min.cleanable.dirty.ratio", Ratio, defaults::MIN_CLEANABLE_DIRTY_RATIO.text, &[("log.cleaner.min.cleanable.ratio", 1)];
     /// Records younger than this are not compacted.
-    "min.compaction.lag.ms", Long(0), "0", &[("log.cleaner.min.compaction.lag.ms", 1)];
+    "min.compaction.lag.ms", Long(0), defaults::MIN_COMPACTION_LAG_MS.text, &[("log.cleaner.min.compaction.lag.ms", 1)];
     /// Minimum number of in-sync replicas for a write with acks=all.
-    "min.insync.replicas", Int(1), "1", &[("min.insync.replicas", 1)];
+    "min.insync.replicas", Int(1), defaults::MIN_INSYNC_REPLICAS.text, &[("min.insync.replicas", 1)];
     /// Whether disk space for a new segment is reserved in advance, if it is available.
-    "preallocate", Boolean, "false", &[("log.preallocate", 1)];
+    "preallocate", Boolean, defaults::PREALLOCATE.text, &[("log.preallocate", 1)];
     /// Whether the topic uses tiered storage, which is not implemented.
     "remote.storage.enable", OneOf(&["false"]), "false", &[];
     /// Partition size above which the oldest segments are deleted; -1 for no limit.
-    "retention.bytes", Long(-1), "-1", &[("log.retention.bytes", 1)];
+    "retention.bytes", Long(-1), defaults::RETENTION_BYTES.text, &[("log.retention.bytes", 1)];
     /// Retention time; -1 for no limit.
-    "retention.ms", Long(-1), "604800000",
+    "retention.ms", Long(-1), defaults::RETENTION_MS.text,
         &[("log.retention.ms", 1), ("log.retention.minutes", MINUTE_MS), ("log.retention.hours", HOUR_MS)];
     /// Segment size at which the log rolls.
-    "segment.bytes", Int(1 << 20), "1073741824", &[("log.segment.bytes", 1)];
+    "segment.bytes", Int(1 << 20), defaults::SEGMENT_BYTES.text, &[("log.segment.bytes", 1)];
     /// Index size at which the log rolls.
-    "segment.index.bytes", Int(4), "10485760", &[("log.index.size.max.bytes", 1)];
+    "segment.index.bytes", Int(4), defaults::SEGMENT_INDEX_BYTES.text, &[("log.index.size.max.bytes", 1)];
     /// Maximum random time subtracted from the roll age, so that logs do not all roll at once.
-    "segment.jitter.ms", Long(0), "0", &[("log.roll.jitter.ms", 1), ("log.roll.jitter.hours", HOUR_MS)];
+    "segment.jitter.ms", Long(0), defaults::SEGMENT_JITTER_MS.text, &[("log.roll.jitter.ms", 1), ("log.roll.jitter.hours", HOUR_MS)];
     /// Segment age at which the log rolls.
-    "segment.ms", Long(1), "604800000", &[("log.roll.ms", 1), ("log.roll.hours", HOUR_MS)];
+    "segment.ms", Long(1), defaults::SEGMENT_MS.text, &[("log.roll.ms", 1), ("log.roll.hours", HOUR_MS)];
     /// Whether an out-of-sync replica may become leader as a last resort, which can lose records.
-    "unclean.leader.election.enable", Boolean, "false", &[("unclean.leader.election.enable", 1)];
+    "unclean.leader.election.enable", Boolean, defaults::UNCLEAN_LEADER_ELECTION_ENABLE.text, &[("unclean.leader.election.enable", 1)];
 }
 
 impl TopicKey {

@@ -19,10 +19,10 @@ use wire::messages::{
 use super::peers::Peers;
 use super::shard::Shard;
 use crate::lifecycle::Metadata;
+use crate::network::Backoff;
 
-/// The first and the longest pause before partitions are told again that have not taken their marker.
-const PAUSE: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The maximum backoff before markers are sent again.
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// Sees to the ends of a coordinator's transactions, for as long as it leads.
 pub(super) async fn end_transactions(
@@ -50,7 +50,7 @@ pub(super) async fn end_transactions(
 /// Returns when every partition has its marker, or is gone.
 async fn mark(ending: &Ending, epoch: LeaderEpoch, peers: &Peers, metadata: &watch::Receiver<Metadata>) {
     let mut missing = ending.partitions.clone();
-    let mut pause = PAUSE;
+    let mut backoff = Backoff::up_to(BACKOFF_MAX);
     loop {
         let leaders = by_leader(&mut missing, &metadata.borrow());
         let told = leaders.into_iter().map(async |(leader, partitions)| {
@@ -69,8 +69,7 @@ async fn mark(ending: &Ending, epoch: LeaderEpoch, peers: &Peers, metadata: &wat
         if missing.is_empty() {
             return;
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        backoff.wait().await;
     }
 }
 

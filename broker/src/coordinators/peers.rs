@@ -11,6 +11,7 @@ use wire::client::{CallError, Client, ConnectError};
 use wire::ids::BrokerId;
 
 use crate::lifecycle::Metadata;
+use crate::network::connector;
 
 /// The connect and request timeout.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -74,7 +75,7 @@ impl Peers {
                 metadata.image.endpoint(broker, &self.listener).ok_or(PeerError::Unknown(broker))?;
             (endpoint.host.clone(), endpoint.port)
         };
-        let client = tokio::time::timeout(TIMEOUT, Client::connect(address, &self.client_id)).await??;
+        let client = connector::connect(address, &self.client_id).await?;
         Ok(Arc::clone(connection.insert(Arc::new(client))))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
 
 use coordinator::journal::{Machine, Millis, Reply};
 use coordinator::partition_of;
@@ -20,10 +19,8 @@ use super::clock::Clock;
 use super::lead::{load, write};
 use super::shard::Shard;
 use crate::lifecycle::Metadata;
+use crate::network::Backoff;
 use crate::replica::{Partition, ReplicaManager};
-
-/// Between two looks for a partition that is about to be led, and two attempts to load it.
-const RETRY: Duration = Duration::from_millis(50);
 
 /// Background tasks that run while the coordinator leads in an epoch.
 pub(super) type Chores<M> = Box<dyn Fn(Led<M>) -> BoxFuture<'static, ()> + Send + Sync>;
@@ -179,11 +176,12 @@ impl<M: Machine> Shards<M> {
 
     /// Loads the partition, and writes for its coordinator until the epoch is over.
     async fn lead(&self, partition: i32, epoch: LeaderEpoch, led: &mut watch::Receiver<Option<LeaderEpoch>>) {
+        let mut backoff = Backoff::default();
         let (replica, machine) = loop {
             match self.load(partition, epoch).await {
                 Some(loaded) => break loaded,
                 None => tokio::select! {
-                    () = tokio::time::sleep(RETRY) => {}
+                    () = backoff.wait() => {}
                     _ = led.changed() => return,
                 },
             }

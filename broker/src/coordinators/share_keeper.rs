@@ -22,10 +22,10 @@ use wire::records::share_state::{SharePartitionKey, StateBatch};
 use super::peers::Peers;
 use crate::coordinators::internal_topics::SHARE_STATE_TOPIC;
 use crate::lifecycle::Metadata;
+use crate::network::Backoff;
 
 /// A coordinator that moves is waited for so long, with these pauses.
 const PATIENCE: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(50);
 
 /// FindCoordinator's number for a share partition.
 const SHARE_PARTITION: i8 = 2;
@@ -203,6 +203,7 @@ impl ShareKeeper {
         request: R,
     ) -> Result<R::Response, ResponseError> {
         let until = Instant::now() + PATIENCE;
+        let mut backoff = Backoff::default();
         loop {
             let answer = match self.locate(key).await {
                 Some(broker) => self.peers.call(broker, request.clone()).await,
@@ -228,7 +229,7 @@ impl ShareKeeper {
             if !may_pass || Instant::now() >= until {
                 return Err(error);
             }
-            tokio::time::sleep(PAUSE).await;
+            backoff.wait().await;
         }
     }
 

@@ -8,6 +8,8 @@ use tokio::sync::{Mutex, watch};
 use wire::client::{CallError, Client, ConnectError};
 use wire::ids::{BrokerId, LeaderEpoch};
 
+use crate::network::connector;
+
 /// The connect and request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -127,7 +129,7 @@ async fn ask<R: Request>(
 
 /// Connects to the controller at `address`.
 pub(super) async fn connect(address: &Arc<str>, client_id: &str) -> Result<Client, ControllerError> {
-    match tokio::time::timeout(TIMEOUT, Client::connect(&**address, client_id)).await {
+    match tokio::time::timeout(TIMEOUT, connector::connect(&**address, client_id)).await {
         Ok(client) => {
             client.map_err(|source| ControllerError::Connect { address: Arc::clone(address), source })
         }

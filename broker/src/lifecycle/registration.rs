@@ -24,9 +24,10 @@ use super::controllers::{ControllerError, Controllers};
 use super::heartbeat::{BrokerHeartbeat, BrokerHeartbeatAnswer};
 use super::state::{Event, State};
 use super::{LifecycleConfig, Metadata};
+use crate::network::Backoff;
 
-/// Between two attempts while the controller cannot be reached or is not ready.
-const BACKOFF: Duration = Duration::from_millis(100);
+/// The heartbeat interval while the broker waits for the controller to act.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The timeout of ElectLeaders.
 const ELECTION_MS: i32 = 5000;
@@ -138,11 +139,11 @@ impl Registrar {
 
     /// Runs until the controller lets the broker go.
     pub(super) async fn run(mut self, stop: CancellationToken) {
-        let mut refused = None;
+        let (mut refused, mut backoff) = (None, Backoff::default());
         while self.state() != State::Left {
-            let asked = self.report().await;
+            let asked = self.report().await.inspect(|()| backoff.reset());
             let pause = match asked {
-                Ok(()) if self.state() == State::Registering || self.has_vacancies => BACKOFF,
+                Ok(()) if self.state() == State::Registering || self.has_vacancies => POLL_INTERVAL,
                 Ok(()) => self.config.heartbeat_interval,
                 Err(error) => {
                     // Said once, not at every attempt.
@@ -151,7 +152,7 @@ impl Registrar {
                         tracing::warn!(error, "registration or heartbeat failed; retrying");
                         refused = Some(error);
                     }
-                    BACKOFF
+                    backoff.next_delay()
                 }
             };
             self.pause(pause, &stop).await;
@@ -183,7 +184,7 @@ impl Registrar {
         }
         let fenced = state == State::Fenced;
         tokio::select! {
-            () = tokio::time::sleep(if state == State::Leaving { BACKOFF } else { pause }) => {}
+            () = tokio::time::sleep(if state == State::Leaving { POLL_INTERVAL } else { pause }) => {}
             Ok(()) = self.directories.changed() => {}
             Ok(()) = self.ready.changed(), if fenced => {}
             Ok(()) = self.metadata.changed(), if fenced => {}

@@ -1,7 +1,9 @@
 //! Listeners, connections, and how a request finds its handler.
 
 mod admission;
+mod backoff;
 mod connection;
+pub(crate) mod connector;
 mod listener;
 mod metrics;
 mod opaque;
@@ -13,6 +15,7 @@ mod tests;
 use std::sync::Arc;
 
 pub use admission::{Admission, Limits};
+pub(crate) use backoff::Backoff;
 pub(crate) use connection::advertised;
 pub use listener::{Listener, ListenerError, SocketOptions};
 pub use metrics::ServerMetrics;

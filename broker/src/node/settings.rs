@@ -85,3 +85,16 @@ pub(super) fn sockets(config: &BrokerConfig) -> SocketOptions {
 pub(super) fn duration(time_ms: i64) -> Duration {
     Duration::from_millis(u64::try_from(time_ms).unwrap_or_default())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_brokers_defaults_are_those_of_a_log() {
+        let required = [("node.id", "1"), ("process.roles", "broker"), ("controller.listener.names", "C")];
+        let config =
+            BrokerConfig::read(&required.map(|(key, value)| (key.into(), value.into())).into()).unwrap();
+        assert_eq!(log_defaults(&config, &Levels::default()), Ok(LogConfig::default()));
+    }
+}

@@ -17,6 +17,7 @@ use super::fetch_session::Key;
 use super::partition::Partition;
 use super::role::Following;
 use super::throttle::Throttle;
+use crate::network::Backoff;
 
 /// The interval at which a throttled partition checks its quota again.
 const RATE_CHECK: Duration = Duration::from_secs(1);
@@ -35,15 +36,14 @@ pub(super) struct Copy {
     named: Option<Position>,
     /// It does not have all that is committed.
     lags: bool,
-    /// Fetches that have failed in a row.
-    pub(super) failures: u32,
+    pub(super) backoff: Backoff,
 }
 
 impl Copy {
     /// `None` where the replica does not follow that leader.
-    pub(super) fn begin(partition: Arc<Partition>, leader: BrokerId) -> Option<Self> {
+    pub(super) fn begin(partition: Arc<Partition>, leader: BrokerId, backoff: Backoff) -> Option<Self> {
         let following = partition.following().filter(|following| following.leader == leader)?;
-        Some(Self { partition, following, named: None, lags: true, failures: 0 })
+        Some(Self { partition, following, named: None, lags: true, backoff })
     }
 
     pub(super) fn key(&self) -> Key {
@@ -116,7 +116,7 @@ impl Copy {
                 }
                 None => return false,
             },
-            Some(ResponseError::CorruptMessage) if self.failures.is_power_of_two() => {
+            Some(ResponseError::CorruptMessage) if self.backoff.failures().is_power_of_two() => {
                 let (leader, offset) = (following.leader, partition.log().end_offset());
                 tracing::warn!(partition = %partition.name(), %leader, %offset, "replication is blocked by damaged records on the leader");
                 return false;

@@ -3,7 +3,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::AssignReplicasToDirsRequest;
@@ -12,10 +11,10 @@ use tokio::sync::{mpsc, watch};
 use wire::ids::{BrokerId, DirectoryId, TopicId};
 
 use crate::lifecycle::{Controllers, Standing};
+use crate::network::Backoff;
 
 /// As many as the controller takes at once.
 const REPLICAS_MAX: usize = 2000;
-const BACKOFF: Duration = Duration::from_millis(100);
 
 /// A replica and its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +32,7 @@ pub(super) async fn tell(
     mut placed: mpsc::UnboundedReceiver<Placed>,
 ) {
     let mut batch = Vec::new();
+    let mut backoff = Backoff::default();
     while !batch.is_empty() || placed.recv_many(&mut batch, REPLICAS_MAX).await > 0 {
         let request = AssignReplicasToDirsRequest::default()
             .with_broker_id(me.0.into())
@@ -43,10 +43,13 @@ pub(super) async fn tell(
             Err(error) => Some(error.to_string()),
         };
         match refused {
-            None => batch.clear(),
+            None => {
+                batch.clear();
+                backoff.reset();
+            }
             Some(error) => {
                 tracing::debug!(error, replicas = batch.len(), "AssignReplicasToDirs failed; retrying");
-                tokio::time::sleep(BACKOFF).await;
+                backoff.wait().await;
             }
         }
     }

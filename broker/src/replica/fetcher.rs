@@ -22,6 +22,7 @@ use super::partition::Partition;
 use super::role::Following;
 use super::throttle::Throttles;
 use crate::lifecycle::{Metadata, Standing};
+use crate::network::{Backoff, connector};
 
 /// The replica fetcher settings.
 #[derive(Clone, Debug)]
@@ -44,9 +45,6 @@ const ANSWER_MAX: Duration = Duration::from_secs(10);
 const BUSY_WAIT: Duration = Duration::from_millis(20);
 /// Partitions come and go together: after one, others are expected for so long.
 const BUSY: Duration = Duration::from_secs(1);
-/// The first backoff after an error. It doubles up to `replica.fetch.backoff.ms`. Usually the leader has just
-/// not applied its new role yet.
-const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// The interval at which partitions that no longer follow this leader are removed.
 const SWEEP: Duration = Duration::from_secs(1);
 
@@ -129,7 +127,7 @@ struct Fetcher {
 
 impl Fetcher {
     async fn run(mut self) {
-        let mut failures = 0;
+        let mut backoff = Backoff::up_to(self.config.backoff);
         loop {
             if self.copies.is_empty() && self.blocked.is_empty() {
                 self.client = None;
@@ -139,27 +137,21 @@ impl Fetcher {
                 }
             }
             match self.round().await {
-                Ok(()) => failures = 0,
+                Ok(()) => backoff.reset(),
                 Err(error) => {
-                    if failures == 0 {
+                    if backoff.failures() == 0 {
                         tracing::info!(leader = %self.source, %error, "cannot fetch from the leader; retrying");
                     }
                     self.client = None;
-                    tokio::time::sleep(self.pause(failures)).await;
-                    failures += 1;
+                    backoff.wait().await;
                     self.sweep();
                 }
             }
         }
     }
 
-    /// The backoff after this many consecutive failures.
-    fn pause(&self, failures: u32) -> Duration {
-        PAUSE_MIN.saturating_mul(1 << failures.min(16)).min(self.config.backoff)
-    }
-
     fn add(&mut self, partition: Arc<Partition>) {
-        if let Some(copy) = Copy::begin(partition, self.source) {
+        if let Some(copy) = Copy::begin(partition, self.source, Backoff::up_to(self.config.backoff)) {
             let key = copy.key();
             self.copies.insert(key, copy);
             self.want(key);
@@ -288,8 +280,7 @@ impl Fetcher {
         };
         let address = address.ok_or(FetchError::NoListener)?;
         let client_id = format!("replica-fetcher-{}", self.me);
-        let client = Client::connect(address, &client_id);
-        Ok(tokio::time::timeout(ANSWER_MAX, client).await.map_err(|_| FetchError::Timeout)??)
+        Ok(connector::connect(address, &client_id).await?)
     }
 
     fn request(&mut self, wait: Duration) -> FetchRequest {
@@ -343,10 +334,11 @@ impl Fetcher {
         if !copy.follows() {
             return self.session.forget(key);
         }
-        copy.failures = if taken { 0 } else { copy.failures + 1 };
-        let paused_until = match copy.failures.checked_sub(1) {
-            Some(failures) => Some(now + self.pause(failures)),
-            None => copy.held_back(&self.throttles.follower, now),
+        let paused_until = if taken {
+            copy.backoff.reset();
+            copy.held_back(&self.throttles.follower, now)
+        } else {
+            Some(now + copy.backoff.next_delay())
         };
         let has_moved = copy.has_moved();
         self.copies.insert(key, copy);

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::AlterPartitionRequest;
@@ -17,10 +16,9 @@ use super::isr::IsrChange;
 use super::partition::Partition;
 use super::role::Event;
 use crate::lifecycle::{ControllerError, Controllers, Standing};
+use crate::network::Backoff;
 
 const PARTITIONS_MAX: usize = 1000;
-/// Between two attempts to reach the controller.
-const BACKOFF: Duration = Duration::from_millis(50);
 
 /// An ISR change on its way to the controller.
 #[derive(Debug)]
@@ -37,10 +35,12 @@ pub(super) async fn run(
     mut proposals: mpsc::UnboundedReceiver<Proposal>,
 ) {
     let mut batch = Vec::new();
+    let mut backoff = Backoff::default();
     while !batch.is_empty() || proposals.recv_many(&mut batch, PARTITIONS_MAX).await > 0 {
         let epoch = standing.borrow().epoch.map_or(-1, |epoch| epoch.0);
         match ask(me, epoch, &controllers, &batch).await {
             Ok(mut answers) => {
+                backoff.reset();
                 // A partition's newest proposal comes last, and so does its response.
                 for proposal in batch.drain(..).rev() {
                     let id = proposal.partition.id();
@@ -51,7 +51,7 @@ pub(super) async fn run(
             // continues as if until it knows.
             Err(error) => {
                 tracing::debug!(%error, partitions = batch.len(), "AlterPartition failed; retrying");
-                tokio::time::sleep(BACKOFF).await;
+                backoff.wait().await;
             }
         }
     }

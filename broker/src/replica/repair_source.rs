@@ -11,6 +11,8 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use wire::client::Client;
 use wire::ids::{BrokerId, Offset, TopicIdPartition};
 
+use crate::network::connector;
+
 /// Kafka's replica id for a fetch that any replica serves, up to its log end.
 pub(crate) const DEBUGGING_REPLICA: i32 = -2;
 /// The first version that names topics by id.
@@ -66,7 +68,7 @@ impl RepairSource {
     ) -> anyhow::Result<Option<Fetched>> {
         let client = match &self.client {
             Some(client) => client,
-            None => self.client.insert(Client::connect(address, "replica-repair").await?),
+            None => self.client.insert(connector::connect(address, "replica-repair").await?),
         };
         let partition = FetchPartition::default()
             .with_partition(self.partition.topic_partition.partition)

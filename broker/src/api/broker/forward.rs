@@ -16,11 +16,10 @@ use wire::request::{CodecError, RequestHeader, decode_response, encode};
 use crate::api::broker::Broker;
 use crate::api::controller::VOTER_CHANGE_MAX;
 use crate::lifecycle::ControllerError;
-use crate::network::{Answer, Principal, RequestContext};
+use crate::network::{Answer, Backoff, Principal, RequestContext};
 
 /// The time to wait for a new active controller.
 const PATIENCE: Duration = Duration::from_secs(10);
-const BACKOFF: Duration = Duration::from_millis(50);
 
 #[derive(Debug, thiserror::Error)]
 enum ForwardError {
@@ -61,6 +60,7 @@ async fn forward<R: Request>(
         .with_request_principal(Some(serialize(&context.principal)?))
         .with_client_host_address(address(context.peer.ip()));
     let deadline = Instant::now() + PATIENCE;
+    let mut backoff = Backoff::default();
     loop {
         let answer = if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&R::KEY) {
             broker.controllers.call_apart(envelope.clone(), VOTER_CHANGE_MAX).await
@@ -85,7 +85,7 @@ async fn forward<R: Request>(
             }
             Err(error) => return Err(error.into()),
         }
-        tokio::time::sleep(BACKOFF).await;
+        backoff.wait().await;
     }
 }
 

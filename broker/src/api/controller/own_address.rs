@@ -9,10 +9,10 @@ use kafka_protocol::messages::update_raft_voter_request::Listener;
 use kafka_protocol::protocol::StrBytes;
 use metadata::quorum::Voter;
 use tokio::time::{sleep, timeout};
-use wire::client::Client;
 use wire::ids::BrokerId;
 
 use super::ControllerNode;
+use crate::network::connector;
 
 /// Between two attempts.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -56,7 +56,7 @@ async fn ask(node: &ControllerNode, id: BrokerId, own: &Voter, address: &str) ->
         .with_listeners(vec![listener]);
     let client_id = format!("controller-{id}");
     let answer = timeout(ANSWER_MAX, async {
-        let client = Client::connect(address, &client_id).await.ok()?;
+        let client = connector::connect(address, &client_id).await.ok()?;
         client.call(request).await.ok()
     });
     let leader = answer.await.ok()??.current_leader;

@@ -15,7 +15,7 @@ use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::ControllerNode;
-use crate::network::{Answer, RequestContext, opaque_message};
+use crate::network::{Answer, RequestContext, connector, opaque_message};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -160,7 +160,8 @@ impl Network {
         // Connecting takes two round trips. It outlives a call that times out, or a slow link would never get
         // connected.
         let connecting = tokio::spawn(async move {
-            let client = tokio::time::timeout(CONNECT_TIMEOUT, Client::connect(address, &client_id)).await?;
+            let client =
+                tokio::time::timeout(CONNECT_TIMEOUT, connector::connect(address, &client_id)).await?;
             Ok(Arc::clone(connection.insert(Arc::new(client.map_err(io::Error::other)?))))
         });
         connecting.await.unwrap_or_else(|error| Err(error.into())).map_err(CallError::Unreachable)

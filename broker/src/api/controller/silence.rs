@@ -1,16 +1,15 @@
 //! Brokers whose process has ended. Their sessions would continue for seconds, and nobody would lead in their
 //! place.
 
-use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use metadata::BrokerImage;
-use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::ControllerNode;
+use crate::network::connector;
 
 /// A running broker fetches the metadata log at least every half second.
 const SILENCE_MAX: Duration = Duration::from_millis(750);
@@ -51,10 +50,9 @@ async fn look(node: &ControllerNode, since: Instant) {
 
 /// Whether all of the broker's listeners refuse connections. A running process keeps them open.
 async fn is_dead(broker: &BrokerImage) -> bool {
-    let refusals = broker.endpoints.iter().map(|endpoint| async {
-        let connected =
-            timeout(REFUSAL_MAX, TcpStream::connect((endpoint.host.as_str(), endpoint.port))).await;
-        matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
-    });
+    let refusals = broker
+        .endpoints
+        .iter()
+        .map(|endpoint| connector::is_refused((endpoint.host.as_str(), endpoint.port), REFUSAL_MAX));
     !broker.endpoints.is_empty() && join_all(refusals).await.into_iter().all(|refused| refused)
 }

@@ -10,8 +10,8 @@ use wire::ids::TopicId;
 
 use crate::api::broker::log_dirs::LogDirsReportRequest;
 use crate::api::broker::strays::{StrayCommand, StrayLog};
+use crate::network::connector;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time that brokers get to recover the logs of one topic.
 const ADOPTION_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -87,8 +87,7 @@ impl Brokers {
 }
 
 async fn connect(host: &str, port: i32, allow_missing: bool) -> anyhow::Result<Client> {
-    let connecting = Client::connect((host, u16::try_from(port)?), "plimsoll-rebuild-topics");
-    let client = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await??;
+    let client = connector::connect((host, u16::try_from(port)?), "plimsoll-rebuild-topics").await?;
     for directory in client.call(LogDirsReportRequest::default()).await?.read()?.directories {
         let is_readable = matches!(directory.state.as_str(), "online" | "saturated");
         ensure!(is_readable || allow_missing, "{} is {}", directory.path.display(), directory.state);

@@ -19,6 +19,7 @@ use self::cluster::Brokers;
 use crate::api::broker::strays::StrayLog;
 use crate::api::broker::topic_creation::property;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
+use crate::network::connector;
 
 /// Registers topics again from the stray logs on all brokers. Start every broker first.
 #[derive(Debug, Args)]
@@ -45,7 +46,7 @@ pub(super) struct Options {
 impl RebuildTopics {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let Self { broker, dry_run, allow_missing } = self;
-        let client = Client::connect(broker.as_str(), "plimsoll-rebuild-topics").await;
+        let client = connector::connect(broker.as_str(), "plimsoll-rebuild-topics").await;
         let client = client.with_context(|| format!("connecting to the broker at {broker}"))?;
         run(&client, &Options { only: None, new_name: None, allow_missing, dry_run }).await
     }

@@ -9,6 +9,7 @@ use storage::{Damage, PartitionError, PartitionLog};
 use wire::ids::{BrokerId, DirectoryId, Offset, TopicIdPartition};
 
 use super::ReplicaManager;
+use crate::network::Backoff;
 use crate::replica::directories::Placed;
 use crate::replica::partition::Partition;
 use crate::replica::repair::{RepairError, Repairer, Unavailable};
@@ -16,7 +17,6 @@ use crate::replica::repair_source::RepairSource;
 
 /// Each running repair holds a second copy of a segment on disk.
 pub(super) const REPAIRS_MAX: usize = 2;
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// The roles that a replica's log is fit for.
@@ -106,11 +106,10 @@ impl ReplicaManager {
         let Ok(running) = Arc::clone(&partition.repairing).try_lock_owned() else { return };
         let (manager, partition) = (Arc::clone(self), Arc::clone(partition));
         self.spawn(async move {
-            let mut backoff = BACKOFF_MIN;
+            let mut backoff = Backoff::up_to(BACKOFF_MAX);
             while manager.needs_repair(&partition) {
                 let result = manager.repair(&partition).await;
-                tokio::time::sleep(backoff).await;
-                backoff = (backoff * 2).min(BACKOFF_MAX);
+                backoff.wait().await;
                 match result {
                     Ok(()) => {}
                     Err(PartitionError::Closed) => break,

@@ -16,9 +16,10 @@ use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, Offset, TopicIdPartition, To
 use super::ReplicaManager;
 use super::disposition::{Disposition, decide};
 use crate::lifecycle::{Controllers, Standing};
+use crate::network::Backoff;
 
 /// The shortest time between two reports.
-const BACKOFF: Duration = Duration::from_millis(100);
+const INTERVAL: Duration = Duration::from_millis(100);
 /// The controller keeps reports in memory only, so they are repeated for its successor.
 const REPEAT: Duration = Duration::from_secs(1);
 
@@ -197,8 +198,9 @@ impl LogReporter {
                 "the log of a replica that was in sync is missing"
             );
         }
+        let mut backoff = Backoff::default();
         while !reports.is_empty() && !self.send(reports.clone()).await {
-            tokio::time::sleep(BACKOFF).await;
+            backoff.wait().await;
         }
         Some(())
     }
@@ -217,7 +219,7 @@ impl LogReporter {
             } else if metadata.changed().await.is_err() {
                 return;
             }
-            tokio::time::sleep(BACKOFF).await;
+            tokio::time::sleep(INTERVAL).await;
         }
     }
 

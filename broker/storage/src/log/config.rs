@@ -4,6 +4,8 @@ use std::str::FromStr;
 
 use wire::batch::{Compression, TimestampType};
 
+use super::defaults;
+
 /// A log's settings. Each field's name is the topic's property in snake case; defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
@@ -64,30 +66,30 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 impl Default for LogConfig {
     fn default() -> Self {
         Self {
-            segment_bytes: 1 << 30,
-            segment_ms: 7 * DAY_MS,
-            segment_jitter_ms: 0,
-            segment_index_bytes: 10 << 20,
-            index_interval_bytes: 4096,
+            segment_bytes: defaults::SEGMENT_BYTES.value,
+            segment_ms: defaults::SEGMENT_MS.value,
+            segment_jitter_ms: defaults::SEGMENT_JITTER_MS.value,
+            segment_index_bytes: defaults::SEGMENT_INDEX_BYTES.value,
+            index_interval_bytes: defaults::INDEX_INTERVAL_BYTES.value,
             delete: true,
             compact: false,
-            retention_ms: Some(7 * DAY_MS),
-            retention_bytes: None,
-            file_delete_delay_ms: 60_000,
-            preallocate: false,
-            max_message_bytes: 1024 * 1024 + 12,
+            retention_ms: Some(defaults::RETENTION_MS.value),
+            retention_bytes: defaults::RETENTION_BYTES.value.try_into().ok(),
+            file_delete_delay_ms: defaults::FILE_DELETE_DELAY_MS.value,
+            preallocate: defaults::PREALLOCATE.value,
+            max_message_bytes: defaults::MAX_MESSAGE_BYTES.value,
             message_timestamp_type: TimestampType::CreateTime,
-            message_timestamp_before_max_ms: i64::MAX,
-            message_timestamp_after_max_ms: 60 * 60 * 1000,
+            message_timestamp_before_max_ms: defaults::MESSAGE_TIMESTAMP_BEFORE_MAX_MS.value,
+            message_timestamp_after_max_ms: defaults::MESSAGE_TIMESTAMP_AFTER_MAX_MS.value,
             compression_type: None,
-            compression_gzip_level: -1,
-            compression_zstd_level: 3,
-            delete_retention_ms: DAY_MS,
-            min_cleanable_dirty_ratio: 0.5,
-            min_compaction_lag_ms: 0,
-            max_compaction_lag_ms: i64::MAX,
-            flush_messages: i64::MAX,
-            flush_ms: i64::MAX,
+            compression_gzip_level: defaults::COMPRESSION_GZIP_LEVEL.value,
+            compression_zstd_level: defaults::COMPRESSION_ZSTD_LEVEL.value,
+            delete_retention_ms: defaults::DELETE_RETENTION_MS.value,
+            min_cleanable_dirty_ratio: defaults::MIN_CLEANABLE_DIRTY_RATIO.value,
+            min_compaction_lag_ms: defaults::MIN_COMPACTION_LAG_MS.value,
+            max_compaction_lag_ms: defaults::MAX_COMPACTION_LAG_MS.value,
+            flush_messages: defaults::FLUSH_MESSAGES.value,
+            flush_ms: defaults::FLUSH_MS.value,
             producer_id_expiration_ms: DAY_MS,
         }
     }

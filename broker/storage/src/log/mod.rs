@@ -10,6 +10,7 @@ mod append;
 mod compaction;
 mod config;
 mod damage;
+pub mod defaults;
 mod epoch_rebuild;
 mod epochs;
 mod evidence;
