@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use quotafs::fault::{Corruption, Effect, Kind, Only, Operation, Pretence, Rule};
+use quotafs::fault::{AttributeOverride, Corruption, Effect, Kind, Only, Operation, Rule};
 use quotafs::{KIB, MIB, QuotaDir};
 
 fn disk() -> QuotaDir {
@@ -226,12 +226,12 @@ fn a_disk_seems_full_and_statfs_lies() {
 fn stat_lies_about_what_it_is_told_to() {
     let disk = disk();
     let path = file(&disk, "file", &[1; 4096]);
-    let claims = Pretence {
+    let claims = AttributeOverride {
         bytes: Some(10),
         mode: Some(0o4321),
         links: Some(7),
         modified_s: Some(1),
-        ..Pretence::default()
+        ..AttributeOverride::default()
     };
     disk.faults().add(Rule::new("lie", Effect::Attributes(claims)).at("file")).unwrap();
     let claimed = std::fs::metadata(&path).unwrap();

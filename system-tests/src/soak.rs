@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::MIB;
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::Stage;
+use crate::scenario::TestContext;
 use crate::step::{Script, Step, Steps, flood, flooding};
 use crate::wait;
 use crate::workload::{Group, Load};
@@ -27,20 +27,20 @@ pub fn script(seed: u64) -> Script {
 ///
 /// # Errors
 /// When a step fails, the cluster does not come back or a client saw an anomaly.
-pub fn play(stage: &Stage, script: &Script) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&script.layout())?;
+pub fn run(context: &TestContext, script: &Script) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&script.layout())?;
     let nodes: Vec<_> = cluster.nodes().iter().map(|node| node.id).collect();
     for topic in ["orders", "ledger"] {
         let topic = NewTopic::new(topic, vec![nodes.clone(); 3]);
         let in_sync = nodes.len().min(2);
-        stage.create(
+        context.create(
             &cluster,
             &topic.config("min.insync.replicas", in_sync).config("retention.bytes", 8 * MIB),
         )?;
     }
-    stage.create(&cluster, &flood(script.nodes))?;
-    let flood = stage.load(&cluster, &flooding())?;
-    let orders = stage.load(
+    context.create(&cluster, &flood(script.nodes))?;
+    let flood = context.load(&cluster, &flooding())?;
+    let orders = context.load(
         &cluster,
         &Load { records_per_second: Some(300), record_bytes: 4 << 10, ..Load::new("orders", 3) },
     )?;
@@ -50,25 +50,25 @@ pub fn play(stage: &Stage, script: &Script) -> anyhow::Result<()> {
         transaction_records: Some(20),
         ..Load::new("ledger", 3)
     };
-    let ledger = stage.load(&cluster, &ledger)?;
-    let group = Group::start(&cluster.bootstrap(), "billing", "orders", 2, stage.clock())?;
+    let ledger = context.load(&cluster, &ledger)?;
+    let group = Group::start(&cluster.bootstrap(), "billing", "orders", 2, context.clock())?;
     for step in &script.steps {
-        stage.step(&step.to_string(), || {
+        context.step(&step.to_string(), || {
             let done = step.apply(&mut cluster);
             if step.can_be_refused() { Ok(()) } else { done }
         })?;
         wait::pause(DWELL);
     }
-    stage.step("heal everything", || {
+    context.step("heal everything", || {
         script.healing().into_iter().try_for_each(|step| step.apply(&mut cluster))
     })?;
-    stage.give_up(flood);
+    context.give_up(flood);
     for (topic, producers) in [("orders", &orders), ("ledger", &ledger)] {
-        stage.partitions(&format!("{topic} is whole"), &cluster, topic, PartitionView::is_whole)?;
-        stage.progress(&format!("{topic} goes on"), producers, 100)?;
+        context.partitions(&format!("{topic} is whole"), &cluster, topic, PartitionView::is_whole)?;
+        context.progress(&format!("{topic} goes on"), producers, 100)?;
     }
-    stage.verify(&cluster, orders.stop(), group.stop())?;
-    stage.verify(&cluster, ledger.stop(), Vec::new())?;
+    context.verify(&cluster, orders.stop(), group.stop())?;
+    context.verify(&cluster, ledger.stop(), Vec::new())?;
     Ok(())
 }
 
@@ -97,6 +97,9 @@ pub fn shorten(
     }
     Ok(steps)
 }
+
+#[deprecated(note = "renamed to `run`")]
+pub use self::run as play;
 
 #[cfg(test)]
 mod tests {

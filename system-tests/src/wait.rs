@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// The default timeout for a condition, generous even for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(90);
+pub const TIMEOUT: Duration = Duration::from_secs(90);
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -94,3 +94,6 @@ pub fn until<T>(
         std::thread::sleep(PROBE_INTERVAL);
     }
 }
+
+#[deprecated(note = "renamed to `TIMEOUT`")]
+pub use self::TIMEOUT as PATIENCE;

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use system_tests::report::Verdict;
+use system_tests::report::TestOutcome;
 use system_tests::scenario::{self, Options, Suite};
-use system_tests::target::{ApacheKafka, Cast};
+use system_tests::target::{ApacheKafka, ClusterSpec};
 use system_tests::view::View;
 
 /// The broker ends when its last log directory is full.
@@ -31,13 +31,13 @@ const REASONS: &[(&str, &str)] = &[
 
 #[test]
 fn soak_apache_kafka_fails_for_the_reasons_that_scenarios_are_there_for() -> anyhow::Result<()> {
-    let cast = Cast::new(ApacheKafka::prepare(|line| eprintln!("{line}"))?);
+    let cast = ClusterSpec::new(ApacheKafka::prepare(|line| eprintln!("{line}"))?);
     let patience = Duration::from_secs(90);
     let mut suite = Suite::new(Options { cast, seed: 1, patience, report: None, view: View::new() })?;
     for (name, reason) in REASONS {
-        let held = suite.play(scenario::find(name).with_context(|| format!("there is no {name}"))?)?;
+        let held = suite.run(scenario::find(name).with_context(|| format!("there is no {name}"))?)?;
         let verdict = suite.record().scenarios.last().map(|scenario| &scenario.verdict);
-        let found = verdict.and_then(Verdict::failure).unwrap_or_default();
+        let found = verdict.and_then(TestOutcome::failure).unwrap_or_default();
         ensure!(!held && found.contains(reason), "{name} says something else of Apache Kafka:\n{found}");
     }
     Ok(())

@@ -10,9 +10,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use system_tests::cluster::Layout;
 use system_tests::report;
 use system_tests::scenario::{Options, Suite};
-use system_tests::target::{Cast, Plimsoll};
+use system_tests::target::{ClusterSpec, Plimsoll};
 use system_tests::view::View;
-use system_tests::wait::{self, PATIENCE};
+use system_tests::wait::{self, TIMEOUT};
 
 const RUNNER: &str = env!("CARGO_BIN_EXE_system-tests");
 /// Set for the child processes of `blocked_teardown_has_a_deadline`, which the watchdog ends.
@@ -44,15 +44,15 @@ fn blocked_teardown_has_a_deadline() -> anyhow::Result<()> {
 }
 
 fn block_after(cause: &str) -> anyhow::Result<()> {
-    let cast = Cast::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
+    let cast = ClusterSpec::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
     let report = Some(std::env::temp_dir().join("report"));
-    let mut suite = Suite::new(Options { cast, seed: 1, patience: PATIENCE, report, view: View::new() })?;
-    suite.play_as("blocks", "A scenario that never returns.", |stage| {
-        let _cluster = stage.cluster(&Layout { plain: true, ..Layout::new(1, 1) })?;
+    let mut suite = Suite::new(Options { cast, seed: 1, patience: TIMEOUT, report, view: View::new() })?;
+    suite.run_as("blocks", "A scenario that never returns.", |context| {
+        let _cluster = context.cluster(&Layout { plain: true, ..Layout::new(1, 1) })?;
         if cause == "signal" {
             wait::interrupt();
         } else {
-            ensure!(stage.step::<()>("check", || Err(anyhow!("on purpose"))).is_err());
+            ensure!(context.step::<()>("check", || Err(anyhow!("on purpose"))).is_err());
         }
         loop {
             std::thread::park();

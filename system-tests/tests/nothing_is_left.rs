@@ -8,11 +8,11 @@ use std::sync::Mutex;
 use anyhow::{Context as _, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use system_tests::cluster::{Layout, Node};
-use system_tests::report::Verdict;
+use system_tests::report::TestOutcome;
 use system_tests::scenario::{Options, Suite};
-use system_tests::target::{Cast, Plimsoll};
+use system_tests::target::{ClusterSpec, Plimsoll};
 use system_tests::view::View;
-use system_tests::wait::{self, PATIENCE, Probe};
+use system_tests::wait::{self, Probe, TIMEOUT};
 
 #[test]
 fn an_interrupted_run_leaves_nothing() -> anyhow::Result<()> {
@@ -37,12 +37,12 @@ fn what_a_killed_run_left_is_removed_by_the_next() -> anyhow::Result<()> {
 
 #[test]
 fn a_scenario_that_panics_leaves_nothing_and_has_failed() -> anyhow::Result<()> {
-    let cast = Cast::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
-    let options = Options { cast, seed: 1, patience: PATIENCE, report: None, view: View::silent() };
+    let cast = ClusterSpec::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
+    let options = Options { cast, seed: 1, patience: TIMEOUT, report: None, view: View::silent() };
     let mut suite = Suite::new(options)?;
     let left = Mutex::new(None);
-    let held = suite.play_as("panics", "A scenario that panics.", |stage| {
-        let cluster = stage.cluster(&Layout::new(1, 1))?;
+    let held = suite.run_as("panics", "A scenario that panics.", |context| {
+        let cluster = context.cluster(&Layout::new(1, 1))?;
         let process = cluster.nodes().first().and_then(Node::process_id).context("no process")?;
         *left.lock().unwrap() = Some((process, cluster.disk(1, 0)?.path().to_owned()));
         panic!("on purpose")
@@ -51,7 +51,7 @@ fn a_scenario_that_panics_leaves_nothing_and_has_failed() -> anyhow::Result<()> 
     has_ended(process)?;
     ensure!(!disk.exists(), "{} is left", disk.display());
     let verdict = suite.record().scenarios.first().map(|scenario| scenario.verdict.clone());
-    ensure!(!held && verdict == Some(Verdict::Failed("panicked: on purpose".into())), "{verdict:?}");
+    ensure!(!held && verdict == Some(TestOutcome::Failed("panicked: on purpose".into())), "{verdict:?}");
     Ok(())
 }
 
@@ -84,7 +84,7 @@ fn interrupt(runner: &mut Child) -> anyhow::Result<()> {
 
 fn has_ended(process: u32) -> anyhow::Result<()> {
     let path = format!("/proc/{process}");
-    Ok(wait::until(PATIENCE, || {
+    Ok(wait::until(TIMEOUT, || {
         Ok(Probe::holds(!Path::new(&path).exists(), || "the broker lives on".into()))
     })?)
 }

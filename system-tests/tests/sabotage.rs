@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use system_tests::report::Verdict;
+use system_tests::report::TestOutcome;
 use system_tests::sabotage::{Sabotage, Sabotaged};
 use system_tests::scenario::{self, Options, Suite};
-use system_tests::target::{Cast, Plimsoll};
+use system_tests::target::{ClusterSpec, Plimsoll};
 use system_tests::view::View;
 
 #[test]
@@ -45,13 +45,13 @@ fn soak_a_broker_that_never_returns_is_caught() -> anyhow::Result<()> {
 fn catches(sabotage: Sabotage, name: &str, reason: &str) -> anyhow::Result<()> {
     let broker = Plimsoll::prepare(|line| eprintln!("{line}"))?;
     let program = PathBuf::from(env!("CARGO_BIN_EXE_system-tests"));
-    let cast = Cast::new(Sabotaged { target: Arc::new(broker), sabotage, program });
+    let cast = ClusterSpec::new(Sabotaged { target: Arc::new(broker), sabotage, program });
     let patience = Duration::from_secs(60);
     let mut suite = Suite::new(Options { cast, seed: 1, patience, report: None, view: View::new() })?;
-    let held = suite.play(scenario::find(name).context("no such scenario")?)?;
+    let held = suite.run(scenario::find(name).context("no such scenario")?)?;
     ensure!(!held, "{name} does not notice that a broker {sabotage:?}");
     let verdict = suite.record().scenarios.first().map(|scenario| &scenario.verdict);
-    let found = verdict.and_then(Verdict::failure).unwrap_or_default();
+    let found = verdict.and_then(TestOutcome::failure).unwrap_or_default();
     ensure!(found.contains(reason), "{name} notices something else:\n{found}");
     Ok(())
 }

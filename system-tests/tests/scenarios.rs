@@ -4,9 +4,9 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use system_tests::scenario::{self, Options, Suite};
-use system_tests::target::{Cast, Plimsoll};
+use system_tests::target::{ClusterSpec, Plimsoll};
 use system_tests::view::View;
-use system_tests::wait::PATIENCE;
+use system_tests::wait::TIMEOUT;
 
 macro_rules! scenarios {
     ($($test:ident: $name:literal,)*) => {
@@ -78,11 +78,11 @@ scenarios! {
 }
 
 fn play(name: &str) -> anyhow::Result<()> {
-    let cast = Cast::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
+    let cast = ClusterSpec::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
     let mut suite =
-        Suite::new(Options { cast, seed: 1, patience: PATIENCE, report: None, view: View::new() })?;
+        Suite::new(Options { cast, seed: 1, patience: TIMEOUT, report: None, view: View::new() })?;
     suite.report_failures_in(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name));
     let scenario = scenario::find(name).with_context(|| format!("no scenario is called {name}"))?;
-    ensure!(suite.play(scenario)?, "{name} did not hold");
+    ensure!(suite.run(scenario)?, "{name} did not hold");
     Ok(())
 }

@@ -74,7 +74,7 @@ pub struct Entry<T> {
 ///
 /// The log is replayed into it once. From then on [`Self::take_entries`] says what is to be appended, in
 /// order, and [`Self::appended`] is told of each outcome in the same order.
-pub trait Machine: Send + 'static {
+pub trait CoordinatorShard: Send + 'static {
     /// The action that waits for an append.
     type Then: Send;
 
@@ -141,3 +141,6 @@ impl From<AppendError> for ResponseError {
 pub fn owned_text(text: &StrBytes) -> StrBytes {
     StrBytes::from_string(text.as_str().to_owned())
 }
+
+#[deprecated(note = "renamed to `CoordinatorShard`")]
+pub use self::CoordinatorShard as Machine;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use clients::{Consumer, GROUP, Identity, TOPICS, classic, consumer};
 use coordinator::group::{Commit, CommittedOffset, Groups};
-use coordinator::journal::{AppendError, Machine, Millis, Reply};
+use coordinator::journal::{AppendError, CoordinatorShard, Millis, Reply};
 use kafka_protocol::protocol::StrBytes;
 use log::Log;
 use proptest::prelude::*;

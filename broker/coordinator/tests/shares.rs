@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 
 use coordinator::journal::{AppendError, Millis, Reply};
 use coordinator::share::{
-    Acknowledgement, AcquireSize, Acquired, Deliveries, DeliveryLimits, ShareStates, StateWrite, Verdict,
+    AcknowledgeType, Acknowledgement, AcquireSize, Acquired, Deliveries, DeliveryLimits, ShareStates,
+    StateWrite,
 };
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
@@ -29,7 +30,7 @@ enum Event {
     Produce(i64, i64),
     Fetch(usize, i64, bool),
     /// A member speaks of the first of its records.
-    Say(usize, Verdict),
+    Say(usize, AcknowledgeType),
     Crash(usize),
     Leave(usize),
     Wait(Millis),
@@ -45,10 +46,10 @@ enum Event {
 fn event() -> impl Strategy<Value = Event> {
     let member = 0..3usize;
     let verdict = prop_oneof![
-        4 => Just(Verdict::Accept),
-        1 => Just(Verdict::Release),
-        1 => Just(Verdict::Reject),
-        1 => Just(Verdict::Renew),
+        4 => Just(AcknowledgeType::Accept),
+        1 => Just(AcknowledgeType::Release),
+        1 => Just(AcknowledgeType::Reject),
+        1 => Just(AcknowledgeType::Renew),
     ];
     prop_oneof![
         4 => (1..6i64, 0..2i64).prop_map(|(count, gap)| Event::Produce(count, gap)),
@@ -177,7 +178,7 @@ impl World {
         }
     }
 
-    fn say(&mut self, member: usize, verdict: Verdict) {
+    fn say(&mut self, member: usize, verdict: AcknowledgeType) {
         if self.held[member].is_empty() {
             return;
         }
@@ -185,7 +186,7 @@ impl World {
         let (reply, answer) = Reply::channel();
         let given = Acknowledgement { first, last, verdict };
         self.deliveries.acknowledge(&name(member), &[given], reply, self.now);
-        if verdict == Verdict::Renew && until > self.now {
+        if verdict == AcknowledgeType::Renew && until > self.now {
             let renewed = Acquired { first, last, deliveries: 1 };
             self.held[member].push((renewed, self.now + LIMITS.lock_ms));
         }
@@ -197,7 +198,7 @@ impl World {
     fn hear(&mut self) {
         self.said.retain_mut(|said| {
             let records = self.fates.range_mut(said.given.first.0..=said.given.last.0);
-            let is_final = matches!(said.given.verdict, Verdict::Accept | Verdict::Reject);
+            let is_final = matches!(said.given.verdict, AcknowledgeType::Accept | AcknowledgeType::Reject);
             match said.answer.try_recv() {
                 Ok(Ok(())) if is_final => records.for_each(|(_, fate)| fate.is_over = true),
                 Ok(_) => {}
@@ -251,7 +252,7 @@ impl World {
             self.handle(&Event::Wait(LIMITS.lock_ms));
             self.handle(&Event::Fetch(0, 9, false));
             while !self.held[0].is_empty() {
-                self.handle(&Event::Say(0, Verdict::Accept));
+                self.handle(&Event::Say(0, AcknowledgeType::Accept));
             }
             self.handle(&Event::Write(true));
         }

@@ -9,7 +9,7 @@ mod log;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use coordinator::journal::{AppendError, Machine, Millis, Producer, Reply};
+use coordinator::journal::{AppendError, CoordinatorShard, Millis, Producer, Reply};
 use coordinator::transaction::{Answer, Decision, EndRequest, Ending, Init, Status, Transactions};
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;

@@ -22,14 +22,14 @@ const SCARCE: u64 = 10;
 const TOPIC: i8 = 2;
 
 /// A log directory that replicas could move to.
-struct Refuge {
+struct MoveTarget {
     broker: i32,
     path: String,
     usable_bytes: u64,
 }
 
 /// A snapshot of the cluster's topics and directories.
-struct Survey {
+struct ClusterSnapshot {
     metadata: MetadataResponse,
     /// The directories of each reachable broker.
     directories: BTreeMap<i32, Vec<DescribeLogDirsResult>>,
@@ -47,15 +47,15 @@ pub(super) async fn advise(client: &Client, address: &str) -> anyhow::Result<Str
     if short.is_empty() {
         return Ok(format!("every log directory of broker {} has space\n", report.broker));
     }
-    let survey = Survey::make(client, report.broker).await?;
+    let snapshot = ClusterSnapshot::make(client, report.broker).await?;
     let mut text = String::new();
     for directory in short {
-        describe(&mut text, directory, report.broker, &survey, address);
+        describe(&mut text, directory, report.broker, &snapshot, address);
     }
     Ok(text)
 }
 
-impl Survey {
+impl ClusterSnapshot {
     async fn make(client: &Client, me: i32) -> anyhow::Result<Self> {
         let metadata = client.call(MetadataRequest::default().with_topics(None)).await?;
         let mut directories = BTreeMap::new();
@@ -90,8 +90,8 @@ impl Survey {
     }
 
     /// The directories that have room for so much, the emptiest first.
-    fn refuges(&self, from: (i32, &str), needed_bytes: u64, kept_by: &[i32]) -> Vec<Refuge> {
-        let mut refuges = Vec::new();
+    fn move_targets(&self, from: (i32, &str), needed_bytes: u64, kept_by: &[i32]) -> Vec<MoveTarget> {
+        let mut move_targets = Vec::new();
         for (broker, directories) in &self.directories {
             let takes_replicas =
                 |directory: &&DescribeLogDirsResult| directory.error_code == 0 && !directory.is_cordoned;
@@ -103,12 +103,12 @@ impl Survey {
                     (*broker, path.as_str()) != from && (*broker == from.0 || !kept_by.contains(broker));
                 // It must not be the next one that fills.
                 if is_elsewhere && usable_bytes > needed_bytes + total_bytes / SCARCE {
-                    refuges.push(Refuge { broker: *broker, path, usable_bytes });
+                    move_targets.push(MoveTarget { broker: *broker, path, usable_bytes });
                 }
             }
         }
-        refuges.sort_by_key(|refuge| std::cmp::Reverse(refuge.usable_bytes));
-        refuges
+        move_targets.sort_by_key(|target| std::cmp::Reverse(target.usable_bytes));
+        move_targets
     }
 
     fn replicas(&self, topic: &str, partition: i32) -> Vec<i32> {
@@ -121,13 +121,13 @@ impl Survey {
 }
 
 // Writing to a String cannot fail, so that its results are dropped here and below.
-fn describe(text: &mut String, directory: &Directory, me: i32, survey: &Survey, address: &str) {
+fn describe(text: &mut String, directory: &Directory, me: i32, snapshot: &ClusterSnapshot, address: &str) {
     let path = directory.path.display().to_string();
     let (usable, total) = (bytes(directory.usable_bytes), bytes(directory.total_bytes));
     let _ = writeln!(text, "{path} of broker {me} is {}: {usable} of {total} are free.\n", directory.state);
     let mut topics: BTreeMap<String, u64> = BTreeMap::new();
     let mut replicas = Vec::new();
-    let described = survey.directories.get(&me).into_iter().flatten().filter(|found| found.log_dir == path);
+    let described = snapshot.directories.get(&me).into_iter().flatten().filter(|found| found.log_dir == path);
     for topic in described.flat_map(|found| &found.topics) {
         for partition in topic.partitions.iter().filter(|partition| partition.partition_size > 0) {
             let size_bytes = u64::try_from(partition.partition_size).unwrap_or_default();
@@ -135,7 +135,7 @@ fn describe(text: &mut String, directory: &Directory, me: i32, survey: &Survey, 
             replicas.push((size_bytes, topic.name.to_string(), partition.partition_index));
         }
     }
-    describe_moves(text, replicas, (me, &path), survey, address);
+    describe_moves(text, replicas, (me, &path), snapshot, address);
     // Deleting from an internal topic would lose committed offsets and transactions.
     topics.retain(|topic, _| !is_internal(topic));
     let mut topics: Vec<_> = topics.into_iter().collect();
@@ -145,7 +145,7 @@ fn describe(text: &mut String, directory: &Directory, me: i32, survey: &Survey, 
         "DELETES RECORDS, read or not: a shorter retention frees the older part. Half of the present one, as an example:"
     );
     for (topic, size_bytes) in topics.iter().take(NAMED) {
-        let retention_ms = survey.retention.get(topic).and_then(|value| value.parse::<i64>().ok());
+        let retention_ms = snapshot.retention.get(topic).and_then(|value| value.parse::<i64>().ok());
         let Some(half_ms) =
             retention_ms.filter(|retention_ms| *retention_ms > 1).map(|retention_ms| retention_ms / 2)
         else {
@@ -174,16 +174,16 @@ fn describe_moves(
     text: &mut String,
     mut replicas: Vec<(u64, String, i32)>,
     (me, path): (i32, &str),
-    survey: &Survey,
+    snapshot: &ClusterSnapshot,
     address: &str,
 ) {
     replicas.sort_by_key(|(size_bytes, ..)| std::cmp::Reverse(*size_bytes));
     let moves: Vec<_> = replicas
         .iter()
         .filter_map(|(size_bytes, topic, partition)| {
-            let kept_by = survey.replicas(topic, *partition);
-            let refuge = survey.refuges((me, path), *size_bytes, &kept_by).into_iter().next()?;
-            Some((*size_bytes, plan(topic, *partition, me, &kept_by, &refuge), refuge))
+            let kept_by = snapshot.replicas(topic, *partition);
+            let target = snapshot.move_targets((me, path), *size_bytes, &kept_by).into_iter().next()?;
+            Some((*size_bytes, plan(topic, *partition, me, &kept_by, &target), target))
         })
         .take(NAMED)
         .collect();
@@ -192,21 +192,21 @@ fn describe_moves(
         return;
     }
     let _ = writeln!(text, "Replicas that could move, and lose nothing:");
-    for (size_bytes, plan, refuge) in moves {
+    for (size_bytes, plan, target) in moves {
         let _ = writeln!(
             text,
             "  {:>10}  to {} of broker {}:\n    kafka-reassign-partitions --bootstrap-server {address} --execute \
              --reassignment-json-file <(echo '{plan}')",
             bytes(size_bytes),
-            refuge.path,
-            refuge.broker
+            target.path,
+            target.broker
         );
     }
     text.push('\n');
 }
 
 /// The reassignment JSON for Kafka's tool. The new replica takes the old one's position.
-fn plan(topic: &str, partition: i32, from: i32, kept_by: &[i32], to: &Refuge) -> serde_json::Value {
+fn plan(topic: &str, partition: i32, from: i32, kept_by: &[i32], to: &MoveTarget) -> serde_json::Value {
     let replicas: Vec<_> = kept_by.iter().map(|id| if *id == from { to.broker } else { *id }).collect();
     let log_dirs: Vec<_> =
         replicas.iter().map(|id| if *id == to.broker { to.path.as_str() } else { "any" }).collect();

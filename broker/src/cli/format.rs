@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use clap::Args;
 use metadata::quorum::{
-    RECOVERY_ADVICE, Voter, force_new_quorum, forced_quorum, has_begun, record_founders, recorded_founders,
+    RECOVERY_ADVICE, Voter, force_new_quorum, forced_quorum, has_begun, record_initial_voters,
+    recorded_initial_voters,
 };
 use storage::MetaProperties;
 use uuid::Uuid;
@@ -16,7 +17,7 @@ use wire::ids::{BrokerId, DirectoryId};
 
 use crate::api::controller::PriorState;
 use crate::config::{self, BrokerConfig, NodeConfig, metadata_dir};
-use crate::node::{FoundersError, advertised_address, directories, quorum_folder};
+use crate::node::{InitialVotersError, advertised_address, directories, quorum_folder};
 
 /// Prepares a node's log directories for a cluster, with the flags of `kafka-storage format`.
 #[derive(Debug, Args)]
@@ -66,7 +67,7 @@ impl Format {
         let config = BrokerConfig::read(&config::load(&self.config, &[])?)?;
         let node_id = BrokerId(config.node_id);
         let node = NodeConfig::read(&config)?;
-        let founders = self.quorum.founders(node_id, &node)?;
+        let initial_voters = self.quorum.initial_voters(node_id, &node)?;
         // Nothing is written until every directory has been checked.
         let identities = directories(&config)
             .into_iter()
@@ -75,14 +76,15 @@ impl Format {
         let quorum = quorum_folder(&config);
         let metadata = identities.iter().find(|(_, directory)| *directory == metadata_dir(&config));
         if self.force_new_quorum {
-            if let (Some((Some(identity), _)), Some(founders)) = (metadata, &founders) {
-                check_directory_id(founders, identity)?;
+            if let (Some((Some(identity), _)), Some(initial_voters)) = (metadata, &initial_voters) {
+                check_directory_id(initial_voters, identity)?;
             }
             check_stopped_controller(&node)?;
             force(&directories(&config), &quorum)?;
         } else if node.is_controller {
-            let is_alone =
-                founders.as_ref().map_or(node.voters.len() == 1, |founders| founders.keys().eq([&node_id]));
+            let is_alone = initial_voters
+                .as_ref()
+                .map_or(node.voters.len() == 1, |initial_voters| initial_voters.keys().eq([&node_id]));
             check_bootstrap(&directories(&config), &quorum, is_alone)?;
         }
         for (found, directory) in identities {
@@ -92,8 +94,10 @@ impl Format {
                 node_id,
                 directory_id: Some(DirectoryId::random()),
             });
-            if let Some(founders) = founders.clone().filter(|_| directory == metadata_dir(&config)) {
-                record(founders, &quorum, &mut identity, is_new)?;
+            if let Some(initial_voters) =
+                initial_voters.clone().filter(|_| directory == metadata_dir(&config))
+            {
+                record(initial_voters, &quorum, &mut identity, is_new)?;
             }
             // It comes last: without it, the directory is formatted again.
             if is_new {
@@ -122,7 +126,7 @@ impl Format {
 
 impl Quorum {
     /// The initial voters from the flags. A directory id that is not chosen yet is nil.
-    fn founders(
+    fn initial_voters(
         &self,
         node_id: BrokerId,
         node: &NodeConfig,
@@ -151,25 +155,28 @@ impl Quorum {
             let (host, port) = advertised_address(node, &listener);
             return Ok(Some([(node_id, Voter { directory: Uuid::nil(), listener, host, port })].into()));
         }
-        let mut founders = BTreeMap::new();
+        let mut initial_voters = BTreeMap::new();
         for (id, voter) in &self.initial_controllers {
             let voter = Voter { listener: listener.clone(), ..voter.clone() };
-            if founders.insert(*id, voter).is_some() {
+            if initial_voters.insert(*id, voter).is_some() {
                 bail!("--initial-controllers has {id} twice: each controller needs a node.id of its own");
             }
         }
-        Ok(Some(founders))
+        Ok(Some(initial_voters))
     }
 }
 
 /// Describes the loss, if `quorum` has no files although the cluster is not new. Apache Kafka's metadata is
 /// an error.
-pub(super) fn lost_metadata(directories: &[PathBuf], quorum: &Path) -> Result<Option<String>, FoundersError> {
+pub(super) fn lost_metadata(
+    directories: &[PathBuf],
+    quorum: &Path,
+) -> Result<Option<String>, InitialVotersError> {
     if has_begun(quorum) || forced_quorum(quorum).is_some() {
         return Ok(None);
     }
     match PriorState::find(directories, quorum) {
-        Some(PriorState::KafkaMetadata(folder)) => Err(FoundersError::Kafkas { folder }),
+        Some(PriorState::KafkaMetadata(folder)) => Err(InitialVotersError::Kafkas { folder }),
         found => {
             Ok(found.map(|evidence| format!("{} holds no metadata although {evidence}", quorum.display())))
         }
@@ -205,7 +212,7 @@ fn check_stopped_controller(node: &NodeConfig) -> anyhow::Result<()> {
 /// directory.
 pub(super) fn force(directories: &[PathBuf], quorum: &Path) -> anyhow::Result<()> {
     match PriorState::find(directories, quorum) {
-        Some(PriorState::KafkaMetadata(folder)) => return Err(FoundersError::Kafkas { folder }.into()),
+        Some(PriorState::KafkaMetadata(folder)) => return Err(InitialVotersError::Kafkas { folder }.into()),
         Some(PriorState::MetadataElsewhere(other)) => {
             bail!(
                 "{} holds metadata: set metadata.log.dir to its parent instead of forcing a new quorum",
@@ -225,9 +232,12 @@ pub(super) fn force(directories: &[PathBuf], quorum: &Path) -> anyhow::Result<()
     Ok(())
 }
 
-fn check_directory_id(founders: &BTreeMap<BrokerId, Voter>, identity: &MetaProperties) -> anyhow::Result<()> {
+fn check_directory_id(
+    initial_voters: &BTreeMap<BrokerId, Voter>,
+    identity: &MetaProperties,
+) -> anyhow::Result<()> {
     let actual = identity.directory_id.unwrap_or_default();
-    match founders.get(&identity.node_id).map(|own| DirectoryId(own.directory)) {
+    match initial_voters.get(&identity.node_id).map(|own| DirectoryId(own.directory)) {
         Some(chosen) if ![DirectoryId::UNASSIGNED, actual].contains(&chosen) => {
             bail!(
                 "--initial-controllers has directory {chosen} for this node, which is formatted as {actual}"
@@ -239,24 +249,24 @@ fn check_directory_id(founders: &BTreeMap<BrokerId, Voter>, identity: &MetaPrope
 
 /// Records the initial voters, unless they are already known.
 fn record(
-    mut founders: BTreeMap<BrokerId, Voter>,
+    mut initial_voters: BTreeMap<BrokerId, Voter>,
     folder: &Path,
     identity: &mut MetaProperties,
     is_new: bool,
 ) -> anyhow::Result<()> {
     let place = || format!("cannot record the initial voters in {}", folder.display());
-    if !is_new && (has_begun(folder) || recorded_founders(folder).with_context(place)?.is_some()) {
+    if !is_new && (has_begun(folder) || recorded_initial_voters(folder).with_context(place)?.is_some()) {
         return Ok(());
     }
     // Only meta.properties was lost: the quorum still knows this voter by its old directory id.
     if has_begun(folder)
-        && let Ok(Some(recorded)) = recorded_founders(folder)
+        && let Ok(Some(recorded)) = recorded_initial_voters(folder)
         && let Some(own) = recorded.get(&identity.node_id).filter(|own| !own.directory.is_nil())
     {
         identity.directory_id = Some(DirectoryId(own.directory));
         return Ok(());
     }
-    if let Some(own) = founders.get_mut(&identity.node_id) {
+    if let Some(own) = initial_voters.get_mut(&identity.node_id) {
         let chosen = DirectoryId(own.directory);
         if chosen == DirectoryId::UNASSIGNED {
             own.directory = identity.directory_id.unwrap_or_default().0;
@@ -264,8 +274,8 @@ fn record(
             identity.directory_id = Some(chosen);
         }
     }
-    check_directory_id(&founders, identity)?;
-    record_founders(folder, &founders).with_context(place)
+    check_directory_id(&initial_voters, identity)?;
+    record_initial_voters(folder, &initial_voters).with_context(place)
 }
 
 fn initial_controller(text: &str) -> Result<(BrokerId, Voter), &'static str> {
@@ -312,7 +322,7 @@ mod tests {
     }
 
     fn recorded(folder: &Path) -> Option<BTreeMap<BrokerId, Voter>> {
-        recorded_founders(&folder.join("data/__cluster_metadata-0")).unwrap()
+        recorded_initial_voters(&folder.join("data/__cluster_metadata-0")).unwrap()
     }
 
     fn directory(folder: &Path) -> Uuid {
@@ -329,11 +339,14 @@ mod tests {
 
         let folder = tempfile::tempdir().unwrap();
         format(folder.path(), "", &["--initial-controllers", VOTERS]).unwrap();
-        let founders = recorded(folder.path()).unwrap();
-        assert_eq!(founders[&BrokerId(1)].directory, directory(folder.path()));
-        assert_eq!((founders[&BrokerId(2)].host.as_str(), founders[&BrokerId(2)].port), ("::1", 9094));
+        let initial_voters = recorded(folder.path()).unwrap();
+        assert_eq!(initial_voters[&BrokerId(1)].directory, directory(folder.path()));
+        assert_eq!(
+            (initial_voters[&BrokerId(2)].host.as_str(), initial_voters[&BrokerId(2)].port),
+            ("::1", 9094)
+        );
         format(folder.path(), "", &["--standalone", "--ignore-formatted"]).unwrap();
-        assert_eq!(recorded(folder.path()), Some(founders), "what is formatted stays as it is");
+        assert_eq!(recorded(folder.path()), Some(initial_voters), "what is formatted stays as it is");
 
         let folder = tempfile::tempdir().unwrap();
         format(folder.path(), "", &["--no-initial-controllers"]).unwrap();

@@ -135,7 +135,7 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
     asked_to_end().await;
     tell_systemd(NotifyState::Stopping);
     tokio::select! {
-        () = node.until_dispensable() => {}
+        () = node.until_safe_to_stop() => {}
         () = asked_to_end() => tracing::warn!("received a second signal; shutting down without waiting"),
     }
     tokio::select! {

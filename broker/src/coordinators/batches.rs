@@ -1,7 +1,7 @@
 //! Converts a coordinator's entries to record batches and back.
 
 use bytes::Bytes;
-use coordinator::journal::{Content, Entry, Machine, Millis, Producer, Record};
+use coordinator::journal::{Content, CoordinatorShard, Entry, Millis, Producer, Record};
 use storage::Origin;
 use wire::batch::{Batch, BatchBuilder, Marker, NO_SEQUENCE, RecordError};
 use wire::ids::Offset;
@@ -14,7 +14,7 @@ const INFLATED_BYTES_MAX: usize = 256 << 20;
 
 /// A batch, and what waits for it.
 #[derive(Debug)]
-pub(super) struct Pack<T> {
+pub(super) struct PendingBatch<T> {
     pub(super) batch: Bytes,
     pub(super) origin: Origin,
     /// Each with the place of its first record in the batch.
@@ -22,7 +22,7 @@ pub(super) struct Pack<T> {
 }
 
 /// Puts entries into as few batches as their order and their transactions allow.
-pub(super) fn pack<T>(entries: Vec<Entry<T>>, now: Millis) -> Vec<Pack<T>> {
+pub(super) fn pack<T>(entries: Vec<Entry<T>>, now: Millis) -> Vec<PendingBatch<T>> {
     let mut packs = Vec::new();
     let mut open = Open::new();
     for Entry { content, then } in entries {
@@ -45,7 +45,7 @@ pub(super) fn pack<T>(entries: Vec<Entry<T>>, now: Millis) -> Vec<Pack<T>> {
                 packs.extend(std::mem::replace(&mut open, Open::new()).close());
                 let batch = BatchBuilder::marker(id, epoch, marker, now);
                 let origin = Origin::of_marker(is_of_next_epoch);
-                packs.push(Pack { batch, origin, thens: vec![(0, then)] });
+                packs.push(PendingBatch { batch, origin, thens: vec![(0, then)] });
             }
         }
     }
@@ -70,8 +70,8 @@ impl<T> Open<T> {
         }
     }
 
-    fn close(self) -> Option<Pack<T>> {
-        (!self.thens.is_empty()).then(|| Pack {
+    fn close(self) -> Option<PendingBatch<T>> {
+        (!self.thens.is_empty()).then(|| PendingBatch {
             batch: self.builder.build(),
             origin: Origin::Coordinator,
             thens: self.thens,
@@ -80,7 +80,11 @@ impl<T> Open<T> {
 }
 
 /// Applies a batch of the log.
-pub(super) fn replay(machine: &mut impl Machine, batch: &Batch, now: Millis) -> Result<(), RecordError> {
+pub(super) fn replay(
+    machine: &mut impl CoordinatorShard,
+    batch: &Batch,
+    now: Millis,
+) -> Result<(), RecordError> {
     let header = &batch.header;
     let records = batch.records(INFLATED_BYTES_MAX)?;
     if header.attributes.is_control() {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use coordinator::journal::{AppendError, Appended, Machine};
+use coordinator::journal::{AppendError, Appended, CoordinatorShard};
 use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use storage::Origin;
@@ -21,7 +21,7 @@ use crate::replica::{Acks, Partition, ReplicaError};
 const READ_BYTES: usize = 4 << 20;
 
 /// An appended but uncommitted record has neither succeeded nor failed until the leader epoch changes.
-const PATIENCE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Why a coordinator cannot begin. It tries again.
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +37,7 @@ pub(super) enum LoadError {
 /// Replays the partition's log. All of it counts, committed or not: what a leader has, its followers will
 /// have.
 pub(super) async fn load(
-    machine: &mut impl Machine,
+    machine: &mut impl CoordinatorShard,
     replica: &Partition,
     clock: Clock,
 ) -> Result<(), LoadError> {
@@ -62,7 +62,11 @@ pub(super) async fn load(
 }
 
 /// Lets time pass, and writes for the machine until it wants nothing more written.
-pub(super) async fn write<M: Machine>(shard: &Shard<M>, replica: &Arc<Partition>, epoch: LeaderEpoch) {
+pub(super) async fn write<M: CoordinatorShard>(
+    shard: &Shard<M>,
+    replica: &Arc<Partition>,
+    epoch: LeaderEpoch,
+) {
     loop {
         let (packs, has_errands) = shard.with(|machine, now| {
             if machine.deadline().is_some_and(|at| at <= now) {
@@ -71,7 +75,7 @@ pub(super) async fn write<M: Machine>(shard: &Shard<M>, replica: &Arc<Partition>
             (pack(machine.take_entries(), now), machine.has_errands())
         });
         if has_errands {
-            shard.errands.notify_one();
+            shard.persister_requests.notify_one();
         }
         if packs.is_empty() {
             return;
@@ -90,7 +94,7 @@ pub(super) async fn write<M: Machine>(shard: &Shard<M>, replica: &Arc<Partition>
 }
 
 async fn append(replica: &Arc<Partition>, (batch, origin): (Bytes, Origin), epoch: LeaderEpoch) -> Appended {
-    let acks = Acks::All(Instant::now() + PATIENCE);
+    let acks = Acks::All(Instant::now() + WAIT_TIMEOUT);
     let appended = replica.append_in(epoch, batch, origin, acks).await;
     appended.map(|appended| appended.first_offset).map_err(|error| {
         tracing::debug!(partition = %replica.name(), %error, "cannot append coordinator records");

@@ -41,7 +41,7 @@ pub(super) async fn end_transactions(
             });
         }
         tokio::select! {
-            () = shard.errands.notified() => {}
+            () = shard.persister_requests.notified() => {}
             Some(ending) = endings.next() => shard.step(|transactions, now| transactions.marked(&ending, now)),
         }
     }

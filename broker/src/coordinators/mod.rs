@@ -4,7 +4,6 @@
 //! The crate `coordinator` decides; here is what it needs of a broker: its partitions' logs, time, other
 //! brokers.
 
-mod admission;
 mod batches;
 mod clock;
 mod config;
@@ -12,12 +11,13 @@ pub mod internal_topics;
 mod lead;
 mod markers;
 mod peers;
+mod persister;
 mod producer_ids;
 mod shard;
 mod shards;
-mod share_errands;
-mod share_keeper;
+mod share_tasks;
 mod topics;
+mod verification;
 
 use std::sync::Arc;
 
@@ -37,22 +37,22 @@ use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRA
 use crate::lifecycle::{Lifecycle, Metadata};
 use crate::replica::ReplicaManager;
 
-pub use admission::{Admissions, Applicant, Pass};
 pub use config::CoordinatorConfig;
-pub(crate) use share_keeper::ShareKeeper;
+pub(crate) use persister::Persister;
+pub use verification::{VerificationGuard, VerificationRequest, VerificationResults};
 
-use admission::Admitted;
 use peers::Peers;
 use producer_ids::ProducerIds;
 use shards::Shards;
 use topics::LiveTopics;
+use verification::Admitted;
 
 /// The coordinators of this broker.
 pub struct Coordinators {
     groups: Arc<Shards<Groups>>,
     transactions: Arc<Shards<Transactions>>,
     share_states: Arc<Shards<ShareStates>>,
-    share_keeper: Arc<ShareKeeper>,
+    persister: Arc<Persister>,
     config: CoordinatorConfig,
     metadata: watch::Receiver<Metadata>,
     producer_ids: ProducerIds,
@@ -81,21 +81,21 @@ impl Coordinators {
             (Arc::new(config.groups.clone()), Arc::new(LiveTopics(metadata.clone())));
         let me = replicas.node_id();
         let peers = Arc::new(Peers::new(me, config.inter_broker_listener.clone(), metadata.clone()));
-        let share_keeper = Arc::new(ShareKeeper::new(me, Arc::clone(&peers), metadata.clone()));
-        let keeper = Arc::clone(&share_keeper);
+        let persister = Arc::new(Persister::new(me, Arc::clone(&peers), metadata.clone()));
+        let for_groups = Arc::clone(&persister);
         let groups = Shards::new(
             OFFSETS_TOPIC,
             Arc::clone(replicas),
             metadata.clone(),
             move |now| Groups::new(Arc::clone(&group_config), Arc::clone(&topics) as _, now),
-            Box::new(move |led| share_errands::run(led.shard, Arc::clone(&keeper)).boxed()),
+            Box::new(move |led| share_tasks::run(led.shard, Arc::clone(&for_groups)).boxed()),
         );
         let share_states = Shards::new(
             SHARE_STATE_TOPIC,
             Arc::clone(replicas),
             metadata.clone(),
             |_| ShareStates::default(),
-            Box::new(|led| share_errands::cut_log(led.shard, led.replica).boxed()),
+            Box::new(|led| share_tasks::cut_log(led.shard, led.replica).boxed()),
         );
         let transaction_config = Arc::new(config.transactions.clone());
         let (markers_peers, markers_metadata) = (Arc::clone(&peers), metadata.clone());
@@ -119,10 +119,10 @@ impl Coordinators {
             groups,
             transactions,
             share_states,
-            share_keeper,
+            persister,
             config,
             metadata,
-            producer_ids: ProducerIds::new(me, lifecycle.controllers(), lifecycle.standing()),
+            producer_ids: ProducerIds::new(me, lifecycle.controllers(), lifecycle.broker_status()),
             peers,
             admitted: Admitted::default(),
             tasks,
@@ -252,8 +252,8 @@ impl Coordinators {
     }
 
     /// The client for the share coordinators.
-    pub(crate) fn share_keeper(&self) -> &Arc<ShareKeeper> {
-        &self.share_keeper
+    pub(crate) fn persister(&self) -> &Arc<Persister> {
+        &self.persister
     }
 
     /// A producer id that nobody has.
@@ -317,3 +317,15 @@ async fn forget_deleted_topics(
         known = image;
     }
 }
+
+/// The former name of [`VerificationRequest`].
+#[deprecated(note = "renamed to `VerificationRequest`")]
+pub type Applicant = VerificationRequest;
+
+/// The former name of [`VerificationGuard`].
+#[deprecated(note = "renamed to `VerificationGuard`")]
+pub type Pass = VerificationGuard;
+
+/// The former name of [`VerificationResults`].
+#[deprecated(note = "renamed to `VerificationResults`")]
+pub type Admissions = VerificationResults;

@@ -9,14 +9,14 @@ use kafka_protocol::messages::AllocateProducerIdsRequest;
 use tokio::sync::{Mutex, watch};
 use wire::ids::{BrokerId, ProducerId};
 
-use crate::lifecycle::{Controllers, Standing};
+use crate::lifecycle::{BrokerStatus, Controllers};
 
 /// Hands out the ids of blocks that the controller gives to this broker.
 #[derive(Debug)]
 pub(super) struct ProducerIds {
     me: BrokerId,
     controllers: Arc<Controllers>,
-    standing: watch::Receiver<Standing>,
+    broker_status: watch::Receiver<BrokerStatus>,
     block: Mutex<Range<i64>>,
 }
 
@@ -24,9 +24,9 @@ impl ProducerIds {
     pub(super) fn new(
         me: BrokerId,
         controllers: Arc<Controllers>,
-        standing: watch::Receiver<Standing>,
+        broker_status: watch::Receiver<BrokerStatus>,
     ) -> Self {
-        Self { me, controllers, standing, block: Mutex::new(0..0) }
+        Self { me, controllers, broker_status, block: Mutex::new(0..0) }
     }
 
     /// An id that nobody has.
@@ -39,7 +39,7 @@ impl ProducerIds {
     }
 
     async fn allocate(&self) -> Result<Range<i64>, ResponseError> {
-        let epoch = self.standing.borrow().epoch.ok_or(ResponseError::CoordinatorLoadInProgress)?;
+        let epoch = self.broker_status.borrow().epoch.ok_or(ResponseError::CoordinatorLoadInProgress)?;
         let request =
             AllocateProducerIdsRequest::default().with_broker_id(self.me.0.into()).with_broker_epoch(epoch.0);
         let refused = |reason: &dyn std::fmt::Display| {

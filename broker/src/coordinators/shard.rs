@@ -1,6 +1,6 @@
 //! One coordinator at work: the state machine of a partition that this broker leads.
 
-use coordinator::journal::{Machine, Millis};
+use coordinator::journal::{CoordinatorShard, Millis};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -14,12 +14,17 @@ pub(super) struct Shard<M> {
     /// There may be something to write, or an earlier deadline.
     pub(super) stepped: Notify,
     /// There is something to do besides writing.
-    pub(super) errands: Notify,
+    pub(super) persister_requests: Notify,
 }
 
-impl<M: Machine> Shard<M> {
+impl<M: CoordinatorShard> Shard<M> {
     pub(super) fn new(machine: M, clock: Clock) -> Self {
-        Self { machine: Mutex::new(machine), clock, stepped: Notify::new(), errands: Notify::new() }
+        Self {
+            machine: Mutex::new(machine),
+            clock,
+            stepped: Notify::new(),
+            persister_requests: Notify::new(),
+        }
     }
 
     /// Takes a step. What it wants written is written soon.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use coordinator::journal::{Machine, Millis, Reply};
+use coordinator::journal::{CoordinatorShard, Millis, Reply};
 use coordinator::partition_of;
 use futures::future::BoxFuture;
 use kafka_protocol::ResponseError;
@@ -23,7 +23,7 @@ use crate::network::Backoff;
 use crate::replica::{Partition, ReplicaManager};
 
 /// Background tasks that run while the coordinator leads in an epoch.
-pub(super) type Chores<M> = Box<dyn Fn(Led<M>) -> BoxFuture<'static, ()> + Send + Sync>;
+pub(super) type BackgroundTasks<M> = Box<dyn Fn(Led<M>) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// A coordinator, and what it leads.
 pub(super) struct Led<M> {
@@ -33,7 +33,7 @@ pub(super) struct Led<M> {
 }
 
 #[derive(Debug)]
-enum Standing<M> {
+enum ShardState<M> {
     Loading,
     Serving(Arc<Shard<M>>),
 }
@@ -45,20 +45,20 @@ pub(super) struct Shards<M> {
     replicas: Arc<ReplicaManager>,
     metadata: watch::Receiver<Metadata>,
     make: Box<dyn Fn(Millis) -> M + Send + Sync>,
-    chores: Chores<M>,
-    standings: RwLock<HashMap<i32, Standing<M>>>,
+    background_tasks: BackgroundTasks<M>,
+    states: RwLock<HashMap<i32, ShardState<M>>>,
 }
 
-impl<M: Machine> Shards<M> {
+impl<M: CoordinatorShard> Shards<M> {
     pub(super) fn new(
         topic: &'static str,
         replicas: Arc<ReplicaManager>,
         metadata: watch::Receiver<Metadata>,
         make: impl Fn(Millis) -> M + Send + Sync + 'static,
-        chores: Chores<M>,
+        background_tasks: BackgroundTasks<M>,
     ) -> Arc<Self> {
-        let (clock, standings) = (Clock::start(), RwLock::default());
-        Arc::new(Self { topic, clock, replicas, metadata, make: Box::new(make), chores, standings })
+        let (clock, states) = (Clock::start(), RwLock::default());
+        Arc::new(Self { topic, clock, replicas, metadata, make: Box::new(make), background_tasks, states })
     }
 
     pub(super) fn now(&self) -> Millis {
@@ -75,21 +75,21 @@ impl<M: Machine> Shards<M> {
 
     /// The coordinator that keeps its state in `partition`.
     pub(super) fn get(&self, partition: i32) -> Result<Arc<Shard<M>>, ResponseError> {
-        match self.standings.read().get(&partition) {
-            Some(Standing::Serving(shard)) => Ok(Arc::clone(shard)),
-            Some(Standing::Loading) => Err(ResponseError::CoordinatorLoadInProgress),
+        match self.states.read().get(&partition) {
+            Some(ShardState::Serving(shard)) => Ok(Arc::clone(shard)),
+            Some(ShardState::Loading) => Err(ResponseError::CoordinatorLoadInProgress),
             None => Err(ResponseError::NotCoordinator),
         }
     }
 
     /// Every coordinator at work here.
     pub(super) fn all(&self) -> Result<Vec<Arc<Shard<M>>>, ResponseError> {
-        let standings = self.standings.read();
-        let serving = |standing: &Standing<M>| match standing {
-            Standing::Serving(shard) => Ok(Arc::clone(shard)),
-            Standing::Loading => Err(ResponseError::CoordinatorLoadInProgress),
+        let states = self.states.read();
+        let serving = |state: &ShardState<M>| match state {
+            ShardState::Serving(shard) => Ok(Arc::clone(shard)),
+            ShardState::Loading => Err(ResponseError::CoordinatorLoadInProgress),
         };
-        standings.values().map(serving).collect()
+        states.values().map(serving).collect()
     }
 
     /// Takes a step in the coordinator of `id`, and awaits the response.
@@ -151,7 +151,7 @@ impl<M: Machine> Shards<M> {
         loop {
             let epoch = *led.borrow_and_update();
             if let Some(epoch) = epoch {
-                self.stand(partition, Some(Standing::Loading));
+                self.stand(partition, Some(ShardState::Loading));
                 tokio::select! {
                     () = self.lead(partition, epoch, &mut led) => {}
                     () = stop.cancelled() => {}
@@ -166,11 +166,11 @@ impl<M: Machine> Shards<M> {
         }
     }
 
-    fn stand(&self, partition: i32, standing: Option<Standing<M>>) {
-        let mut standings = self.standings.write();
-        match standing {
-            Some(standing) => standings.insert(partition, standing),
-            None => standings.remove(&partition),
+    fn stand(&self, partition: i32, state: Option<ShardState<M>>) {
+        let mut states = self.states.write();
+        match state {
+            Some(state) => states.insert(partition, state),
+            None => states.remove(&partition),
         };
     }
 
@@ -187,9 +187,9 @@ impl<M: Machine> Shards<M> {
             }
         };
         let shard = Arc::new(Shard::new(machine, self.clock));
-        self.stand(partition, Some(Standing::Serving(Arc::clone(&shard))));
+        self.stand(partition, Some(ShardState::Serving(Arc::clone(&shard))));
         let office = Led { shard: Arc::clone(&shard), replica: Arc::clone(&replica), epoch };
-        let _chores = AbortOnDropHandle::new(tokio::spawn((self.chores)(office)));
+        let _chores = AbortOnDropHandle::new(tokio::spawn((self.background_tasks)(office)));
         loop {
             // Seen through to the end: an append that is on its way must not meet the next epoch.
             write(&shard, &replica, epoch).await;

@@ -77,18 +77,18 @@ impl Controllers {
         answer
     }
 
-    /// Sends a request that may take up to `patience` on its own connection, so that it delays no heartbeat.
+    /// Sends a request that may take up to `max_wait` on its own connection, so that it delays no heartbeat.
     ///
     /// # Errors
     /// As [`call`](Self::call).
     pub async fn call_apart<R: Request>(
         &self,
         request: R,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<R::Response, ControllerError> {
         let address = self.address().await.ok_or(ControllerError::Unknown)?;
         let client = connect(&address, &self.client_id).await?;
-        ask(address, &client, request, patience + TIMEOUT).await
+        ask(address, &client, request, max_wait + TIMEOUT).await
     }
 
     /// Where the active controller is, once one is known.
@@ -119,9 +119,9 @@ async fn ask<R: Request>(
     address: Arc<str>,
     client: &Client,
     request: R,
-    patience: Duration,
+    max_wait: Duration,
 ) -> Result<R::Response, ControllerError> {
-    match tokio::time::timeout(patience, client.call(request)).await {
+    match tokio::time::timeout(max_wait, client.call(request)).await {
         Ok(answer) => answer.map_err(|source| ControllerError::Call { address, source }),
         Err(_) => Err(ControllerError::Timeout(address)),
     }

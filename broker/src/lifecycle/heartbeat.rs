@@ -21,7 +21,7 @@ pub(crate) struct BrokerHeartbeat(pub(crate) BrokerHeartbeatRequest);
 
 /// Its response, which has not changed.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct BrokerHeartbeatAnswer(pub(crate) BrokerHeartbeatResponse);
+pub(crate) struct BrokerHeartbeatReply(pub(crate) BrokerHeartbeatResponse);
 
 impl BrokerHeartbeat {
     /// A heartbeat that names the directories which take no new replicas, once they are known. Controllers of
@@ -67,9 +67,9 @@ macro_rules! newer {
     )*};
 }
 
-newer!(BrokerHeartbeat(BrokerHeartbeatRequest), BrokerHeartbeatAnswer(BrokerHeartbeatResponse));
+newer!(BrokerHeartbeat(BrokerHeartbeatRequest), BrokerHeartbeatReply(BrokerHeartbeatResponse));
 
 impl Request for BrokerHeartbeat {
     const KEY: i16 = BrokerHeartbeatRequest::KEY;
-    type Response = BrokerHeartbeatAnswer;
+    type Response = BrokerHeartbeatReply;
 }

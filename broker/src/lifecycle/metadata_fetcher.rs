@@ -28,7 +28,7 @@ const TOPIC_ID: Uuid = Uuid::from_u128(1);
 /// The maximum wait of a metadata fetch.
 const WAIT_MAX: Duration = Duration::from_millis(500);
 /// A controller that has not answered by then is taken for lost.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_BYTES: i32 = 8 << 20;
 /// Between two attempts while no controller leads.
 const BACKOFF: Duration = Duration::from_millis(50);
@@ -209,7 +209,7 @@ impl MetadataFetcher {
     /// One fetch from the leader.
     async fn read(&mut self, client: &Client, from: Position) -> Result<PartitionData, FetchError> {
         let request = self.request(client.version::<FetchRequest>()?, from);
-        let response = tokio::time::timeout(ANSWER_MAX, client.call(request)).await;
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, client.call(request)).await;
         let mut response = response.map_err(|_| FetchError::Timeout)??;
         if let Some(error) = ResponseError::try_from_code(response.error_code) {
             return Err(FetchError::Refused(error));
@@ -233,11 +233,11 @@ impl MetadataFetcher {
         let offset = self.replay.applied().offset;
         if committed >= offset {
             self.metadata.send_if_modified(|shown| {
-                let is_news = (shown.offset, shown.committed) != (offset, committed);
-                if is_news {
+                let has_changed = (shown.offset, shown.committed) != (offset, committed);
+                if has_changed {
                     *shown = Metadata { image: self.replay.image(), offset, committed };
                 }
-                is_news
+                has_changed
             });
         }
         Ok(())
@@ -304,7 +304,7 @@ impl MetadataFetcher {
                 .with_replica_id(self.node_id.0.into())
                 .with_max_bytes(FETCH_BYTES)
                 .with_topics(vec![topic]);
-            let response = tokio::time::timeout(ANSWER_MAX, client.call(request)).await;
+            let response = tokio::time::timeout(RESPONSE_TIMEOUT, client.call(request)).await;
             let mut response = response.map_err(|_| FetchError::Timeout)??;
             let part = response.topics.pop().and_then(|mut topic| topic.partitions.pop());
             let part = part.ok_or(FetchError::Empty)?;

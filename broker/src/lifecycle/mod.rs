@@ -19,7 +19,7 @@ use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
 pub use controllers::{ControllerError, Controllers};
 pub use metadata_fetcher::Metadata;
-pub use registration::{AdvertisedListener, Standing};
+pub use registration::{AdvertisedListener, BrokerStatus};
 pub use state::State;
 
 use metadata_fetcher::MetadataFetcher;
@@ -49,7 +49,7 @@ pub struct LifecycleConfig {
 #[derive(Debug)]
 pub struct Lifecycle {
     metadata: watch::Receiver<Metadata>,
-    standing: watch::Receiver<Standing>,
+    broker_status: watch::Receiver<BrokerStatus>,
     controllers: Arc<Controllers>,
     stop: CancellationToken,
     registrar: JoinHandle<()>,
@@ -63,7 +63,7 @@ impl Lifecycle {
     pub fn start(config: LifecycleConfig, logs: Arc<LogManager>, ready: watch::Receiver<bool>) -> Self {
         let (active, known) = watch::channel(None);
         let (published, metadata) = watch::channel(Metadata::default());
-        let (standings, standing) = watch::channel(Standing::default());
+        let (standings, broker_status) = watch::channel(BrokerStatus::default());
         let client_id = format!("broker-{}", config.node_id);
         let controllers = Arc::new(Controllers::new(known, client_id.clone()));
         let fetcher = MetadataFetcher {
@@ -87,7 +87,7 @@ impl Lifecycle {
         );
         Self {
             metadata,
-            standing,
+            broker_status,
             controllers,
             registrar: tokio::spawn(registrar.run(stop.clone())),
             stop,
@@ -103,8 +103,14 @@ impl Lifecycle {
 
     /// Where the broker stands with the controller.
     #[must_use]
-    pub fn standing(&self) -> watch::Receiver<Standing> {
-        self.standing.clone()
+    pub fn broker_status(&self) -> watch::Receiver<BrokerStatus> {
+        self.broker_status.clone()
+    }
+
+    /// The former name of [`broker_status`](Self::broker_status).
+    #[deprecated(note = "renamed to `broker_status`")]
+    pub fn standing(&self) -> watch::Receiver<BrokerStatus> {
+        self.broker_status()
     }
 
     /// The way to the active controller.
@@ -113,13 +119,17 @@ impl Lifecycle {
         Arc::clone(&self.controllers)
     }
 
-    /// Requests a controlled shutdown, waits up to `patience` for it, and stops.
-    pub async fn stop(mut self, patience: Duration) {
+    /// Requests a controlled shutdown, waits up to `max_wait` for it, and stops.
+    pub async fn stop(mut self, max_wait: Duration) {
         self.stop.cancel();
-        if tokio::time::timeout(patience, &mut self.registrar).await.is_err() {
-            tracing::warn!(?patience, "controlled shutdown timed out; shutting down anyway");
+        if tokio::time::timeout(max_wait, &mut self.registrar).await.is_err() {
+            tracing::warn!(?max_wait, "controlled shutdown timed out; shutting down anyway");
             self.registrar.abort();
         }
         self.fetcher.abort();
     }
 }
+
+/// The former name of [`BrokerStatus`].
+#[deprecated(note = "renamed to `BrokerStatus`")]
+pub type Standing = BrokerStatus;

@@ -21,7 +21,7 @@ use uuid::Uuid;
 use wire::ids::{BrokerEpoch, DirectoryId, Offset};
 
 use super::controllers::{ControllerError, Controllers};
-use super::heartbeat::{BrokerHeartbeat, BrokerHeartbeatAnswer};
+use super::heartbeat::{BrokerHeartbeat, BrokerHeartbeatReply};
 use super::state::{Event, State};
 use super::{LifecycleConfig, Metadata};
 use crate::network::Backoff;
@@ -56,7 +56,7 @@ pub struct AdvertisedListener {
 
 /// Where the broker stands with the controller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct BrokerStatus {
     /// Its state.
     pub state: State,
     /// The epoch of its registration.
@@ -65,7 +65,7 @@ pub struct Standing {
     pub is_full: bool,
 }
 
-impl Standing {
+impl BrokerStatus {
     /// Whether clients can be served: partitions by a broker that leads, administration by a full one as
     /// well.
     #[must_use]
@@ -106,7 +106,7 @@ pub(super) struct Registrar {
     directories: watch::Receiver<Vec<DirectoryStatus>>,
     metadata: watch::Receiver<Metadata>,
     ready: watch::Receiver<bool>,
-    standing: watch::Sender<Standing>,
+    broker_status: watch::Sender<BrokerStatus>,
     /// The directories that the controller takes for working.
     registered: HashSet<DirectoryId>,
     /// A directory has returned whose partitions may still be without a leader.
@@ -120,7 +120,7 @@ impl Registrar {
         directories: watch::Receiver<Vec<DirectoryStatus>>,
         metadata: watch::Receiver<Metadata>,
         ready: watch::Receiver<bool>,
-        standing: watch::Sender<Standing>,
+        broker_status: watch::Sender<BrokerStatus>,
     ) -> Self {
         let incarnation = wire::ids::random_uuid();
         let registered = HashSet::new();
@@ -131,7 +131,7 @@ impl Registrar {
             directories,
             metadata,
             ready,
-            standing,
+            broker_status,
             registered,
             has_vacancies: false,
         }
@@ -160,17 +160,17 @@ impl Registrar {
     }
 
     fn state(&self) -> State {
-        self.standing.borrow().state
+        self.broker_status.borrow().state
     }
 
     fn step(&self, event: Event) {
-        self.standing.send_if_modified(|standing| {
-            let next = standing.state.transition(event);
-            let changed = next != standing.state;
+        self.broker_status.send_if_modified(|broker_status| {
+            let next = broker_status.state.transition(event);
+            let changed = next != broker_status.state;
             if changed {
-                tracing::info!(from = ?standing.state, to = ?next, "broker state changed");
+                tracing::info!(from = ?broker_status.state, to = ?next, "broker state changed");
             }
-            standing.state = next;
+            broker_status.state = next;
             changed
         });
     }
@@ -263,7 +263,8 @@ impl Registrar {
             return Err(AskError::Refused(error));
         }
         self.registered.clone_from(&directories.usable);
-        self.standing.send_modify(|standing| standing.epoch = Some(BrokerEpoch(response.broker_epoch)));
+        self.broker_status
+            .send_modify(|broker_status| broker_status.epoch = Some(BrokerEpoch(response.broker_epoch)));
         self.step(Event::Registered);
         Ok(())
     }
@@ -309,7 +310,7 @@ impl Registrar {
         };
         let ready = *self.ready.borrow_and_update() && caught_up;
         let can_lead = directories.can_lead && (ready || state == State::Serving);
-        let epoch = self.standing.borrow().epoch.unwrap_or(BrokerEpoch(-1));
+        let epoch = self.broker_status.borrow().epoch.unwrap_or(BrokerEpoch(-1));
         let lost: Vec<Uuid> =
             self.registered.intersection(&directories.impaired).map(|lost| lost.0).collect();
         let request = BrokerHeartbeatRequest::default()
@@ -320,7 +321,7 @@ impl Registrar {
             .with_want_shut_down(state == State::Leaving)
             .with_offline_log_dirs(lost);
         let request = BrokerHeartbeat::new(request, directories.cordoned.clone());
-        let BrokerHeartbeatAnswer(response) = self.controllers.call(request).await?;
+        let BrokerHeartbeatReply(response) = self.controllers.call(request).await?;
         match ResponseError::try_from_code(response.error_code) {
             None => {}
             Some(ResponseError::StaleBrokerEpoch | ResponseError::BrokerIdNotRegistered) => {
@@ -330,8 +331,8 @@ impl Registrar {
             Some(error) => return Err(AskError::Refused(error)),
         }
         self.registered.retain(|directory| !directories.impaired.contains(directory));
-        self.standing.send_if_modified(|standing| {
-            std::mem::replace(&mut standing.is_full, !directories.can_lead) == directories.can_lead
+        self.broker_status.send_if_modified(|broker_status| {
+            std::mem::replace(&mut broker_status.is_full, !directories.can_lead) == directories.can_lead
         });
         self.step(Event::Answered { fenced: response.is_fenced });
         if response.should_shut_down {

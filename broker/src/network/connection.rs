@@ -30,7 +30,7 @@ const IN_FLIGHT_MAX: usize = 64;
 const PACE_BYTES_PER_S: u64 = 64 << 10;
 const GRACE: Duration = Duration::from_secs(30);
 /// The time that a stopping node waits for in-flight responses.
-const FAREWELL_MAX: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
 enum ConnectionError {
@@ -90,7 +90,7 @@ pub(super) async fn serve<S: Service>(
     let served = tokio::select! {
         served = both => served.map(drop),
         // Some answers wait for others than this node, such as the rest of a group.
-        () = async { stop.cancelled().await; tokio::time::sleep(FAREWELL_MAX).await } => Ok(()),
+        () = async { stop.cancelled().await; tokio::time::sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
     let (address, listener) = (peer.address, &peer.listener);
     server.service.left(address);
@@ -119,8 +119,8 @@ async fn read_requests<S: Service>(
         };
         let Ok(length) = length else { return Ok(()) };
         let Some(length) = length? else { return Ok(()) };
-        let patience = GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S);
-        let frame = timeout(patience, read_body(&mut frames, length, &server.admission)).await;
+        let max_wait = GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S);
+        let frame = timeout(max_wait, read_body(&mut frames, length, &server.admission)).await;
         let (mut frame, memory) = frame.map_err(|_| ConnectionError::Stalled { length })??;
         let since = Instant::now();
         let header = RequestHeader::take(&mut frame)?;
@@ -211,9 +211,9 @@ async fn write_responses<S>(
         };
         // Apply the idle timeout to clients that stop reading.
         let pace = Duration::from_secs(frame.size_bytes() as u64 / PACE_BYTES_PER_S);
-        let patience = server.admission.limits().idle_max.saturating_add(pace);
+        let max_wait = server.admission.limits().idle_max.saturating_add(pace);
         let sent_bytes =
-            timeout(patience, sender.send(frame)).await.map_err(|_| ConnectionError::Unread)??;
+            timeout(max_wait, sender.send(frame)).await.map_err(|_| ConnectionError::Unread)??;
         server.metrics.answered(request.api_key, request.request_bytes, sent_bytes, request.since.elapsed());
     }
     Ok(())

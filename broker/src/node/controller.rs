@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::quorum::{self, Folder, StartOptions, Voter, forced_quorum, has_begun, recorded_founders};
+use metadata::quorum::{
+    self, Folder, StartOptions, Voter, forced_quorum, has_begun, recorded_initial_voters,
+};
 use prometheus_client::registry::Registry;
 use storage::MetaProperties;
 use tokio_util::sync::CancellationToken;
@@ -24,7 +26,7 @@ use crate::network::{Admission, Listener, Server, ServerMetrics, Service as _};
 
 /// A failure to determine the initial voters.
 #[derive(Debug, thiserror::Error)]
-pub enum FoundersError {
+pub enum InitialVotersError {
     /// No initial voters are set. If each controller bootstrapped alone, there would be several clusters.
     #[error(
         "controller.quorum.voters is not set, and {} does not say who founds the quorum: run `plimsoll format \
@@ -104,9 +106,11 @@ impl RunningController {
         let identity = found.as_ref().and_then(|found| found.directory_id).unwrap_or_default();
         let mut options = start_options(config)?;
         if found.is_none() && !has_begun(&folder) {
-            return Err(FoundersError::Unformatted { directory, cluster_id: cluster_id.to_owned() }.into());
+            return Err(
+                InitialVotersError::Unformatted { directory, cluster_id: cluster_id.to_owned() }.into()
+            );
         }
-        let voters = founders(config, node, &addresses, identity.0, &mut options)?;
+        let voters = initial_voters(config, node, &addresses, identity.0, &mut options)?;
         let own = listeners.first().filter(|_| node.voters.is_empty()).map(|listener| {
             let AdvertisedListener { name: listener, host, port, .. } = advertised(node, listener);
             Voter { directory: identity.0, listener, host, port }
@@ -175,7 +179,7 @@ impl RunningController {
 /// its directory id.
 fn rebuild_identity(config: &BrokerConfig, cluster_id: &str) -> Option<MetaProperties> {
     let (quorum, node_id) = (quorum_folder(config), BrokerId(config.node_id));
-    let voter = recorded_founders(&quorum).ok()??.remove(&node_id).filter(|_| has_begun(&quorum))?;
+    let voter = recorded_initial_voters(&quorum).ok()??.remove(&node_id).filter(|_| has_begun(&quorum))?;
     let directory_id = Some(DirectoryId(voter.directory));
     let identity = MetaProperties { cluster_id: cluster_id.to_owned(), node_id, directory_id };
     match identity.write(&metadata_dir(config)) {
@@ -203,13 +207,13 @@ async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
 }
 
 /// Collects the evidence against bootstrapping a quorum, and the operator's permission to do so nevertheless.
-fn start_options(config: &BrokerConfig) -> Result<StartOptions, FoundersError> {
+fn start_options(config: &BrokerConfig) -> Result<StartOptions, InitialVotersError> {
     let own = quorum_folder(config);
     let mut options = StartOptions::default();
     options.first_producer_id = forced_quorum(&own);
     options.prior_state = match PriorState::find(&directories(config), &own) {
         Some(PriorState::KafkaMetadata(folder)) if !has_begun(&own) => {
-            return Err(FoundersError::Kafkas { folder });
+            return Err(InitialVotersError::Kafkas { folder });
         }
         found => found.filter(|_| options.first_producer_id.is_none()).map(|evidence| evidence.to_string()),
     };
@@ -217,28 +221,28 @@ fn start_options(config: &BrokerConfig) -> Result<StartOptions, FoundersError> {
 }
 
 /// The initial voters, from `format` or from the configuration.
-fn founders(
+fn initial_voters(
     config: &BrokerConfig,
     node: &NodeConfig,
     addresses: &[(String, SocketAddr)],
     directory: Uuid,
     options: &mut StartOptions,
-) -> Result<BTreeMap<BrokerId, Voter>, FoundersError> {
+) -> Result<BTreeMap<BrokerId, Voter>, InitialVotersError> {
     let folder = quorum_folder(config);
     let is_new = !has_begun(&folder) && options.prior_state.is_none();
-    let recorded = match recorded_founders(&folder) {
+    let recorded = match recorded_initial_voters(&folder) {
         Ok(recorded) => recorded,
-        Err(source) if is_new => return Err(FoundersError::Unreadable { folder, source }),
+        Err(source) if is_new => return Err(InitialVotersError::Unreadable { folder, source }),
         Err(error) => {
             tracing::warn!(%error, "cannot read the initial controllers; only the first start needs them");
             options.prior_state.get_or_insert_with(|| format!("it was formatted ({error})"));
             None
         }
     };
-    let mut founders = match recorded {
+    let mut initial_voters = match recorded {
         Some(recorded) => recorded,
         None if node.voters.is_empty() && is_new => {
-            return Err(FoundersError::Unfounded { directory: metadata_dir(config) });
+            return Err(InitialVotersError::Unfounded { directory: metadata_dir(config) });
         }
         None => {
             let listener = addresses.first().map(|(name, _)| name.clone()).unwrap_or_default();
@@ -251,13 +255,14 @@ fn founders(
             configured.collect()
         }
     };
-    if let (Some(own), Some((_, address))) = (founders.get_mut(&BrokerId(config.node_id)), addresses.first())
+    if let (Some(own), Some((_, address))) =
+        (initial_voters.get_mut(&BrokerId(config.node_id)), addresses.first())
         && own.port == 0
     {
         own.port = address.port();
     }
-    if !founders.contains_key(&BrokerId(config.node_id)) && is_new {
+    if !initial_voters.contains_key(&BrokerId(config.node_id)) && is_new {
         tracing::info!("this controller is not an initial voter: waiting to be added to the quorum");
     }
-    Ok(founders)
+    Ok(initial_voters)
 }

@@ -8,7 +8,7 @@ use crate::metrics::Health;
 /// Fails while a disk is stalled, the controller is out of its quorum, or the broker cannot serve clients.
 pub(super) fn probe(controller: Option<&RunningController>, broker: Option<&RunningBroker>) -> Health {
     let controller = controller.map(RunningController::health);
-    let broker = broker.map(|broker| (broker.lifecycle.standing(), broker.logs.watch_directories()));
+    let broker = broker.map(|broker| (broker.lifecycle.broker_status(), broker.logs.watch_directories()));
     Arc::new(move || {
         controller.as_ref().map_or(Ok(()), |health| health())?;
         let Some((status, directories)) = &broker else { return Ok(()) };

@@ -25,12 +25,12 @@ use crate::config::{
     not_a_directory,
 };
 use crate::coordinators::{CoordinatorConfig, Coordinators};
-use crate::lifecycle::{AdvertisedListener, Lifecycle, LifecycleConfig, Standing};
+use crate::lifecycle::{AdvertisedListener, BrokerStatus, Lifecycle, LifecycleConfig};
 use crate::metrics::BrokerCollector;
 use crate::network::{Admission, Listener, ListenerError, Server, ServerMetrics, Service as _};
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
-pub use controller::FoundersError;
+pub use controller::InitialVotersError;
 use controller::RunningController;
 pub(crate) use controller::quorum_folder;
 use metrics::ServedMetrics;
@@ -82,7 +82,7 @@ pub enum StartError {
     },
     /// The initial voters cannot be determined.
     #[error(transparent)]
-    Founders(#[from] FoundersError),
+    Founders(#[from] InitialVotersError),
     /// The controller's log cannot be used.
     #[error(transparent)]
     Quorum(#[from] metadata::quorum::StartError),
@@ -272,8 +272,8 @@ impl RunningBroker {
         registry.register_collector(Box::new(collector));
         let server = Arc::new(Server { metrics, admission, service: broker });
         // Clients that come earlier would be told of no leaders.
-        let mut standing = running.lifecycle.standing();
-        let _ = standing.wait_for(Standing::can_serve).await;
+        let mut broker_status = running.lifecycle.broker_status();
+        let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
         let addresses =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
         for listener in listeners {
@@ -284,9 +284,9 @@ impl RunningBroker {
 
     /// Hands leadership over, answers what has begun, and closes the logs.
     async fn stop(self) {
-        let patience = if self.hands_over { HANDOVER_MAX } else { Duration::ZERO };
-        let epoch = self.lifecycle.standing().borrow().epoch;
-        self.lifecycle.stop(patience).await;
+        let max_wait = if self.hands_over { HANDOVER_MAX } else { Duration::ZERO };
+        let epoch = self.lifecycle.broker_status().borrow().epoch;
+        self.lifecycle.stop(max_wait).await;
         self.stop.cancel();
         self.shares.stop().await;
         // Members that wait for their group are sent to its next coordinator.
@@ -347,3 +347,6 @@ fn host_name() -> String {
     let name = rustix::system::uname();
     name.nodename().to_string_lossy().into_owned()
 }
+
+#[deprecated(note = "renamed to `InitialVotersError`")]
+pub use self::InitialVotersError as FoundersError;

@@ -12,18 +12,18 @@ const NAMED: usize = 5;
 impl Node {
     /// Returns as soon as stopping takes no partition below `min.insync.replicas` that could be spared that,
     /// at the latest after `controlled.shutdown.wait.ms`.
-    pub async fn until_dispensable(&self) {
+    pub async fn until_safe_to_stop(&self) {
         let Some(broker) = &self.broker else { return };
         let (since, mut told) = (Instant::now(), None);
         loop {
             let dependents = broker.replicas.dependents();
-            let (count, patience) = (dependents.len(), broker.stop_wait.saturating_sub(since.elapsed()));
+            let (count, max_wait) = (dependents.len(), broker.stop_wait.saturating_sub(since.elapsed()));
             if count == 0 {
                 return;
             }
             let names: Vec<_> = dependents.iter().take(NAMED).map(ToString::to_string).collect();
             let partitions = names.join(", ");
-            if patience.is_zero() {
+            if max_wait.is_zero() {
                 tracing::warn!(
                     count,
                     partitions,
@@ -35,13 +35,19 @@ impl Node {
                 tracing::warn!(
                     count,
                     partitions,
-                    ?patience,
+                    ?max_wait,
                     "delaying shutdown: it would take partitions below min.insync.replicas. Send the \
                      signal again to stop anyway"
                 );
                 told = Some(count);
             }
-            tokio::time::sleep(INTERVAL.min(patience)).await;
+            tokio::time::sleep(INTERVAL.min(max_wait)).await;
         }
+    }
+
+    /// The former name of [`until_safe_to_stop`](Self::until_safe_to_stop).
+    #[deprecated(note = "renamed to `until_safe_to_stop`")]
+    pub async fn until_dispensable(&self) {
+        self.until_safe_to_stop().await
     }
 }

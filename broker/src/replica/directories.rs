@@ -10,7 +10,7 @@ use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, P
 use tokio::sync::{mpsc, watch};
 use wire::ids::{BrokerId, DirectoryId, TopicId};
 
-use crate::lifecycle::{Controllers, Standing};
+use crate::lifecycle::{BrokerStatus, Controllers};
 use crate::network::Backoff;
 
 /// As many as the controller takes at once.
@@ -28,7 +28,7 @@ pub(super) struct Placed {
 pub(super) async fn tell(
     me: BrokerId,
     controllers: Arc<Controllers>,
-    standing: watch::Receiver<Standing>,
+    broker_status: watch::Receiver<BrokerStatus>,
     mut placed: mpsc::UnboundedReceiver<Placed>,
 ) {
     let mut batch = Vec::new();
@@ -36,7 +36,7 @@ pub(super) async fn tell(
     while !batch.is_empty() || placed.recv_many(&mut batch, REPLICAS_MAX).await > 0 {
         let request = AssignReplicasToDirsRequest::default()
             .with_broker_id(me.0.into())
-            .with_broker_epoch(standing.borrow().epoch.map_or(-1, |epoch| epoch.0))
+            .with_broker_epoch(broker_status.borrow().epoch.map_or(-1, |epoch| epoch.0))
             .with_directories(by_directory(&batch));
         let refused = match controllers.call(request).await {
             Ok(response) => ResponseError::try_from_code(response.error_code).map(|error| error.to_string()),

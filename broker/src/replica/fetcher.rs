@@ -16,12 +16,12 @@ use tokio::time::Instant;
 use wire::client::{CallError, Client, ConnectError};
 use wire::ids::BrokerId;
 
-use super::copy::Copy;
 use super::fetch_session::{FetchSession, Key};
+use super::fetch_state::PartitionFetchState;
 use super::partition::Partition;
 use super::role::Following;
 use super::throttle::Throttles;
-use crate::lifecycle::{Metadata, Standing};
+use crate::lifecycle::{BrokerStatus, Metadata};
 use crate::network::{Backoff, connector};
 
 /// The replica fetcher settings.
@@ -40,7 +40,7 @@ pub struct FetcherConfig {
 }
 
 /// A leader that takes this much longer than the wait it was granted is taken for lost.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The fetch wait while partitions are being added, which bounds the delay of a new one.
 const BUSY_WAIT: Duration = Duration::from_millis(20);
 /// Partitions come and go together: after one, others are expected for so long.
@@ -68,7 +68,7 @@ pub(super) struct Fetchers {
     pub(super) me: BrokerId,
     pub(super) config: FetcherConfig,
     pub(super) metadata: watch::Receiver<Metadata>,
-    pub(super) standing: watch::Receiver<Standing>,
+    pub(super) broker_status: watch::Receiver<BrokerStatus>,
     pub(super) throttles: Arc<Throttles>,
     pub(super) sources: Mutex<HashMap<BrokerId, mpsc::UnboundedSender<Arc<Partition>>>>,
 }
@@ -85,11 +85,11 @@ impl Fetchers {
                 source: leader,
                 config: self.config.clone(),
                 metadata: self.metadata.clone(),
-                standing: self.standing.clone(),
+                broker_status: self.broker_status.clone(),
                 throttles: Arc::clone(&self.throttles),
                 added: partitions,
-                copies: HashMap::new(),
-                resting: BTreeSet::new(),
+                fetch_states: HashMap::new(),
+                delayed: BTreeSet::new(),
                 session: FetchSession::default(),
                 busy_until: Instant::now(),
                 swept: Instant::now(),
@@ -110,26 +110,26 @@ struct Fetcher {
     source: BrokerId,
     config: FetcherConfig,
     metadata: watch::Receiver<Metadata>,
-    standing: watch::Receiver<Standing>,
+    broker_status: watch::Receiver<BrokerStatus>,
     throttles: Arc<Throttles>,
     added: mpsc::UnboundedReceiver<Arc<Partition>>,
-    copies: HashMap<Key, Copy>,
+    fetch_states: HashMap<Key, PartitionFetchState>,
     /// The partitions that are left alone until then, after an error.
-    resting: BTreeSet<(Instant, Key)>,
+    delayed: BTreeSet<(Instant, Key)>,
     session: FetchSession,
     busy_until: Instant,
     swept: Instant,
     client: Option<Arc<Client>>,
     /// Appends that wait for a blocked disk. Their partitions are left out of the session until they
     /// complete.
-    blocked: JoinSet<(Copy, bool)>,
+    blocked: JoinSet<(PartitionFetchState, bool)>,
 }
 
 impl Fetcher {
     async fn run(mut self) {
         let mut backoff = Backoff::up_to(self.config.backoff);
         loop {
-            if self.copies.is_empty() && self.blocked.is_empty() {
+            if self.fetch_states.is_empty() && self.blocked.is_empty() {
                 self.client = None;
                 match self.added.recv().await {
                     Some(partition) => self.add(partition),
@@ -151,26 +151,28 @@ impl Fetcher {
     }
 
     fn add(&mut self, partition: Arc<Partition>) {
-        if let Some(copy) = Copy::begin(partition, self.source, Backoff::up_to(self.config.backoff)) {
-            let key = copy.key();
-            self.copies.insert(key, copy);
+        if let Some(fetch_state) =
+            PartitionFetchState::begin(partition, self.source, Backoff::up_to(self.config.backoff))
+        {
+            let key = fetch_state.key();
+            self.fetch_states.insert(key, fetch_state);
             self.want(key);
             self.busy_until = Instant::now() + BUSY;
         }
     }
 
     fn want(&mut self, key: Key) {
-        if let Some(copy) = self.copies.get_mut(&key) {
-            let wanted = copy.wanted(self.config.partition_bytes);
-            self.session.want(&copy.partition.name().topic, key.0, wanted);
+        if let Some(fetch_state) = self.fetch_states.get_mut(&key) {
+            let wanted = fetch_state.wanted(self.config.partition_bytes);
+            self.session.want(&fetch_state.partition.name().topic, key.0, wanted);
         }
     }
 
     /// Releases the partitions that have another leader now, or none.
     fn sweep(&mut self) {
         let session = &mut self.session;
-        self.copies.retain(|key, copy| {
-            let follows = copy.follows();
+        self.fetch_states.retain(|key, fetch_state| {
+            let follows = fetch_state.follows();
             if !follows {
                 session.forget(*key);
             }
@@ -181,12 +183,14 @@ impl Fetcher {
 
     /// Resumes the partitions whose backoff has ended.
     fn resume(&mut self, now: Instant) {
-        while self.resting.first().is_some_and(|(until, _)| *until <= now)
-            && let Some((_, key)) = self.resting.pop_first()
+        while self.delayed.first().is_some_and(|(until, _)| *until <= now)
+            && let Some((_, key)) = self.delayed.pop_first()
         {
-            let copy = self.copies.get(&key);
-            match copy.and_then(|copy| copy.held_back(&self.throttles.follower, now)) {
-                Some(until) => drop(self.resting.insert((until, key))),
+            let fetch_state = self.fetch_states.get(&key);
+            match fetch_state
+                .and_then(|fetch_state| fetch_state.throttled_until(&self.throttles.follower, now))
+            {
+                Some(until) => drop(self.delayed.insert((until, key))),
                 None => self.want(key),
             }
         }
@@ -197,10 +201,10 @@ impl Fetcher {
         while let Ok(partition) = self.added.try_recv() {
             self.add(partition);
         }
-        while let Some(Ok((copy, taken))) = self.blocked.try_join_next() {
+        while let Some(Ok((fetch_state, taken))) = self.blocked.try_join_next() {
             // The partition may have been added again, in a newer leader epoch.
-            if !self.copies.contains_key(&copy.key()) {
-                self.reschedule(copy, taken);
+            if !self.fetch_states.contains_key(&fetch_state.key()) {
+                self.reschedule(fetch_state, taken);
             }
         }
         let now = Instant::now();
@@ -208,9 +212,9 @@ impl Fetcher {
             self.sweep();
         }
         self.resume(now);
-        let rested = self.resting.first().map(|(until, _)| *until);
+        let resume_at = self.delayed.first().map(|(until, _)| *until);
         if self.session.is_empty() {
-            return self.rest(rested).await;
+            return self.rest(resume_at).await;
         }
         let client = match self.client.take() {
             Some(client) => client,
@@ -222,13 +226,13 @@ impl Fetcher {
         };
         let is_busy = now < self.busy_until;
         let wait = if is_busy { BUSY_WAIT } else { self.config.wait_max };
-        let wait = rested.map_or(wait, |until| wait.min(until.saturating_duration_since(now)));
+        let wait = resume_at.map_or(wait, |until| wait.min(until.saturating_duration_since(now)));
         let request = self.request(wait);
         // The leader may hold its response back for long. A partition that is new here cannot wait for that,
         // as its producers wait for this replica: it gets a new connection, and so a new request, at once.
         let response = tokio::select! {
             biased;
-            answer = tokio::time::timeout(wait + ANSWER_MAX, client.call(request)) => {
+            answer = tokio::time::timeout(wait + RESPONSE_TIMEOUT, client.call(request)) => {
                 answer.map_err(|_| FetchError::Timeout)??
             }
             Some(partition) = self.added.recv(), if !is_busy => {
@@ -256,8 +260,8 @@ impl Fetcher {
     }
 
     /// Every partition has failed: waits until one may be tried again.
-    async fn rest(&mut self, rested: Option<Instant>) -> Result<(), FetchError> {
-        let until = rested.unwrap_or_else(|| Instant::now() + self.config.backoff);
+    async fn rest(&mut self, resume_at: Option<Instant>) -> Result<(), FetchError> {
+        let until = resume_at.unwrap_or_else(|| Instant::now() + self.config.backoff);
         if let Ok(Some(partition)) = tokio::time::timeout_at(until, self.added.recv()).await {
             self.add(partition);
         }
@@ -267,8 +271,8 @@ impl Fetcher {
     /// Starts a new session with all partitions that are not backing off.
     fn begin_session(&mut self) {
         self.session.restart();
-        let resting: HashSet<Key> = self.resting.iter().map(|(_, key)| *key).collect();
-        let keys: Vec<Key> = self.copies.keys().filter(|key| !resting.contains(key)).copied().collect();
+        let delayed: HashSet<Key> = self.delayed.iter().map(|(_, key)| *key).collect();
+        let keys: Vec<Key> = self.fetch_states.keys().filter(|key| !delayed.contains(key)).copied().collect();
         keys.into_iter().for_each(|key| self.want(key));
     }
 
@@ -284,7 +288,7 @@ impl Fetcher {
     }
 
     fn request(&mut self, wait: Duration) -> FetchRequest {
-        let epoch = self.standing.borrow().epoch.map_or(-1, |epoch| epoch.0);
+        let epoch = self.broker_status.borrow().epoch.map_or(-1, |epoch| epoch.0);
         let request = FetchRequest::default()
             .with_replica_state(
                 ReplicaState::default().with_replica_id(self.me.0.into()).with_replica_epoch(epoch),
@@ -297,17 +301,17 @@ impl Fetcher {
 
     /// Appends what came, to all partitions at once.
     async fn take(&mut self, response: FetchResponse, leader: &Arc<Client>) {
-        let answers = response.responses.into_iter().flat_map(|topic| {
+        let responses = response.responses.into_iter().flat_map(|topic| {
             let id = topic.topic_id;
             topic.partitions.into_iter().map(move |partition| ((id, partition.partition_index), partition))
         });
-        let appends = answers.filter_map(|(key, answer)| {
-            let mut copy = self.copies.remove(&key)?;
-            let log = copy.partition.log().clone();
+        let appends = responses.filter_map(|(key, answer)| {
+            let mut fetch_state = self.fetch_states.remove(&key)?;
+            let log = fetch_state.partition.log().clone();
             let (leader, throttles) = (Arc::clone(leader), Arc::clone(&self.throttles));
             let mut append = Box::pin(async move {
-                let taken = copy.take(answer, &leader, &throttles.follower).await;
-                (copy, taken)
+                let taken = fetch_state.take(answer, &leader, &throttles.follower).await;
+                (fetch_state, taken)
             });
             Some(async move {
                 tokio::select! {
@@ -319,7 +323,7 @@ impl Fetcher {
         });
         for outcome in join_all(appends.collect::<Vec<_>>()).await {
             match outcome {
-                Ok((copy, taken)) => self.reschedule(copy, taken),
+                Ok((fetch_state, taken)) => self.reschedule(fetch_state, taken),
                 Err((key, append)) => {
                     self.session.forget(key);
                     self.blocked.spawn(append);
@@ -329,22 +333,22 @@ impl Fetcher {
     }
 
     /// Decides when a partition is fetched next, after its response was applied (`taken`) or has failed.
-    fn reschedule(&mut self, mut copy: Copy, taken: bool) {
-        let (key, now) = (copy.key(), Instant::now());
-        if !copy.follows() {
+    fn reschedule(&mut self, mut fetch_state: PartitionFetchState, taken: bool) {
+        let (key, now) = (fetch_state.key(), Instant::now());
+        if !fetch_state.follows() {
             return self.session.forget(key);
         }
         let paused_until = if taken {
-            copy.backoff.reset();
-            copy.held_back(&self.throttles.follower, now)
+            fetch_state.backoff.reset();
+            fetch_state.throttled_until(&self.throttles.follower, now)
         } else {
-            Some(now + copy.backoff.next_delay())
+            Some(now + fetch_state.backoff.next_delay())
         };
-        let has_moved = copy.has_moved();
-        self.copies.insert(key, copy);
+        let has_moved = fetch_state.has_moved();
+        self.fetch_states.insert(key, fetch_state);
         if let Some(until) = paused_until {
             self.session.forget(key);
-            self.resting.insert((until, key));
+            self.delayed.insert((until, key));
         } else if has_moved || !self.session.contains(key) {
             self.want(key);
         }

@@ -15,7 +15,7 @@ use wire::ids::BrokerId;
 use super::isr::IsrChange;
 use super::partition::Partition;
 use super::role::Event;
-use crate::lifecycle::{ControllerError, Controllers, Standing};
+use crate::lifecycle::{BrokerStatus, ControllerError, Controllers};
 use crate::network::Backoff;
 
 const PARTITIONS_MAX: usize = 1000;
@@ -31,20 +31,23 @@ pub(crate) struct Proposal {
 pub(super) async fn run(
     me: BrokerId,
     controllers: Arc<Controllers>,
-    standing: watch::Receiver<Standing>,
+    broker_status: watch::Receiver<BrokerStatus>,
     mut proposals: mpsc::UnboundedReceiver<Proposal>,
 ) {
     let mut batch = Vec::new();
     let mut backoff = Backoff::default();
     while !batch.is_empty() || proposals.recv_many(&mut batch, PARTITIONS_MAX).await > 0 {
-        let epoch = standing.borrow().epoch.map_or(-1, |epoch| epoch.0);
+        let epoch = broker_status.borrow().epoch.map_or(-1, |epoch| epoch.0);
         match ask(me, epoch, &controllers, &batch).await {
-            Ok(mut answers) => {
+            Ok(mut responses) => {
                 backoff.reset();
                 // A partition's newest proposal comes last, and so does its response.
                 for proposal in batch.drain(..).rev() {
                     let id = proposal.partition.id();
-                    settle(&proposal, answers.remove(&(id.topic_id.0, id.topic_partition.partition)));
+                    apply_response(
+                        &proposal,
+                        responses.remove(&(id.topic_id.0, id.topic_partition.partition)),
+                    );
                 }
             }
             // It may have been done all the same: who has joined must hold what is committed, so the leader
@@ -65,14 +68,14 @@ enum AskError {
     Refused(ResponseError),
 }
 
-type Answers = HashMap<(Uuid, i32), Answer>;
+type Responses = HashMap<(Uuid, i32), Answer>;
 
 async fn ask(
     me: BrokerId,
     epoch: i64,
     controllers: &Controllers,
     batch: &[Proposal],
-) -> Result<Answers, AskError> {
+) -> Result<Responses, AskError> {
     let mut topics: HashMap<Uuid, Vec<PartitionData>> = HashMap::new();
     for Proposal { partition, change } in batch {
         let data = partition_data(partition.name().partition, change);
@@ -89,11 +92,11 @@ async fn ask(
     if let Some(error) = ResponseError::try_from_code(response.error_code) {
         return Err(AskError::Refused(error));
     }
-    let answers = response.topics.into_iter().flat_map(|topic| {
+    let responses = response.topics.into_iter().flat_map(|topic| {
         let id = topic.topic_id;
         topic.partitions.into_iter().map(move |partition| ((id, partition.partition_index), partition))
     });
-    Ok(answers.collect())
+    Ok(responses.collect())
 }
 
 /// A proposal as AlterPartition carries it.
@@ -108,7 +111,7 @@ pub(super) fn partition_data(index: i32, change: &IsrChange) -> PartitionData {
         .with_new_isr_with_epochs(change.isr.iter().map(member).collect())
 }
 
-fn settle(proposal: &Proposal, answer: Option<Answer>) {
+fn apply_response(proposal: &Proposal, answer: Option<Answer>) {
     let Proposal { partition, change } = proposal;
     let Some(event) = response_event(change, answer.as_ref(), Instant::now()) else { return };
     if let Event::IsrChanged { isr, .. } = &event {

@@ -4,7 +4,7 @@ mod damage;
 mod disposition;
 mod local_log;
 pub(super) mod log_report;
-mod settle;
+mod reconcile;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -57,8 +57,8 @@ pub struct ReplicaManager {
     pub(super) metadata: watch::Receiver<Metadata>,
     partitions: RwLock<HashMap<TopicName, HashMap<i32, Arc<Partition>>>>,
     /// The partitions being reconciled, and whether each needs another pass.
-    settling: Mutex<HashMap<TopicPartition, bool>>,
-    settled: watch::Sender<usize>,
+    reconciling: Mutex<HashMap<TopicPartition, bool>>,
+    reconciled: watch::Sender<usize>,
     proposals: mpsc::UnboundedSender<Proposal>,
     placed: mpsc::UnboundedSender<Placed>,
     fetchers: Fetchers,
@@ -82,16 +82,16 @@ impl ReplicaManager {
         let (proposals, proposed) = mpsc::unbounded_channel();
         let (placed, to_tell) = mpsc::unbounded_channel();
         let (me, tasks) = (config.node_id, TaskTracker::new());
-        let standing = lifecycle.standing();
-        let isr_changer = isr_changer::run(me, lifecycle.controllers(), standing.clone(), proposed);
-        let teller = directories::tell(me, lifecycle.controllers(), standing.clone(), to_tell);
+        let broker_status = lifecycle.broker_status();
+        let isr_changer = isr_changer::run(me, lifecycle.controllers(), broker_status.clone(), proposed);
+        let teller = directories::tell(me, lifecycle.controllers(), broker_status.clone(), to_tell);
         let throttles = Arc::<Throttles>::default();
         let manager = Arc::new(Self {
             fetchers: Fetchers {
                 me,
                 config: config.fetcher.clone(),
                 metadata: lifecycle.metadata(),
-                standing,
+                broker_status,
                 throttles: Arc::clone(&throttles),
                 sources: Mutex::default(),
             },
@@ -100,8 +100,8 @@ impl ReplicaManager {
             logs,
             metadata: lifecycle.metadata(),
             partitions: RwLock::default(),
-            settling: Mutex::default(),
-            settled: watch::Sender::new(0),
+            reconciling: Mutex::default(),
+            reconciled: watch::Sender::new(0),
             proposals,
             placed,
             ready,
@@ -114,7 +114,7 @@ impl ReplicaManager {
         let reporter = LogReporter {
             manager: Arc::clone(&manager),
             controllers: lifecycle.controllers(),
-            standing: lifecycle.standing(),
+            broker_status: lifecycle.broker_status(),
         };
         manager.spawn(Arc::clone(&manager).run(reporter));
         manager.spawn(Arc::clone(&manager).tick());
@@ -183,7 +183,7 @@ impl ReplicaManager {
         }
         let mut applied = Arc::clone(&metadata.borrow_and_update().image);
         self.warn_of_ignored_min_isr(&applied);
-        self.settle_all(&applied);
+        self.reconcile_all(&applied);
         self.spawn(reporter.run());
         self.spawn(Arc::clone(&self).report_ready());
         loop {
@@ -191,13 +191,13 @@ impl ReplicaManager {
                 changed = metadata.changed() => {
                     if changed.is_err() { return }
                     let image = Arc::clone(&metadata.borrow_and_update().image);
-                    self.settle_changed(&applied, &image);
+                    self.reconcile_changed(&applied, &image);
                     applied = image;
                 }
                 changed = directories.changed() => {
                     if changed.is_err() { return }
                     self.impair();
-                    self.settle_all(&applied);
+                    self.reconcile_all(&applied);
                 }
             }
         }
@@ -219,10 +219,10 @@ impl ReplicaManager {
 
     /// A directory that hangs at start-up keeps only its own replicas waiting.
     async fn report_ready(self: Arc<Self>) {
-        const PATIENCE: Duration = Duration::from_secs(30);
-        let mut settled = self.settled.subscribe();
-        let none_left = settled.wait_for(|_| self.settling().is_empty());
-        let _ = tokio::time::timeout(PATIENCE, none_left).await;
+        const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+        let mut reconciled = self.reconciled.subscribe();
+        let none_left = reconciled.wait_for(|_| self.reconciling().is_empty());
+        let _ = tokio::time::timeout(WAIT_TIMEOUT, none_left).await;
         self.ready.send_replace(true);
     }
 

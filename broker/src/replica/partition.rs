@@ -11,12 +11,12 @@ use tokio::sync::{Notify, RwLock, mpsc};
 use tokio::time::Instant;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
 
+use super::dirty_partitions::{Subscribers, WakePolicy};
 use super::error::ReplicaError;
 use super::isr_changer::Proposal;
-use super::news::{Subscribers, Urgency};
+use super::purgatory::{Awaited, OffsetSnapshot, Purgatory};
 use super::role::{Assignment, Event, Following, Leadership, Role};
 use super::throttle::Throttled;
-use super::waiting_room::{Awaited, Reached, WaitingRoom};
 
 /// The replicas that must have a batch before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct Partition {
     /// The settings in effect, once they are the topic's.
     configured: Mutex<Option<LogConfig>>,
     role: Mutex<Role>,
-    room: Arc<WaitingRoom>,
+    purgatory: Arc<Purgatory>,
     /// The followers that fetch from here.
     subscribers: Subscribers,
     throttled: Throttled,
@@ -65,7 +65,7 @@ impl Partition {
             log,
             configured: Mutex::default(),
             role: Mutex::default(),
-            room: Arc::default(),
+            purgatory: Arc::default(),
             subscribers: Subscribers::default(),
             throttled: Throttled::default(),
             repairing: Arc::default(),
@@ -169,14 +169,14 @@ impl Partition {
         }
         drop(role);
         if outcome.role_changed {
-            self.room.wake_all();
+            self.purgatory.wake_all();
         } else {
-            self.room.reached(self.reached());
+            self.purgatory.reached(self.reached());
         }
         if outcome.role_changed || is_append {
-            self.subscribers.tell(Urgency::Now);
+            self.subscribers.tell(WakePolicy::Now);
         } else if !is_fetch || outcome.high_watermark.is_some() {
-            self.subscribers.tell(Urgency::Later);
+            self.subscribers.tell(WakePolicy::Later);
         }
         if let Some(change) = outcome.propose {
             // Nobody listens any more only when the broker stops.
@@ -186,8 +186,8 @@ impl Partition {
     }
 
     /// The log's current offsets.
-    pub(crate) fn reached(&self) -> Reached {
-        Reached {
+    pub(crate) fn reached(&self) -> OffsetSnapshot {
+        OffsetSnapshot {
             end: self.log.end_offset(),
             high_watermark: self.log.high_watermark(),
             last_stable: self.log.last_stable_offset(),
@@ -205,8 +205,8 @@ impl Partition {
     }
 
     /// The requests that wait for this partition.
-    pub(crate) fn room(&self) -> &Arc<WaitingRoom> {
-        &self.room
+    pub(crate) fn purgatory(&self) -> &Arc<Purgatory> {
+        &self.purgatory
     }
 
     /// Appends as the leader, and awaits what `acks` asks for.
@@ -307,13 +307,13 @@ impl Partition {
         if self.is_committed(last, epoch)? {
             return Ok(());
         }
-        let bell = Arc::new(Notify::new());
+        let notify = Arc::new(Notify::new());
         loop {
-            let _seat = self.room.enter(Awaited::HighWatermark(last), &bell);
+            let _watcher = self.purgatory.enter(Awaited::HighWatermark(last), &notify);
             if self.is_committed(last, epoch)? {
                 return Ok(());
             }
-            if tokio::time::timeout_at(deadline, bell.notified()).await.is_err() {
+            if tokio::time::timeout_at(deadline, notify.notified()).await.is_err() {
                 return Err(ReplicaError::NotCommitted);
             }
         }
@@ -365,7 +365,7 @@ impl Partition {
         if leader_start > self.log.start_offset() {
             self.log.set_start_offset(leader_start.min(end)).await?;
         }
-        self.room.reached(self.reached());
+        self.purgatory.reached(self.reached());
         Ok(())
     }
 
@@ -373,7 +373,7 @@ impl Partition {
     /// it is now.
     pub(crate) async fn set_start_offset(&self, offset: Offset) -> Result<Offset, PartitionError> {
         let start = self.log.set_start_offset(offset).await?;
-        self.subscribers.tell(Urgency::Later);
+        self.subscribers.tell(WakePolicy::Later);
         Ok(start)
     }
 
@@ -410,7 +410,7 @@ impl Partition {
         self.check_following(from)?;
         if leader_start > self.log.end_offset() || self.log.latest_epoch().is_none() {
             tracing::info!(partition = %self.name(), %leader_start, "truncating fully and starting at the leader's log start offset");
-            self.log.restart_at(leader_start).await?;
+            self.log.truncate_fully_and_start_at(leader_start).await?;
         }
         Ok(())
     }

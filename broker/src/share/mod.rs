@@ -24,12 +24,12 @@ use wire::ids::LeaderEpoch;
 use wire::records::share_state::SharePartitionKey;
 
 use crate::config::BrokerConfig;
-use crate::coordinators::{Coordinators, ShareKeeper};
+use crate::coordinators::{Coordinators, Persister};
 use crate::lifecycle::Metadata;
 use crate::replica::{Partition, ReplicaManager};
 
-pub(crate) use partition::{Portion, SharePartition, Wanted};
-pub(crate) use session::{Member, ShareSessions, Shared, Turn};
+pub(crate) use partition::{AcquiredBatches, SharePartition, Wanted};
+pub(crate) use session::{Member, SessionAction, ShareSessions, Shared};
 
 use settings::ShareSettings;
 
@@ -45,7 +45,7 @@ pub struct Shares {
     metadata: watch::Receiver<Metadata>,
     replicas: Arc<ReplicaManager>,
     coordinators: Arc<Coordinators>,
-    keeper: Arc<ShareKeeper>,
+    persister: Arc<Persister>,
     places: Mutex<HashMap<SharePartitionKey, Place>>,
     /// The share sessions on this broker.
     pub(crate) sessions: ShareSessions,
@@ -65,7 +65,7 @@ impl Shares {
             config,
             metadata,
             replicas,
-            keeper: Arc::clone(coordinators.share_keeper()),
+            persister: Arc::clone(coordinators.persister()),
             coordinators,
             places: Mutex::default(),
             sessions: ShareSessions::new(sessions_max),

@@ -16,7 +16,7 @@ use wire::records::share_state::SharePartitionKey;
 use super::Shares;
 use super::found::Found;
 use super::settings::Begin;
-use crate::replica::{Awaited, Partition, ReplicaError, Seat, WaitingRoom};
+use crate::replica::{Awaited, Partition, Purgatory, ReplicaError, Watcher};
 
 /// Without members for so long, it is forgotten: what matters is written down.
 const IDLE_MAX: Duration = Duration::from_secs(600);
@@ -44,12 +44,12 @@ impl Wanted {
 
 /// Records for a member.
 #[derive(Clone, Debug)]
-pub(crate) struct Portion {
+pub(crate) struct AcquiredBatches {
     pub(crate) acquired: Vec<Acquired>,
     pub(crate) records: Bytes,
 }
 
-impl Portion {
+impl AcquiredBatches {
     /// The number of acquired records.
     pub(crate) fn count(&self) -> i64 {
         self.acquired.iter().map(|acquired| acquired.last.0 - acquired.first.0 + 1).sum()
@@ -70,7 +70,7 @@ pub(crate) struct SharePartition {
     /// There may be something to write, or an earlier deadline.
     stepped: Notify,
     /// Members that wait for records that others give back.
-    room: Arc<WaitingRoom>,
+    purgatory: Arc<Purgatory>,
 }
 
 impl SharePartition {
@@ -81,7 +81,7 @@ impl SharePartition {
         replica: Arc<Partition>,
         epoch: LeaderEpoch,
     ) -> Result<Self, ResponseError> {
-        let kept = shares.keeper.read(&key, epoch).await?;
+        let kept = shares.persister.read(&key, epoch).await?;
         let settings = shares.settings(&key.group_id);
         let start = match kept.start {
             Some(start) => start,
@@ -97,7 +97,7 @@ impl SharePartition {
             deliveries: Mutex::new(Some(deliveries)),
             reading: tokio::sync::Mutex::default(),
             stepped: Notify::new(),
-            room: Arc::default(),
+            purgatory: Arc::default(),
         })
     }
 
@@ -118,7 +118,7 @@ impl SharePartition {
     /// Closes it where the group was made to begin elsewhere meanwhile: its members are to continue from
     /// there.
     pub(crate) async fn check(&self, shares: &Shares) -> Result<(), ResponseError> {
-        if shares.keeper.summary(&self.key).await?.state_epoch != self.state_epoch {
+        if shares.persister.summary(&self.key).await?.state_epoch != self.state_epoch {
             self.close();
         }
         Ok(())
@@ -127,7 +127,7 @@ impl SharePartition {
     /// Closes the share partition. Waiting requests must initialize it again.
     pub(super) fn close(&self) {
         self.deliveries.lock().take();
-        self.room.wake_all();
+        self.purgatory.wake_all();
     }
 
     /// Gives a member records, if there are any for it.
@@ -136,7 +136,7 @@ impl SharePartition {
         shares: &Shares,
         member: &StrBytes,
         wanted: Wanted,
-    ) -> Result<Option<Portion>, ResponseError> {
+    ) -> Result<Option<AcquiredBatches>, ResponseError> {
         let settings = shares.settings(&self.key.group_id);
         let _turn = self.reading.lock().await;
         let log = self.replica.log();
@@ -161,7 +161,7 @@ impl SharePartition {
             self.stepped.notify_one();
             if let (Some(first), Some(last)) = (acquired.first(), acquired.last()) {
                 let records = found.records(first.first, last.last);
-                return Ok(Some(Portion { acquired, records }));
+                return Ok(Some(AcquiredBatches { acquired, records }));
             }
             // There was nothing but markers. Else others have as much as they may.
             if next == Some(from) {
@@ -187,10 +187,13 @@ impl SharePartition {
         })
     }
 
-    /// Notifies `bell` when records may be available, new or released.
-    pub(crate) fn wait(&self, bell: &Arc<Notify>) -> [Seat; 2] {
+    /// Notifies `notify` when records may be available, new or released.
+    pub(crate) fn wait(&self, notify: &Arc<Notify>) -> [Watcher; 2] {
         let awaited = Awaited::HighWatermark(self.replica.reached().high_watermark);
-        [self.replica.room().enter(awaited, bell), self.room.enter(Awaited::End(Offset(i64::MAX)), bell)]
+        [
+            self.replica.purgatory().enter(awaited, notify),
+            self.purgatory.enter(Awaited::End(Offset(i64::MAX)), notify),
+        ]
     }
 
     /// Takes a member's word on records, and returns once it is written down.
@@ -223,14 +226,14 @@ impl SharePartition {
             let looked = self.with(|deliveries| {
                 deliveries.tick(now);
                 if deliveries.next().is_some_and(|next| next < committed) {
-                    self.room.wake_all();
+                    self.purgatory.wake_all();
                 }
                 (deliveries.take_write(now), deliveries.deadline(), deliveries.is_idle())
             });
             let Ok((change, deadline, is_idle)) = looked else { return };
             if let Some(change) = change {
                 let epochs = (self.state_epoch, self.epoch);
-                let written = shares.keeper.write(&self.key, epochs, &change).await;
+                let written = shares.persister.write(&self.key, epochs, &change).await;
                 // The group was deleted or begins again, or another broker leads.
                 let is_over = matches!(
                     written,

@@ -30,7 +30,7 @@ pub(crate) struct Member {
 
 /// The effect of a request on its session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum SessionAction {
     /// It continues: these are its partitions, those first that were served least lately.
     Read(Vec<Shared>),
     /// It ends, and the member gives back what it has of these partitions.
@@ -73,7 +73,7 @@ impl ShareSessions {
         added: impl Iterator<Item = Shared>,
         forgotten: &[Shared],
         now: Instant,
-    ) -> Result<(Turn, Vec<Shared>), ResponseError> {
+    ) -> Result<(SessionAction, Vec<Shared>), ResponseError> {
         let mut sessions = self.lock();
         if epoch == BEGINS {
             let former = sessions.remove(member).map(|session| session.partitions).unwrap_or_default();
@@ -89,12 +89,12 @@ impl ShareSessions {
             let member =
                 Member { group_id: owned_text(&member.group_id), member_id: owned_text(&member.member_id) };
             sessions.insert(member, session);
-            return Ok((Turn::Read(partitions), former));
+            return Ok((SessionAction::Read(partitions), former));
         }
         let session = sessions.get_mut(member).ok_or(ResponseError::ShareSessionNotFound)?;
         if epoch == ENDS {
             let partitions = sessions.remove(member).map(|session| session.partitions);
-            return Ok((Turn::End(partitions.unwrap_or_default()), Vec::new()));
+            return Ok((SessionAction::End(partitions.unwrap_or_default()), Vec::new()));
         }
         if epoch != session.next_epoch {
             return Err(ResponseError::InvalidShareSessionEpoch);
@@ -102,7 +102,7 @@ impl ShareSessions {
         session.next_epoch = if epoch == i32::MAX { 1 } else { epoch + 1 };
         session.used = now;
         session.update(added, forgotten);
-        Ok((Turn::Read(session.partitions.clone()), Vec::new()))
+        Ok((SessionAction::Read(session.partitions.clone()), Vec::new()))
     }
 
     /// Ends the sessions of a connection; each had these partitions.
@@ -157,15 +157,22 @@ mod tests {
             sessions.next(&one, peer(1), epoch, added.iter().copied().map(shared), &forgotten, now)
         };
         assert_eq!(next(1, &[0], &[]), Err(ResponseError::ShareSessionNotFound));
-        assert_eq!(next(0, &[0, 1], &[]), Ok((Turn::Read(vec![shared(0), shared(1)]), vec![])));
+        assert_eq!(next(0, &[0, 1], &[]), Ok((SessionAction::Read(vec![shared(0), shared(1)]), vec![])));
         sessions.served(&one, &shared(0));
-        assert_eq!(next(1, &[2], &[]), Ok((Turn::Read(vec![shared(1), shared(0), shared(2)]), vec![])));
+        assert_eq!(
+            next(1, &[2], &[]),
+            Ok((SessionAction::Read(vec![shared(1), shared(0), shared(2)]), vec![]))
+        );
         assert_eq!(next(1, &[], &[]), Err(ResponseError::InvalidShareSessionEpoch));
-        assert_eq!(next(2, &[], &[1, 2]), Ok((Turn::Read(vec![shared(0)]), vec![])));
+        assert_eq!(next(2, &[], &[1, 2]), Ok((SessionAction::Read(vec![shared(0)]), vec![])));
         let other = sessions.next(&member("other"), peer(2), 0, [].into_iter(), &[], now);
         assert_eq!(other, Err(ResponseError::ShareSessionLimitReached));
-        assert_eq!(next(0, &[3], &[]), Ok((Turn::Read(vec![shared(3)]), vec![shared(0)])), "begun anew");
-        assert_eq!(next(-1, &[], &[]), Ok((Turn::End(vec![shared(3)]), vec![])));
+        assert_eq!(
+            next(0, &[3], &[]),
+            Ok((SessionAction::Read(vec![shared(3)]), vec![shared(0)])),
+            "begun anew"
+        );
+        assert_eq!(next(-1, &[], &[]), Ok((SessionAction::End(vec![shared(3)]), vec![])));
         assert!(sessions.next(&member("other"), peer(2), 0, [].into_iter(), &[], now).is_ok());
         assert_eq!(sessions.left(peer(1)), []);
         assert_eq!(sessions.left(peer(2)), [(member("other"), vec![])]);

@@ -12,7 +12,7 @@ use sd_notify::NotifyState;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use super::quota::Further;
+use super::quota::ExtraLimits;
 use super::{Failure, found};
 use crate::control::{Client, ClientError, Request, Server, Stop, mounted, socket_of};
 use crate::fault::{self, Faults};
@@ -37,7 +37,7 @@ pub(super) struct Mount {
     #[arg(long, value_name = "SIZE")]
     quota: Option<Size>,
     #[command(flatten)]
-    further: Further,
+    extra_limits: ExtraLimits,
     /// A file of faults, in effect from the start
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
@@ -58,7 +58,7 @@ pub(super) struct Mount {
 
 impl Mount {
     pub(super) fn run(self, control: Option<&Path>) -> Result<(), Failure> {
-        let limits = self.further.apply(self.quota, Limits::default());
+        let limits = self.extra_limits.apply(self.quota, Limits::default());
         limits.check().map_err(|error| Failure::Usage(error.to_string()))?;
         let backing = directory(&self.backing, "the backing directory")?;
         let mountpoint = directory(&self.mountpoint, "the mount point")?;

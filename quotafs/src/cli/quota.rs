@@ -17,7 +17,7 @@ pub(super) struct Quota {
     /// Bytes that can be allocated, such as 512MiB
     quota: Option<Size>,
     #[command(flatten)]
-    further: Further,
+    extra_limits: ExtraLimits,
     /// Remove a directory's own limits
     #[arg(long, conflicts_with_all = ["quota", "inodes", "reserve", "when_full", "at_the_edge"])]
     remove: bool,
@@ -25,7 +25,7 @@ pub(super) struct Quota {
 
 /// Limits beside the quota of bytes.
 #[derive(Debug, Args)]
-pub(super) struct Further {
+pub(super) struct ExtraLimits {
     /// Maximum number of files, directories, links and special files
     #[arg(long, value_name = "NUMBER")]
     inodes: Option<u64>,
@@ -52,7 +52,7 @@ enum AtTheEdgeArgument {
     Whole,
 }
 
-impl Further {
+impl ExtraLimits {
     /// The limits with what was given.
     pub(super) fn apply(&self, quota: Option<Size>, limits: Limits) -> Limits {
         Limits {
@@ -86,7 +86,7 @@ impl Quota {
             return target.ask(&Request::SetLimits { path, limits: None });
         }
         let now: Option<Limits> = target.ask(&Request::Limits { path: path.clone() })?;
-        let wanted = self.further.apply(self.quota, now.unwrap_or_default());
+        let wanted = self.extra_limits.apply(self.quota, now.unwrap_or_default());
         if now.unwrap_or_default() != wanted {
             target.ask::<()>(&Request::SetLimits { path, limits: Some(wanted) })?;
             return show::answer(json, &Some(wanted), show::limits);

@@ -24,7 +24,7 @@ use crate::volume::InodeId;
 use attributes::Attributes;
 pub(crate) use files::Files;
 use names::Names;
-pub(crate) use names::{Before, Stood};
+pub(crate) use names::{Before, PreviousInode};
 
 /// Files that are not worth looking for those that are gone.
 const FILES_MIN: usize = 64;

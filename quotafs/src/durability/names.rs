@@ -18,7 +18,7 @@ pub(super) type Name = (InodeId, OsString);
 
 /// An inode that a name stood for.
 #[derive(Debug)]
-pub(crate) struct Stood {
+pub(crate) struct PreviousInode {
     pub(crate) id: InodeId,
     pub(crate) inode: Arc<OwnedFd>,
 }
@@ -27,7 +27,7 @@ pub(crate) struct Stood {
 #[derive(Debug)]
 pub(crate) struct Before {
     pub(crate) directory: Arc<OwnedFd>,
-    pub(crate) stood: Option<Stood>,
+    pub(crate) previous: Option<PreviousInode>,
 }
 
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl Names {
         all.count += 1;
         let name = (directory, name.to_owned());
         let changed = all.change(name.clone(), before, now);
-        if now.is_none() && changed.before.stood.is_none() && changed.partners.is_empty() {
+        if now.is_none() && changed.before.previous.is_none() && changed.partners.is_empty() {
             // It came and went.
             all.changed.remove(&name);
         }
@@ -100,7 +100,7 @@ impl Names {
     /// Inodes that have names after a power loss, though not all of these now.
     pub(crate) fn durable(&self) -> HashSet<InodeId> {
         let all = self.all.lock();
-        all.changed.values().filter_map(|changed| Some(changed.before.stood.as_ref()?.id)).collect()
+        all.changed.values().filter_map(|changed| Some(changed.before.previous.as_ref()?.id)).collect()
     }
 
     /// Every name that is not durable, with its directory.
@@ -119,7 +119,7 @@ impl Names {
             directory,
             name,
             descriptor: changed.before.directory,
-            stood: changed.before.stood,
+            previous: changed.before.previous,
         });
         put_back(root, names.collect())
     }
@@ -167,10 +167,11 @@ impl All {
 
     /// The names in a directory are durable, as far as `is_synced`.
     fn sync(&mut self, directory: InodeId, is_synced: fn(&Changed) -> bool) {
-        let stood =
-            |changed: &Changed| changed.before.stood.as_ref().is_some_and(|stood| stood.id == directory);
+        let previous = |changed: &Changed| {
+            changed.before.previous.as_ref().is_some_and(|previous| previous.id == directory)
+        };
         let is_new = self.changed.values().any(|changed| changed.now == Some(directory))
-            && !self.changed.values().any(stood);
+            && !self.changed.values().any(previous);
         let inside = |(name, changed): (&Name, &Changed)| {
             (name.0 == directory && is_synced(changed)).then(|| name.clone())
         };

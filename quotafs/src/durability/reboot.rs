@@ -14,7 +14,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::attributes::Known;
-use super::names::Stood;
+use super::names::PreviousInode;
 use crate::volume::{InodeId, by_descriptor};
 
 /// Where a power loss puts what has to make room, while it puts other things back.
@@ -26,7 +26,7 @@ pub(super) struct PutBack {
     pub(super) directory: InodeId,
     pub(super) name: OsString,
     pub(super) descriptor: Arc<OwnedFd>,
-    pub(super) stood: Option<Stood>,
+    pub(super) previous: Option<PreviousInode>,
 }
 
 /// Let names stand for what they did.
@@ -81,8 +81,8 @@ fn exists(inode: &OwnedFd) -> bool {
 struct Made(HashMap<InodeId, (Arc<OwnedFd>, Known)>);
 
 impl Made {
-    fn put_back(&mut self, PutBack { directory, name, descriptor, stood }: PutBack) -> Result<(), Errno> {
-        let Some(Stood { id, inode }) = stood else { return Ok(()) };
+    fn put_back(&mut self, PutBack { directory, name, descriptor, previous }: PutBack) -> Result<(), Errno> {
+        let Some(PreviousInode { id, inode }) = previous else { return Ok(()) };
         let directory = self.0.get(&directory).map_or(descriptor, |(made, _)| made.clone());
         if let Some((made, _)) = self.0.get(&id) {
             return linkat(CWD, by_descriptor(made), &*directory, &name, AtFlags::SYMLINK_FOLLOW);

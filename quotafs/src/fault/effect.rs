@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ErrorNumber, Operation, Pretence};
+use super::{AttributeOverride, ErrorNumber, Operation};
 use crate::durability::Survives;
 
 /// The effect of a rule on a call. `docs/quotafs/faults.md` shows the syntax of each.
@@ -62,7 +62,7 @@ pub enum Effect {
     /// `statfs` claims that so many bytes are free.
     FreeBytes(u64),
     /// `stat` claims this of a file.
-    Attributes(Pretence),
+    Attributes(AttributeOverride),
     /// The caller is killed (`SIGKILL`).
     Kill,
 }

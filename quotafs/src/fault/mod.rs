@@ -14,6 +14,7 @@
 //! condition is a field of [`Only`] and a test there.
 
 mod active;
+mod attribute_override;
 mod condition;
 mod effect;
 mod errno;
@@ -21,7 +22,6 @@ mod event;
 mod file;
 mod operation;
 mod plan;
-mod pretence;
 pub(crate) mod random;
 mod rule;
 mod rules;
@@ -33,6 +33,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 
 use active::Active;
+pub use attribute_override::AttributeOverride;
 pub use condition::{Kind, Only, Subject};
 pub use effect::{Aftermath, Corruption, Effect};
 pub use errno::ErrorNumber;
@@ -41,7 +42,6 @@ use event::Events;
 pub use file::{FileError, read};
 pub use operation::Operation;
 pub use plan::{Caching, Call, Damaged, Plan};
-pub use pretence::Pretence;
 pub use rule::{Rule, RuleError, When};
 use rules::Rules;
 
@@ -216,3 +216,7 @@ impl Faults {
         self.shared.rules.read().wants_past
     }
 }
+
+/// The former name of [`AttributeOverride`].
+#[deprecated(note = "renamed to `AttributeOverride`")]
+pub type Pretence = AttributeOverride;

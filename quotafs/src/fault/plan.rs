@@ -113,8 +113,8 @@ impl Plan {
     /// Make `stat` claim what it has to.
     pub fn pretend(&self, attributes: &mut Attributes) {
         for (effect, ..) in self.effects() {
-            if let Effect::Attributes(pretence) = effect {
-                pretence.apply(attributes);
+            if let Effect::Attributes(attribute_override) = effect {
+                attribute_override.apply(attributes);
             }
         }
     }

@@ -15,17 +15,17 @@ use parking_lot::{Condvar, Mutex};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// The busy-poll time: slightly longer than a program takes between a reply and its next call.
-const LOOKOUT: Duration = Duration::from_micros(30);
+const POLL: Duration = Duration::from_micros(30);
 /// The limit by which the last request's duration extends the poll. A program needs about as long to prepare
 /// the next one.
-const LOOKOUT_MAX: Duration = Duration::from_micros(100);
+const POLL_MAX: Duration = Duration::from_micros(100);
 /// The spin hints between two polls, which yield the core to a sibling thread.
 const PAUSES: usize = 16;
 /// Polling pays off if this many of the last 32 polls found a request.
-const REWARDS: u32 = 8;
+const POLL_HITS_MIN: u32 = 8;
 /// The time without progress after which a parked thread reads too: the active one is blocked on a disk, or
 /// the mount is idle.
-const STANDSTILL: Duration = Duration::from_micros(500);
+const STALL_TIMEOUT: Duration = Duration::from_micros(500);
 /// A request that takes longer than this takes longer than to wake another thread for the next.
 const LONG: Duration = Duration::from_micros(15);
 /// Of the last 32 requests so many took long while another waited: one thread is not enough.
@@ -44,16 +44,16 @@ pub(crate) struct Turns {
     /// The last request that may have several parts.
     in_parts: AtomicU64,
     /// Whether a request took long and another waited for it.
-    backlogs: Recent,
+    backlogs: History,
     /// Whether recent polls found a request.
-    rewards: Recent,
-    aside: Mutex<Aside>,
+    poll_hits: History,
+    aside: Mutex<Parked>,
     called: Condvar,
 }
 
 /// The threads that stand aside.
 #[derive(Debug, Default)]
-struct Aside {
+struct Parked {
     /// One of them sees to it that somebody listens.
     has_watch: bool,
     /// Changes when all are called.
@@ -65,8 +65,8 @@ struct Aside {
 enum Next {
     /// Read at once, and sleep if there is nothing.
     Read,
-    LookOut,
-    StandAside,
+    BusyPoll,
+    Park,
 }
 
 /// The service of one request, by a thread that does not listen meanwhile.
@@ -84,8 +84,8 @@ impl Turns {
             listening: AtomicUsize::new(threads),
             served: AtomicU64::new(0),
             in_parts: AtomicU64::new(0),
-            backlogs: Recent::default(),
-            rewards: Recent::default(),
+            backlogs: History::default(),
+            poll_hits: History::default(),
             aside: Mutex::default(),
             called: Condvar::new(),
         }
@@ -107,8 +107,9 @@ impl Turns {
     /// is one part, for a file just removed, so the thread polls after the first and never parks.
     pub(super) fn end_part(&self, request: u64) {
         let is_first = self.in_parts.swap(request, Ordering::Relaxed) != request;
-        if is_first && self.rewards.count() >= REWARDS && self.listening.load(Ordering::Acquire) == 1 {
-            self.rewards.note(self.look_out(LOOKOUT));
+        if is_first && self.poll_hits.count() >= POLL_HITS_MIN && self.listening.load(Ordering::Acquire) == 1
+        {
+            self.poll_hits.note(self.busy_poll(POLL));
         }
     }
 
@@ -120,24 +121,24 @@ impl Turns {
             self.call();
         }
         let next = self.next(is_pending);
-        if next == Next::StandAside && !self.stand_aside() {
+        if next == Next::Park && !self.park() {
             // A poll would have found nothing.
-            self.rewards.note(false);
+            self.poll_hits.note(false);
         }
         self.listening.fetch_add(1, Ordering::AcqRel);
-        if next == Next::LookOut {
-            self.rewards.note(self.look_out(LOOKOUT_MAX.min(LOOKOUT + took)));
+        if next == Next::BusyPoll {
+            self.poll_hits.note(self.busy_poll(POLL_MAX.min(POLL + took)));
         }
     }
 
     fn next(&self, is_pending: bool) -> Next {
         let is_trial = self.served.fetch_add(1, Ordering::Relaxed).is_multiple_of(TRIAL);
-        if is_pending || self.is_busy() || !(is_trial || self.rewards.count() >= REWARDS) {
+        if is_pending || self.is_busy() || !(is_trial || self.poll_hits.count() >= POLL_HITS_MIN) {
             Next::Read
         } else if self.listening.load(Ordering::Acquire) > 0 {
-            Next::StandAside
+            Next::Park
         } else {
-            Next::LookOut
+            Next::BusyPoll
         }
     }
 
@@ -152,7 +153,7 @@ impl Turns {
         !matches!(poll(&mut [PollFd::new(device, PollFlags::IN)], Some(&at_once)), Ok(0))
     }
 
-    fn look_out(&self, patience: Duration) -> bool {
+    fn busy_poll(&self, patience: Duration) -> bool {
         let began = Instant::now();
         while began.elapsed() < patience {
             if self.is_pending() {
@@ -165,7 +166,7 @@ impl Turns {
 
     /// Wait until one thread is not enough any more, or nothing was served for a while. Returns whether
     /// anything was.
-    fn stand_aside(&self) -> bool {
+    fn park(&self) -> bool {
         let mut aside = self.aside.lock();
         let (calls, first) = (aside.calls, self.served.load(Ordering::Relaxed));
         while aside.has_watch {
@@ -177,7 +178,7 @@ impl Turns {
         aside.has_watch = true;
         let mut served = first;
         while aside.calls == calls {
-            let is_over = self.called.wait_for(&mut aside, STANDSTILL).timed_out();
+            let is_over = self.called.wait_for(&mut aside, STALL_TIMEOUT).timed_out();
             let before = std::mem::replace(&mut served, self.served.load(Ordering::Relaxed));
             if is_over && before == served {
                 break;
@@ -203,9 +204,9 @@ impl Drop for Turn<'_> {
 
 /// The last 32 outcomes. Concurrent updates may lose one, which only reduces precision.
 #[derive(Debug, Default)]
-struct Recent(AtomicU32);
+struct History(AtomicU32);
 
-impl Recent {
+impl History {
     fn note(&self, went_well: bool) {
         self.0.store(self.0.load(Ordering::Relaxed) << 1 | u32::from(went_well), Ordering::Relaxed);
     }
@@ -226,7 +227,7 @@ mod tests {
     fn eager(device: OwnedFd) -> Turns {
         let turns = Turns::new(2);
         turns.connect(device);
-        (0..REWARDS).for_each(|_| turns.rewards.note(true));
+        (0..POLL_HITS_MIN).for_each(|_| turns.poll_hits.note(true));
         turns
     }
 
@@ -235,9 +236,9 @@ mod tests {
         let (reader, _writer) = rustix::pipe::pipe().unwrap();
         let turns = eager(reader);
         let first = turns.take();
-        assert_eq!(turns.next(false), Next::StandAside);
+        assert_eq!(turns.next(false), Next::Park);
         let second = turns.take();
-        assert_eq!(turns.next(false), Next::LookOut);
+        assert_eq!(turns.next(false), Next::BusyPoll);
         assert_eq!(turns.next(true), Next::Read);
         (0..BACKLOG).for_each(|_| turns.backlogs.note(true));
         assert_eq!(turns.next(false), Next::Read);
@@ -250,8 +251,8 @@ mod tests {
         let (reader, _writer) = rustix::pipe::pipe().unwrap();
         let turns = eager(reader);
         let _turns = (turns.take(), turns.take());
-        (0..32).for_each(|_| turns.rewards.note(false));
-        let tries = (0..10 * TRIAL).filter(|_| turns.next(false) == Next::LookOut);
+        (0..32).for_each(|_| turns.poll_hits.note(false));
+        let tries = (0..10 * TRIAL).filter(|_| turns.next(false) == Next::BusyPoll);
         assert_eq!(tries.count(), 10);
     }
 
@@ -259,10 +260,10 @@ mod tests {
     fn a_request_of_many_parts_is_looked_out_after_once() {
         let (reader, _writer) = rustix::pipe::pipe().unwrap();
         let turns = eager(reader);
-        turns.rewards.0.store(u32::MAX, Ordering::Relaxed);
+        turns.poll_hits.0.store(u32::MAX, Ordering::Relaxed);
         let _other = turns.take();
         [2, 2, 2, 4].into_iter().for_each(|request| turns.end_part(request));
-        assert_eq!(turns.rewards.count(), 30);
+        assert_eq!(turns.poll_hits.count(), 30);
     }
 
     #[test]
@@ -283,6 +284,6 @@ mod tests {
         let (reader, _writer) = rustix::pipe::pipe().unwrap();
         let turns = eager(reader);
         drop(turns.take());
-        assert_eq!(turns.rewards.0.load(Ordering::Relaxed), 0b1_1111_1110);
+        assert_eq!(turns.poll_hits.0.load(Ordering::Relaxed), 0b1_1111_1110);
     }
 }

@@ -154,7 +154,7 @@ impl Volume {
     /// A name that was not there before is not durable until its directory is synced.
     fn made_name(&self, parent: &Inode, directory: &Arc<OwnedFd>, name: &OsStr, made: InodeId) {
         if let Some(record) = &self.record {
-            let before = Before { directory: directory.clone(), stood: None };
+            let before = Before { directory: directory.clone(), previous: None };
             record.names.change(parent.id, name, before, Some(made));
         }
     }

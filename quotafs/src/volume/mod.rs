@@ -79,7 +79,7 @@ pub struct Volume {
     running: RwLock<()>,
     /// The durability record, if tracking is enabled.
     record: Option<Record>,
-    past: past::Past,
+    past: past::StaleData,
     operations: AtomicU64,
     is_root: bool,
 }
@@ -125,7 +125,7 @@ impl Volume {
             paths: paths::Paths::default(),
             running: RwLock::new(()),
             record: None,
-            past: past::Past::default(),
+            past: past::StaleData::default(),
             operations: AtomicU64::new(0),
             is_root: rustix::process::geteuid().is_root(),
         })

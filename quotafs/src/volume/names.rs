@@ -9,7 +9,7 @@ use rustix::io::Errno;
 
 use super::inode::open_path;
 use super::{Inode, InodeId, Result, Volume};
-use crate::durability::{Before, Stood};
+use crate::durability::{Before, PreviousInode};
 
 /// The inode of a name before it was removed or moved.
 struct Named {
@@ -20,7 +20,7 @@ struct Named {
     held: Arc<OwnedFd>,
 }
 
-impl From<Named> for Stood {
+impl From<Named> for PreviousInode {
     fn from(named: Named) -> Self {
         Self { id: named.id, inode: named.held }
     }
@@ -50,7 +50,7 @@ impl Volume {
         drop(place);
         self.lost_a_name(&named);
         if let Some(record) = &self.record {
-            record.names.change(parent.id, name, Before { directory, stood: Some(named.into()) }, None);
+            record.names.change(parent.id, name, Before { directory, previous: Some(named.into()) }, None);
             record.forget_gone(|id| self.accounts.get(id).is_some());
         }
         Ok(())
@@ -102,8 +102,10 @@ impl Volume {
             self.lost_a_name(replaced);
         }
         if let Some(record) = &self.record {
-            let before =
-                |directory, named: Option<Named>| Before { directory, stood: named.map(Stood::from) };
+            let before = |directory, named: Option<Named>| Before {
+                directory,
+                previous: named.map(PreviousInode::from),
+            };
             let exchanged = replaced.as_ref().filter(|_| flags.contains(RenameFlags::EXCHANGE));
             let (from_now, to_now) = (exchanged.map(|named| named.id), Some(moved.id));
             record.names.rename(

@@ -9,11 +9,11 @@ use crate::durability::Files;
 
 /// The content of files as it was when somebody began to ask for it; kept only as long as somebody does.
 #[derive(Debug, Default)]
-pub(super) struct Past {
+pub(super) struct StaleData {
     files: RwLock<Option<Arc<Files>>>,
 }
 
-impl Past {
+impl StaleData {
     pub(super) fn files(&self) -> Option<Arc<Files>> {
         self.files.read().clone()
     }

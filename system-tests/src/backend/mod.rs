@@ -28,7 +28,7 @@ pub use remote::{Ssh, serve};
 /// A requirement that this machine or user does not meet. The scenario is skipped, not failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct Unable(pub &'static str);
+pub struct Skip(pub &'static str);
 
 /// Machines for nodes.
 pub trait Backend: fmt::Debug + Send + Sync {
@@ -174,3 +174,6 @@ pub struct Link {
     /// The outgoing bandwidth limit. Excess traffic is delayed.
     pub bytes_per_second: Option<u64>,
 }
+
+#[deprecated(note = "renamed to `Skip`")]
+pub use self::Skip as Unable;

@@ -15,7 +15,7 @@ use anyhow::{Context as _, ensure};
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
 use super::local::{LocalHost, Network, enter};
-use super::{Backend, Host, Link, Unable};
+use super::{Backend, Host, Link, Skip};
 
 /// The runner's own address on the bridge; nodes have their id in its place.
 const RUNNER: u8 = 254;
@@ -29,7 +29,7 @@ pub struct Namespaces;
 impl Backend for Namespaces {
     fn hosts(&self, folder: &Path, nodes: &[u8]) -> anyhow::Result<Vec<Arc<dyn Host>>> {
         if !rustix::process::geteuid().is_root() {
-            return Err(Unable("network namespaces need root").into());
+            return Err(Skip("network namespaces need root").into());
         }
         let hub = Arc::new(Hub::enter().context("making a network namespace")?);
         let host = |node: &u8| -> anyhow::Result<Arc<dyn Host>> {

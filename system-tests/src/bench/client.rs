@@ -12,7 +12,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _,
 use rdkafka::topic_partition_list::TopicPartitionList;
 use rdkafka::{ClientContext, Offset};
 
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The first record that was given up: what is not written must not count as fast.
 #[derive(Default)]
@@ -55,7 +55,7 @@ pub(super) fn produce(
         .set("delivery.report.only.error", "true")
         .create_with_context(Failure::default())
         .context("making a producer")?;
-    producer.client().fetch_metadata(Some(topic), PATIENCE).context("looking for the leaders")?;
+    producer.client().fetch_metadata(Some(topic), TIMEOUT).context("looking for the leaders")?;
     let value = vec![b'v'; record_bytes];
     let started = Instant::now();
     // A batch's worth for one partition, then for the next, as a partitioner that sticks to one does.
@@ -101,7 +101,7 @@ pub(super) fn consume(bootstrap: &str, topic: &str, partitions: i32) -> anyhow::
         match consumer.poll(Duration::from_millis(100)) {
             Some(Ok(message)) => bytes += message.payload().map_or(0, <[u8]>::len) as u64,
             Some(Err(KafkaError::PartitionEOF(_))) => unfinished -= 1,
-            Some(Err(_)) | None if started.elapsed() > PATIENCE => {
+            Some(Err(_)) | None if started.elapsed() > TIMEOUT => {
                 bail!("{unfinished} partitions were not read in time")
             }
             Some(Err(_)) | None => {}

@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, Layout, MIB, Node};
 use crate::operator::NewTopic;
-use crate::wait::{self, PATIENCE, Probe};
+use crate::wait::{self, Probe, TIMEOUT};
 use crate::workload::{Clock, Load, Outcome, Producers};
 
 const ROOMY_BYTES: u64 = 512 * MIB;
@@ -16,11 +16,11 @@ const CLIENT_DEFAULTS: [(&str, &str); 5] = [
     ("topic.metadata.refresh.interval.ms", "300000"),
 ];
 
-type Mishap = fn(&mut Node) -> anyhow::Result<()>;
+type Fault = fn(&mut Node) -> anyhow::Result<()>;
 
-const MISHAPS: [(&str, Mishap); 3] = [
+const MISHAPS: [(&str, Fault); 3] = [
     ("longest wait, leader's disk fills, s", |node| resize(node, 4096)),
-    ("longest wait, leader shuts down, s", |node| node.stop(PATIENCE).map(drop)),
+    ("longest wait, leader shuts down, s", |node| node.stop(TIMEOUT).map(drop)),
     ("longest wait, leader is killed, s", |node| {
         node.kill();
         Ok(())
@@ -35,9 +35,9 @@ pub(super) fn layout() -> Layout {
 pub(super) fn measure(cluster: &mut Cluster, rounds: u32) -> anyhow::Result<Vec<(&'static str, f64)>> {
     let mut figures = Vec::new();
     for (_, replicas) in (0..rounds).zip([[1, 2, 3], [2, 3, 1], [3, 1, 2]].into_iter().cycle()) {
-        for (name, mishap) in MISHAPS {
+        for (name, fault) in MISHAPS {
             let topic = format!("failover-{}", figures.len());
-            figures.push((name, longest_wait_s(cluster, &topic, replicas, mishap)?));
+            figures.push((name, longest_wait_s(cluster, &topic, replicas, fault)?));
         }
     }
     Ok(figures)
@@ -47,7 +47,7 @@ fn longest_wait_s(
     cluster: &mut Cluster,
     topic: &str,
     replicas: [i32; 3],
-    mishap: Mishap,
+    fault: Fault,
 ) -> anyhow::Result<f64> {
     let [leader, ..] = replicas;
     let operator = cluster.operator();
@@ -63,7 +63,7 @@ fn longest_wait_s(
     go_on(&producers)?;
 
     let struck_at = clock.now();
-    mishap(cluster.node(leader)?)?;
+    fault(cluster.node(leader)?)?;
     super::until_all(cluster, topic, |partition| partition.is_led() && partition.leader != Some(leader))?;
     go_on(&producers)?;
     let mut written = producers.stop();
@@ -81,7 +81,7 @@ fn longest_wait_s(
 fn go_on(producers: &Producers) -> anyhow::Result<()> {
     let goal = producers.acknowledged() + u64::from(RECORDS_PER_SECOND);
     let is_reached = || Ok(Probe::holds(producers.acknowledged() >= goal, || "the producer stalls".into()));
-    Ok(wait::until(PATIENCE, is_reached)?)
+    Ok(wait::until(TIMEOUT, is_reached)?)
 }
 
 fn resize(node: &Node, bytes: u64) -> anyhow::Result<()> {

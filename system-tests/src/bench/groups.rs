@@ -18,13 +18,13 @@ use kafka_protocol::protocol::StrBytes;
 use super::{cpu_s, processes, usage};
 use crate::cluster::Cluster;
 use crate::operator::{Connection, NewTopic};
-use crate::wait::{self, PATIENCE, Probe};
+use crate::wait::{self, Probe, TIMEOUT};
 
 /// Members of each group, and partitions of the topic that they read.
 pub(super) const MEMBERS: usize = 5;
 const TOPIC: &str = "shared-out";
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The heartbeat interval. The session timeout is nine times as long.
 const HEARTBEAT: Duration = Duration::from_secs(5);
 const HEARTBEAT_VERSION: i16 = 1;
@@ -73,8 +73,8 @@ pub(super) fn measure(cluster: &Cluster, plan: GroupPlan) -> anyhow::Result<Vec<
     let node = cluster.nodes().first().context("a cluster without nodes")?;
     cluster.operator().create_topic(&NewTopic::new(TOPIC, vec![vec![node.id]; MEMBERS]))?;
     let broker = node.address;
-    wait::until(PATIENCE, || {
-        let mut connection = Connection::open(broker, TIMEOUT)?;
+    wait::until(TIMEOUT, || {
+        let mut connection = Connection::open(broker, REQUEST_TIMEOUT)?;
         let request = FindCoordinatorRequest::default().with_coordinator_keys(vec!["group-0".into()]);
         connection.send(&request, 4)?;
         let found = connection.receive::<FindCoordinatorRequest>(4)?.coordinators;
@@ -126,12 +126,12 @@ impl Crew {
             members: (0..MEMBERS).map(member).collect(),
             heard_at: Instant::now(),
         };
-        let connection = Connection::open(broker, TIMEOUT)?;
+        let connection = Connection::open(broker, REQUEST_TIMEOUT)?;
         let mut crew = Self { connection, groups: numbers.iter().map(group).collect() };
         let began = Instant::now();
         let is_settled = |group: &Group| group.members.iter().all(|member| member.partitions.len() == 1);
         while !crew.groups.iter().all(is_settled) {
-            ensure!(began.elapsed() < TIMEOUT, "the groups did not become stable");
+            ensure!(began.elapsed() < REQUEST_TIMEOUT, "the groups did not become stable");
             for at in 0..crew.groups.len() {
                 crew.heartbeat(at)?;
             }

@@ -21,8 +21,8 @@ use anyhow::Context as _;
 
 use crate::cluster::{Cluster, Layout, MIB, Node};
 use crate::operator::{NewTopic, PartitionView};
-use crate::target::Cast;
-use crate::wait::{self, PATIENCE, Probe};
+use crate::target::ClusterSpec;
+use crate::wait::{self, Probe, TIMEOUT};
 
 use figure::Samples;
 pub use figure::{Figure, table};
@@ -64,7 +64,12 @@ struct Subject {
 ///
 /// # Errors
 /// When a cluster does not start or a client fails.
-pub fn run(folder: &Path, casts: &[Cast], plan: Plan, say: impl Fn(&str)) -> anyhow::Result<Vec<Figure>> {
+pub fn run(
+    folder: &Path,
+    casts: &[ClusterSpec],
+    plan: Plan,
+    say: impl Fn(&str),
+) -> anyhow::Result<Vec<Figure>> {
     let layout = Layout { plain: true, ..Layout::new(plan.nodes, 1) }
         .property("log.segment.bytes", 256 * MIB)
         .property("log.segment.delete.delay.ms", 1000);
@@ -109,7 +114,7 @@ pub enum Solo {
 /// When a cluster does not start, or a client fails.
 pub fn run_solo(
     folder: &Path,
-    casts: &[Cast],
+    casts: &[ClusterSpec],
     (solo, rounds): (Solo, u32),
     say: impl Fn(&str),
 ) -> anyhow::Result<Vec<Figure>> {
@@ -135,7 +140,7 @@ impl Subject {
     fn measure_starts(&mut self, samples: &mut Samples) -> anyhow::Result<()> {
         for _ in 0..STARTS {
             let node = self.cluster.nodes_mut().first_mut().context("a cluster without nodes")?;
-            node.stop(PATIENCE)?;
+            node.stop(TIMEOUT)?;
             node.start()?;
             let took = raw::first_answer(node.address)?;
             samples.add(&self.target, "start to first answer, ms", took.as_secs_f64() * 1e3);
@@ -215,7 +220,7 @@ impl Subject {
         let leader = self.cluster.nodes().first().context("a cluster without nodes")?;
         work(topic, leader.address)?;
         operator.delete_topic(topic)?;
-        Ok(wait::until(PATIENCE, || {
+        Ok(wait::until(TIMEOUT, || {
             let left = self.folders_of(topic)?;
             Ok(Probe::holds(left == 0, || format!("{left} directories of a deleted topic are left")))
         })?)
@@ -256,7 +261,7 @@ fn measure_latency(
 /// Waits until every partition of `topic` is as `wanted`.
 fn until_all(cluster: &Cluster, topic: &str, wanted: impl Fn(&PartitionView) -> bool) -> anyhow::Result<()> {
     let operator = cluster.operator();
-    Ok(wait::until(PATIENCE, || {
+    Ok(wait::until(TIMEOUT, || {
         let partitions = operator.partitions(topic)?.with_context(|| format!("there is no topic {topic}"))?;
         let other = partitions.iter().find(|partition| !wanted(partition));
         Ok(Probe::holds(other.is_none(), || format!("{topic} has {other:?}")))

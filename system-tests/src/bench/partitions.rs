@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::{cpu_s, raw, resident_mib, until_all};
 use crate::cluster::{Cluster, Layout};
 use crate::operator::{NewTopic, PartitionView};
-use crate::wait::{self, PATIENCE, Probe};
+use crate::wait::{self, Probe, TIMEOUT};
 
 const NODES: u8 = 3;
 /// Apache Kafka's controller refuses a request that takes more than 10,000 records.
@@ -42,7 +42,7 @@ pub(super) fn measure(
     ]);
     for (_, id) in (0..rounds).zip((1..=NODES.into()).cycle()) {
         let (node, asked) = (cluster.node(id)?, Instant::now());
-        node.stop(PATIENCE)?;
+        node.stop(TIMEOUT)?;
         figures.push(("a broker stops, s", asked.elapsed().as_secs_f64()));
         let started = Instant::now();
         node.start()?;
@@ -63,7 +63,7 @@ fn create(cluster: &Cluster, partitions: u32) -> anyhow::Result<Vec<String>> {
         topics.push(topic.name);
     }
     for node in cluster.nodes() {
-        wait::until(PATIENCE, || {
+        wait::until(TIMEOUT, || {
             let logs: usize =
                 operator.log_dirs(node.id)?.iter().map(|directory| directory.replicas.len()).sum();
             Ok(Probe::holds(logs >= partitions as usize, || {

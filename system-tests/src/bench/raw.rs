@@ -27,7 +27,7 @@ pub(super) const PRODUCE_VERSION: i16 = 12;
 const FETCH_VERSION: i16 = 12;
 /// Requests that are sent before the first of them is answered.
 const IN_FLIGHT: usize = 8;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const TIMEOUT_MS: i32 = 30_000;
 /// The consumers' default `max.partition.fetch.bytes`.
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
@@ -133,7 +133,7 @@ pub(super) fn first_answer(broker: SocketAddr) -> anyhow::Result<Duration> {
         });
         match answer {
             Ok(response) if !response.brokers.is_empty() => return Ok(started.elapsed()),
-            Err(error) if started.elapsed() > PATIENCE => return Err(error),
+            Err(error) if started.elapsed() > TIMEOUT => return Err(error),
             _ => std::thread::sleep(Duration::from_millis(1)),
         }
     }
@@ -151,7 +151,7 @@ impl Connection {
     fn open(broker: SocketAddr) -> anyhow::Result<Self> {
         let stream = TcpStream::connect(broker)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         Ok(Self { stream: BufReader::new(stream), answer: BytesMut::new() })
     }
 
@@ -176,7 +176,7 @@ impl Connection {
     /// lead.
     fn write_first(&mut self, frames: &[Bytes]) -> anyhow::Result<()> {
         for frame in frames {
-            wait::until(PATIENCE, || {
+            wait::until(TIMEOUT, || {
                 self.send(frame)?;
                 self.acknowledged()?;
                 Ok(Probe::Ready(()))

@@ -25,7 +25,7 @@ pub(super) struct NodeView {
 
 /// The action of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wish {
+pub(super) enum Action {
     /// Do this to the cluster.
     Do(Step),
     /// Leave.
@@ -58,7 +58,7 @@ impl Console {
     }
 
     /// The action of a key. Moving the selection has none.
-    pub(super) fn press(&mut self, key: KeyCode) -> Option<Wish> {
+    pub(super) fn press(&mut self, key: KeyCode) -> Option<Action> {
         let rows = self.places().count();
         let (place, size_bytes) =
             self.places().nth(self.selected).map(|(place, view)| (place, view.size_bytes))?;
@@ -71,7 +71,7 @@ impl Console {
                 self.selected = (self.selected + 1).min(rows.saturating_sub(1));
                 return None;
             }
-            KeyCode::Char('q') | KeyCode::Esc => return Some(Wish::Quit),
+            KeyCode::Char('q') | KeyCode::Esc => return Some(Action::Quit),
             KeyCode::Char('f') => Step::Fill(place),
             KeyCode::Char('e') => Step::Unfill(place),
             KeyCode::Char('s') => Step::Shrink(place),
@@ -93,7 +93,7 @@ impl Console {
             KeyCode::Char('c') => Step::Continue(place.node),
             _ => return None,
         };
-        Some(Wish::Do(step))
+        Some(Action::Do(step))
     }
 }
 
@@ -111,9 +111,9 @@ mod tests {
             assert_eq!(console.press(KeyCode::Down), None);
         }
         let place = Place { node: 2, directory: 1 };
-        assert_eq!(console.press(KeyCode::Char('f')), Some(Wish::Do(Step::Fill(place))));
-        assert_eq!(console.press(KeyCode::Char('g')), Some(Wish::Do(Step::Resize(place, 20))));
-        assert_eq!(console.press(KeyCode::Char('k')), Some(Wish::Do(Step::Kill(2))));
-        assert_eq!(console.press(KeyCode::Char('q')), Some(Wish::Quit));
+        assert_eq!(console.press(KeyCode::Char('f')), Some(Action::Do(Step::Fill(place))));
+        assert_eq!(console.press(KeyCode::Char('g')), Some(Action::Do(Step::Resize(place, 20))));
+        assert_eq!(console.press(KeyCode::Char('k')), Some(Action::Do(Step::Kill(2))));
+        assert_eq!(console.press(KeyCode::Char('q')), Some(Action::Quit));
     }
 }

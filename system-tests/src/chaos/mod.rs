@@ -16,7 +16,7 @@ use crate::cluster::{Cluster, Disk};
 use crate::step::{Script, flood, flooding};
 use crate::wait;
 use crate::workload::{Clock, Producers};
-use console::{Console, DirectoryView, NodeView, Wish};
+use console::{Action, Console, DirectoryView, NodeView};
 
 const FRAME: Duration = Duration::from_millis(250);
 
@@ -64,8 +64,8 @@ fn serve(
         }
         match console.press(key.code) {
             None => {}
-            Some(Wish::Quit) => break,
-            Some(Wish::Do(step)) => {
+            Some(Action::Quit) => break,
+            Some(Action::Do(step)) => {
                 let event = match step.apply(cluster) {
                     Ok(()) => step.to_string(),
                     Err(error) => format!("{step}: {error:#}"),
@@ -100,7 +100,7 @@ fn look(console: &mut Console, cluster: &Cluster, seen: &Seen) {
 
 /// The state that the brokers report.
 #[derive(Clone, Default)]
-struct Said {
+struct Reported {
     /// The leader of each partition.
     leaders: Vec<Option<i32>>,
     /// The state of each log directory.
@@ -109,7 +109,7 @@ struct Said {
 
 /// Asks the brokers beside the console, which one that hangs must not block.
 struct Seen {
-    latest: Arc<Mutex<Said>>,
+    latest: Arc<Mutex<Reported>>,
     stop: Arc<AtomicBool>,
 }
 

@@ -10,7 +10,7 @@ use super::{Machines, TargetName, verdict};
 use crate::report;
 use crate::sabotage::Sabotage;
 use crate::scenario::{self, Options, Scenario, Suite, Tier};
-use crate::target::{ApacheKafka, Cast, Plimsoll};
+use crate::target::{ApacheKafka, ClusterSpec, Plimsoll};
 use crate::view::View;
 use crate::wait;
 
@@ -57,7 +57,7 @@ impl Arguments {
             .iter()
             .map(|name| {
                 let cast = cast(*name, &view)?.sabotaged(self.sabotage)?;
-                let cast = Cast { next: next.clone(), backend: self.machines.backend(), ..cast };
+                let cast = ClusterSpec { next: next.clone(), backend: self.machines.backend(), ..cast };
                 Ok(match &self.upgrade_from {
                     Some(older) => cast.upgraded_from(Plimsoll::at(older)?),
                     None => cast,
@@ -66,7 +66,7 @@ impl Arguments {
             .collect::<anyhow::Result<Vec<_>>>()?;
         let seed = self.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
         let cast = casts.first().context("no target is chosen")?.clone();
-        let patience = self.patience.unwrap_or(wait::PATIENCE);
+        let patience = self.patience.unwrap_or(wait::TIMEOUT);
         let options = Options { cast, seed, patience, report: self.report.clone(), view };
         let mut suite = Suite::new(options)?;
         let started_at_ms = suite.record().started_at_ms;
@@ -75,7 +75,7 @@ impl Arguments {
             for cast in &casts {
                 if !wait::is_interrupted() {
                     suite.switch_to(cast);
-                    suite.play(scenario)?;
+                    suite.run(scenario)?;
                 }
             }
         }
@@ -105,11 +105,11 @@ impl Arguments {
 }
 
 /// Prepares the brokers that a name stands for.
-pub(super) fn cast(name: TargetName, view: &View) -> anyhow::Result<Cast> {
+pub(super) fn cast(name: TargetName, view: &View) -> anyhow::Result<ClusterSpec> {
     let say = |line: &str| view.say(line);
     Ok(match name {
-        TargetName::Plimsoll => Cast::new(Plimsoll::prepare(say)?),
-        TargetName::ApacheKafka => Cast::new(ApacheKafka::prepare(say)?),
-        TargetName::Mixed => Cast::new(Plimsoll::prepare(say)?).under(ApacheKafka::prepare(say)?),
+        TargetName::Plimsoll => ClusterSpec::new(Plimsoll::prepare(say)?),
+        TargetName::ApacheKafka => ClusterSpec::new(ApacheKafka::prepare(say)?),
+        TargetName::Mixed => ClusterSpec::new(Plimsoll::prepare(say)?).under(ApacheKafka::prepare(say)?),
     })
 }

@@ -45,23 +45,23 @@ impl Arguments {
         let mut suite = Suite::new(Options {
             cast,
             seed: first,
-            patience: wait::PATIENCE,
+            patience: wait::TIMEOUT,
             report: Some(self.report.clone()),
             view,
         })?;
         let mut held = true;
         if let Some(file) = &self.steps {
             let script = Script::read(file)?;
-            held = suite.play_as("steps", &format!("The steps of {}.", file.display()), |stage| {
-                soak::play(stage, &script)
+            held = suite.run_as("steps", &format!("The steps of {}.", file.display()), |context| {
+                soak::run(context, &script)
             })?;
         } else {
             for seed in first.. {
                 let script = soak::script(seed);
                 let name = format!("seed-{seed}");
                 held =
-                    suite.play_as(&name, "Whatever happens, no acknowledged record is lost.", |stage| {
-                        soak::play(stage, &script)
+                    suite.run_as(&name, "Whatever happens, no acknowledged record is lost.", |context| {
+                        soak::run(context, &script)
                     })?;
                 if !held && !wait::is_interrupted() {
                     self.keep_failure(&mut suite, script, started)?;
@@ -92,7 +92,7 @@ impl Arguments {
             }
             let fewer = Script { steps: steps.to_vec(), ..all.clone() };
             let shows = format!("{} steps of {}.", steps.len(), all.steps.len());
-            Ok(!suite.play_as("shorten", &shows, |stage| soak::play(stage, &fewer))?)
+            Ok(!suite.run_as("shorten", &shows, |context| soak::run(context, &fewer))?)
         })?;
         let path = self.report.join("steps.json");
         script.write(&path)?;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::report::{RunRecord, ScenarioRecord, Verdict};
+use crate::report::{RunRecord, ScenarioRecord, TestOutcome};
 
 /// A row for each scenario with a column for each target, then the reasons for failures and skips.
 pub(super) fn table(run: &RunRecord) -> String {
@@ -19,7 +19,9 @@ pub(super) fn table(run: &RunRecord) -> String {
     }
     text.push('\n');
     for scenario in &run.scenarios {
-        let (Verdict::Failed(reason) | Verdict::Skipped(reason)) = &scenario.verdict else { continue };
+        let (TestOutcome::Failed(reason) | TestOutcome::Skipped(reason)) = &scenario.verdict else {
+            continue;
+        };
         let reason = reason.lines().next().unwrap_or_default();
         let _ = write!(text, "\n{} on {}: {reason}", scenario.name, scenario.target);
     }
@@ -29,9 +31,9 @@ pub(super) fn table(run: &RunRecord) -> String {
 
 fn cell(scenario: &ScenarioRecord) -> String {
     let verdict = match scenario.verdict {
-        Verdict::Held => "passed",
-        Verdict::Failed(_) => "FAILED",
-        Verdict::Skipped(_) => return "skipped".into(),
+        TestOutcome::Held => "passed",
+        TestOutcome::Failed(_) => "FAILED",
+        TestOutcome::Skipped(_) => return "skipped".into(),
     };
     format!("{verdict:6} {:5.1} s", scenario.duration_s)
 }

@@ -10,7 +10,7 @@ use anyhow::Context as _;
 
 use super::Node;
 use super::properties::CONTROLLER_PORT;
-use crate::backend::Unable;
+use crate::backend::Skip;
 
 /// The port of a controller behind a proxy.
 const HIDDEN_PORT: u16 = 29_193;
@@ -26,7 +26,7 @@ impl DelayProxy {
     pub(crate) fn before_controller(node: &mut Node, round_trip: Duration) -> anyhow::Result<Self> {
         let client = node.address;
         if !client.ip().is_loopback() {
-            return Err(Unable("latency can be added only on the loopback backend").into());
+            return Err(Skip("latency can be added only on the loopback backend").into());
         }
         let [front, back] = [CONTROLLER_PORT, HIDDEN_PORT].map(|port| SocketAddr::new(client.ip(), port));
         node.configure("listeners", Some(&format!("PLAINTEXT://{client},CONTROLLER://{back}")))?;

@@ -28,14 +28,14 @@ pub use crate::backend::Usage;
 use crate::backend::{Host, Link};
 use crate::operator::Operator;
 use crate::report::Recorder;
-use crate::target::{Cast, Target};
-use crate::wait::{self, PATIENCE, Probe};
+use crate::target::{ClusterSpec, Target};
+use crate::wait::{self, Probe, TIMEOUT};
 use properties::{Addresses, CONTROLLER_ID, Role};
 use wall_clock::WallClock;
 use watch::Watch;
 
 /// The number of log lines shown for a node that exited.
-const LAST_WORDS: usize = 12;
+const LOG_TAIL_LINES: usize = 12;
 
 /// A running cluster. Dropping it ends every process and unmounts every disk.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl Cluster {
     ///
     /// # Errors
     /// When a disk cannot be mounted, or a node does not start and answer.
-    pub fn start(folder: &Path, layout: &Layout, cast: &Cast) -> anyhow::Result<Self> {
+    pub fn start(folder: &Path, layout: &Layout, cast: &ClusterSpec) -> anyhow::Result<Self> {
         let role = if cast.controller.is_some() { Role::Broker } else { Role::Both };
         let mut players: Vec<_> = layout.node_ids().map(|id| (id, role, &cast.brokers)).collect();
         players.extend(cast.controller.as_ref().map(|target| (CONTROLLER_ID, Role::Controller, target)));
@@ -178,7 +178,7 @@ impl Cluster {
         let operator = self.operator();
         let running: Vec<_> =
             self.nodes.iter().filter(|node| node.is_running()).map(|node| node.id).collect();
-        let ready = wait::until(PATIENCE, || {
+        let ready = wait::until(TIMEOUT, || {
             if let Some(death) = self.death() {
                 return Ok(Probe::Hopeless(death));
             }
@@ -209,7 +209,7 @@ impl Cluster {
         Some(format!(
             "node {} exited unexpectedly; the end of its log:\n{}",
             dead.id,
-            tail(&dead.log(), LAST_WORDS)
+            tail(&dead.log(), LOG_TAIL_LINES)
         ))
     }
 

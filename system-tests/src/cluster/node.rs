@@ -15,7 +15,7 @@ use super::wall_clock::WallClock;
 use super::{metrics, properties};
 use crate::backend::{Host, Link, Process};
 use crate::target::Target;
-use crate::wait::PATIENCE;
+use crate::wait::TIMEOUT;
 
 /// The interval at which a process is checked for exit.
 const END_INTERVAL: Duration = Duration::from_millis(20);
@@ -181,7 +181,7 @@ impl Node {
     /// When not everything could be put back.
     pub fn restore_files(&mut self) -> anyhow::Result<()> {
         let Some(command) = self.target.restore(self.address) else {
-            self.stop(PATIENCE)?;
+            self.stop(TIMEOUT)?;
             return self.start();
         };
         let output =

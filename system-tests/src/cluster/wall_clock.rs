@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
 
-use crate::backend::{Host, Unable};
+use crate::backend::{Host, Skip};
 
 const FILE: &str = "clock";
 
@@ -29,7 +29,7 @@ impl WallClock {
         let mut exists = Command::new("test");
         exists.arg("-e").arg(&library);
         if !host.run(exists)?.status.success() {
-            return Err(Unable("setting a node's clock needs libfaketime").into());
+            return Err(Skip("setting a node's clock needs libfaketime").into());
         }
         let file = host.write(FILE, &ahead(0))?;
         Ok(Self { host: Arc::clone(host), library, file, processes: Vec::new() })

@@ -3,7 +3,7 @@
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::plot;
-use super::record::{RunRecord, ScenarioRecord, Verdict};
+use super::record::{RunRecord, ScenarioRecord, TestOutcome};
 
 const STYLE: &str = include_str!("report.css");
 
@@ -40,7 +40,7 @@ pub(super) fn page(run: &RunRecord) -> String {
 }
 
 fn verdict(run: &RunRecord) -> String {
-    let held = run.scenarios.iter().filter(|scenario| scenario.verdict == Verdict::Held).count();
+    let held = run.scenarios.iter().filter(|scenario| scenario.verdict == TestOutcome::Held).count();
     format!("{held} of {} runs passed.", run.scenarios.len())
 }
 
@@ -66,9 +66,9 @@ fn table(run: &RunRecord) -> Markup {
 fn badge(scenario: &ScenarioRecord) -> Markup {
     html! {
         @match scenario.verdict {
-            Verdict::Held => span.held { "✓ passed" },
-            Verdict::Failed(_) => span.broken { "✗ failed" },
-            Verdict::Skipped(_) => span.quiet { "– skipped" },
+            TestOutcome::Held => span.held { "✓ passed" },
+            TestOutcome::Failed(_) => span.broken { "✗ failed" },
+            TestOutcome::Skipped(_) => span.quiet { "– skipped" },
         }
         " " span.quiet { (format!("{:.0} s", scenario.duration_s)) }
     }
@@ -89,9 +89,9 @@ fn section(index: usize, scenario: &ScenarioRecord) -> Markup {
             h2 { (scenario.name) " " small { (scenario.target) " " (badge(scenario)) } }
             p { (scenario.shows) }
             @match &scenario.verdict {
-                Verdict::Held => {}
-                Verdict::Failed(reason) => pre.broken { (reason) },
-                Verdict::Skipped(reason) => p.quiet { "Not played: " (reason) "." },
+                TestOutcome::Held => {}
+                TestOutcome::Failed(reason) => pre.broken { (reason) },
+                TestOutcome::Skipped(reason) => p.quiet { "Not played: " (reason) "." },
             }
             @if !scenario.clocks.is_empty() { p.quiet { (clocks(scenario)) } }
             (plot::plots(scenario))

@@ -2,14 +2,14 @@
 
 use maud::{PreEscaped, html};
 
-use super::record::{RunRecord, Verdict};
+use super::record::{RunRecord, TestOutcome};
 
 /// The whole document.
 #[must_use]
 pub(super) fn document(run: &RunRecord) -> String {
     let failures = run.scenarios.iter().filter(|scenario| scenario.verdict.failure().is_some()).count();
     let skipped =
-        run.scenarios.iter().filter(|scenario| matches!(scenario.verdict, Verdict::Skipped(_))).count();
+        run.scenarios.iter().filter(|scenario| matches!(scenario.verdict, TestOutcome::Skipped(_))).count();
     let seconds = |seconds: f64| format!("{seconds:.3}");
     html! {
         (PreEscaped("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"))
@@ -18,11 +18,11 @@ pub(super) fn document(run: &RunRecord) -> String {
                 @for scenario in &run.scenarios {
                     testcase classname=(scenario.target) name=(scenario.name) time=(seconds(scenario.duration_s)) {
                         @match &scenario.verdict {
-                            Verdict::Held => {}
-                            Verdict::Failed(reason) => {
+                            TestOutcome::Held => {}
+                            TestOutcome::Failed(reason) => {
                                 failure message=(reason.lines().next().unwrap_or_default()) { (reason) }
                             }
-                            Verdict::Skipped(reason) => { skipped message=(reason) {} }
+                            TestOutcome::Skipped(reason) => { skipped message=(reason) {} }
                         }
                     }
                 }

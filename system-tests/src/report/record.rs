@@ -59,7 +59,7 @@ pub struct ScenarioRecord {
     /// The duration.
     pub duration_s: f64,
     /// The outcome.
-    pub verdict: Verdict,
+    pub verdict: TestOutcome,
     /// The steps and their results.
     pub steps: Vec<Step>,
     /// The disks.
@@ -76,7 +76,7 @@ pub struct ScenarioRecord {
 /// The outcome of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Verdict {
+pub enum TestOutcome {
     /// It showed what it is there for.
     #[default]
     Held,
@@ -86,7 +86,7 @@ pub enum Verdict {
     Skipped(String),
 }
 
-impl Verdict {
+impl TestOutcome {
     /// Why it did not hold.
     #[must_use]
     pub fn failure(&self) -> Option<&str> {

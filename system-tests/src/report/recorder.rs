@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use super::record::{DiskSeries, LoadSeries, ScenarioRecord, Step, Verdict};
+use super::record::{DiskSeries, LoadSeries, ScenarioRecord, Step, TestOutcome};
 use crate::view::View;
 use crate::wait::{WaitError, is_interrupted};
 use crate::workload::{Clock, Outcome, Written};
@@ -215,7 +215,7 @@ impl Recorder {
 
     /// Ends the record.
     #[must_use]
-    pub fn finish(&self, verdict: Verdict) -> ScenarioRecord {
+    pub fn finish(&self, verdict: TestOutcome) -> ScenarioRecord {
         let mut record = std::mem::take(&mut *self.record());
         record.duration_s = self.now_s();
         record.verdict = verdict;

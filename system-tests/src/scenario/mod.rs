@@ -1,15 +1,15 @@
 //! Scenarios: a cluster, a load, what is done to them, and what must be true then.
 
+mod context;
 mod orders;
-mod stage;
 mod steps;
 mod suite;
 mod watchdog;
 
 use crate::scenarios;
 
+pub use context::TestContext;
 pub use orders::{ORDERS, Orders};
-pub use stage::Stage;
 pub use suite::{Options, Suite};
 
 /// A scenario. It holds where `play` comes to its end.
@@ -22,7 +22,7 @@ pub struct Scenario {
     /// Whether it is in the default run.
     pub tier: Tier,
     /// The steps and checks.
-    pub play: fn(&Stage) -> anyhow::Result<()>,
+    pub play: fn(&TestContext) -> anyhow::Result<()>,
 }
 
 /// When a scenario runs.
@@ -92,3 +92,7 @@ pub const ALL: &[Scenario] = &[
 pub fn find(name: &str) -> Option<&'static Scenario> {
     ALL.iter().find(|scenario| scenario.name == name)
 }
+
+/// The former name of [`TestContext`].
+#[deprecated(note = "renamed to `TestContext`")]
+pub type Stage = TestContext;

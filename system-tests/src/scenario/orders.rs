@@ -1,7 +1,7 @@
 //! The workload of most three-node scenarios: orders produced at a steady rate, and a consumer group that
 //! reads them.
 
-use super::Stage;
+use super::TestContext;
 use crate::cluster::Cluster;
 use crate::operator::NewTopic;
 use crate::workload::{Group, Load, Producers};
@@ -26,12 +26,17 @@ impl Orders {
     ///
     /// # Errors
     /// When the cluster does not take them.
-    pub fn start(stage: &Stage, cluster: &Cluster, topic: &NewTopic, load: &Load) -> anyhow::Result<Self> {
-        stage.create(cluster, topic)?;
-        let producers = stage.load(cluster, load)?;
-        let group = Group::start(&cluster.bootstrap(), "billing", ORDERS, 2, stage.clock())?;
+    pub fn start(
+        context: &TestContext,
+        cluster: &Cluster,
+        topic: &NewTopic,
+        load: &Load,
+    ) -> anyhow::Result<Self> {
+        context.create(cluster, topic)?;
+        let producers = context.load(cluster, load)?;
+        let group = Group::start(&cluster.bootstrap(), "billing", ORDERS, 2, context.clock())?;
         let orders = Self { producers, group };
-        stage.progress("records are written", &orders.producers, 300)?;
+        context.progress("records are written", &orders.producers, 300)?;
         Ok(orders)
     }
 
@@ -39,17 +44,17 @@ impl Orders {
     ///
     /// # Errors
     /// When they are not in time.
-    pub fn go_on(&self, stage: &Stage, more: u64) -> anyhow::Result<()> {
-        stage.progress("the producers continue", &self.producers, more)
+    pub fn go_on(&self, context: &TestContext, more: u64) -> anyhow::Result<()> {
+        context.progress("the producers continue", &self.producers, more)
     }
 
     /// Stops, and checks all that the producers and the group saw.
     ///
     /// # Errors
     /// When the group is behind permanently, or something is wrong in the history.
-    pub fn verify(self, stage: &Stage, cluster: &Cluster) -> anyhow::Result<()> {
+    pub fn verify(self, context: &TestContext, cluster: &Cluster) -> anyhow::Result<()> {
         let written = self.producers.stop();
-        stage.group_catches_up(&self.group, &written)?;
-        stage.verify(cluster, written, self.group.stop()).map(drop)
+        context.group_catches_up(&self.group, &written)?;
+        context.verify(cluster, written, self.group.stop()).map(drop)
     }
 }

@@ -2,15 +2,15 @@
 
 use anyhow::ensure;
 
-use super::Stage;
+use super::TestContext;
 use crate::cluster::{Cluster, tail};
-use crate::wait::{PATIENCE, Probe};
+use crate::wait::{Probe, TIMEOUT};
 use crate::workload::{Load, Written};
 
 /// The lines at the end of a node's output that must explain a refused start.
 const REFUSAL_LINES: usize = 8;
 
-impl Stage {
+impl TestContext {
     /// Writes at least `records` records of 4 KiB to a topic of one partition.
     pub(crate) fn write(&self, cluster: &Cluster, topic: &str, records: u64) -> anyhow::Result<Written> {
         let load = Load { record_bytes: 4 << 10, records_per_second: Some(500), ..Load::new(topic, 1) };
@@ -32,7 +32,7 @@ impl Stage {
     }
 
     pub(crate) fn stop(&self, cluster: &mut Cluster, node: i32) -> anyhow::Result<()> {
-        self.step(&format!("stop node {node}"), || cluster.node(node)?.stop(PATIENCE).map(drop))
+        self.step(&format!("stop node {node}"), || cluster.node(node)?.stop(TIMEOUT).map(drop))
     }
 
     pub(crate) fn kill(&self, cluster: &mut Cluster, node: i32) -> anyhow::Result<()> {

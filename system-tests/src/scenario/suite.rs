@@ -9,11 +9,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
 
-use super::{Scenario, Stage, watchdog};
-use crate::backend::Unable;
+use super::{Scenario, TestContext, watchdog};
+use crate::backend::Skip;
 use crate::cluster::RunFolder;
-use crate::report::{self, Recorder, RunRecord, ScenarioRecord, Verdict};
-use crate::target::Cast;
+use crate::report::{self, Recorder, RunRecord, ScenarioRecord, TestOutcome};
+use crate::target::ClusterSpec;
 use crate::view::View;
 use crate::wait::WaitError;
 use crate::workload::Clock;
@@ -22,7 +22,7 @@ use crate::workload::Clock;
 #[derive(Debug)]
 pub struct Options {
     /// The brokers and hosts of the clusters.
-    pub cast: Cast,
+    pub cast: ClusterSpec,
     /// Repeats the run's choices.
     pub seed: u64,
     /// The timeout for each awaited condition.
@@ -68,8 +68,14 @@ impl Suite {
     ///
     /// # Errors
     /// When its directory cannot be made.
+    pub fn run(&mut self, scenario: &Scenario) -> anyhow::Result<bool> {
+        self.run_as(scenario.name, scenario.shows, scenario.play)
+    }
+
+    /// The former name of [`run`](Self::run).
+    #[deprecated(note = "renamed to `run`")]
     pub fn play(&mut self, scenario: &Scenario) -> anyhow::Result<bool> {
-        self.play_as(scenario.name, scenario.shows, scenario.play)
+        self.run(scenario)
     }
 
     /// Runs a function as a scenario of this name.
@@ -79,11 +85,11 @@ impl Suite {
     ///
     /// # Errors
     /// When its directory cannot be made.
-    pub fn play_as(
+    pub fn run_as(
         &mut self,
         name: &str,
         shows: &str,
-        play: impl FnOnce(&Stage) -> anyhow::Result<()>,
+        play: impl FnOnce(&TestContext) -> anyhow::Result<()>,
     ) -> anyhow::Result<bool> {
         let view = &self.options.view;
         view.say(&format!("{name}: {shows}"));
@@ -96,14 +102,14 @@ impl Suite {
         let folder = self.folder.path().join(name);
         fs::create_dir_all(&folder).with_context(|| format!("creating {}", folder.display()))?;
         let recorder = Arc::new(Recorder::new(Clock::start(), view.clone(), record));
-        let stage = Stage {
+        let context = TestContext {
             cast: self.options.cast.clone(),
             folder: folder.clone(),
             recorder: Arc::clone(&recorder),
             seed: self.options.seed,
             patience: self.options.patience,
         };
-        let result = self.supervise(&stage, play);
+        let result = self.supervise(&context, play);
         let is_interruption =
             |error: &anyhow::Error| matches!(error.downcast_ref(), Some(WaitError::Interrupted));
         let interrupted = result.as_ref().is_err_and(is_interruption);
@@ -112,39 +118,50 @@ impl Suite {
         if !passed && !interrupted {
             self.enable_report();
         }
-        self.conclude(&stage, verdict)?;
+        self.conclude(&context, verdict)?;
         fs::remove_dir_all(&folder).with_context(|| format!("removing {}", folder.display()))?;
         Ok(passed)
+    }
+
+    /// The former name of [`run_as`](Self::run_as).
+    #[deprecated(note = "renamed to `run_as`")]
+    pub fn play_as(
+        &mut self,
+        name: &str,
+        shows: &str,
+        play: impl FnOnce(&TestContext) -> anyhow::Result<()>,
+    ) -> anyhow::Result<bool> {
+        self.run_as(name, shows, play)
     }
 
     /// Runs a scenario beside its watchdog. It stays on this thread, which owns its processes and network
     /// namespace.
     fn supervise(
         &mut self,
-        stage: &Stage,
-        play: impl FnOnce(&Stage) -> anyhow::Result<()>,
+        context: &TestContext,
+        play: impl FnOnce(&TestContext) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         std::thread::scope(|scope| {
             let (_running, receiver) = mpsc::sync_channel(0);
             scope.spawn(move || {
-                if let Some(failure) = watchdog::watch(&stage.recorder, stage.patience, &receiver) {
-                    self.abort(stage, failure);
+                if let Some(failure) = watchdog::watch(&context.recorder, context.patience, &receiver) {
+                    self.abort(context, failure);
                 }
             });
             // A scenario that panics has failed, and the others still run.
-            catch_unwind(AssertUnwindSafe(|| play(stage)))
+            catch_unwind(AssertUnwindSafe(|| play(context)))
                 .unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_text(panic.as_ref()))))
         })
     }
 
     /// Reports a blocked scenario and exits. Nodes and mounts end with the process; the next run removes the
     /// files.
-    fn abort(&mut self, stage: &Stage, failure: String) -> ! {
+    fn abort(&mut self, context: &TestContext, failure: String) -> ! {
         self.enable_report();
-        if let Err(error) = self.conclude(stage, Verdict::Failed(failure)) {
+        if let Err(error) = self.conclude(context, TestOutcome::Failed(failure)) {
             eprintln!("error: {error:#}");
         }
-        eprintln!("FAILED: the scenario is blocked, so the run ends here (seed {})", stage.seed);
+        eprintln!("FAILED: the scenario is blocked, so the run ends here (seed {})", context.seed);
         std::process::exit(1)
     }
 
@@ -153,19 +170,19 @@ impl Suite {
     }
 
     /// Records a verdict and updates the report, so that it survives whatever happens to later scenarios.
-    fn conclude(&mut self, stage: &Stage, verdict: Verdict) -> anyhow::Result<()> {
+    fn conclude(&mut self, context: &TestContext, verdict: TestOutcome) -> anyhow::Result<()> {
         let view = &self.options.view;
-        if let Verdict::Skipped(reason) | Verdict::Failed(reason) = &verdict {
+        if let TestOutcome::Skipped(reason) | TestOutcome::Failed(reason) = &verdict {
             view.say(&format!("  {reason}"));
         }
         view.clear();
         let failed = verdict.failure().is_some();
-        let scenario = stage.recorder.finish(verdict);
+        let scenario = context.recorder.finish(verdict);
         let logs = format!("logs/{}-{}", scenario.name, scenario.target.replace(' ', "-"));
         self.record.scenarios.push(scenario);
         let Some(directory) = &self.options.report else { return Ok(()) };
         report::write(directory, &self.record)?;
-        keep(&stage.folder, &stage.recorder.last_metrics(), &directory.join(logs))?;
+        keep(&context.folder, &context.recorder.last_metrics(), &directory.join(logs))?;
         if failed {
             view.say(&format!("  report and logs: {}", directory.display()));
         }
@@ -173,7 +190,7 @@ impl Suite {
     }
 
     /// Runs what follows on other brokers.
-    pub fn switch_to(&mut self, cast: &Cast) {
+    pub fn switch_to(&mut self, cast: &ClusterSpec) {
         self.options.cast = cast.clone();
     }
 
@@ -184,11 +201,11 @@ impl Suite {
     }
 }
 
-fn verdict(result: anyhow::Result<()>) -> Verdict {
-    let Err(error) = result else { return Verdict::Held };
-    match error.chain().find_map(|cause| cause.downcast_ref::<Unable>()) {
-        Some(unable) => Verdict::Skipped(unable.to_string()),
-        None => Verdict::Failed(format!("{error:#}")),
+fn verdict(result: anyhow::Result<()>) -> TestOutcome {
+    let Err(error) = result else { return TestOutcome::Held };
+    match error.chain().find_map(|cause| cause.downcast_ref::<Skip>()) {
+        Some(unable) => TestOutcome::Skipped(unable.to_string()),
+        None => TestOutcome::Failed(format!("{error:#}")),
     }
 }
 

@@ -4,8 +4,8 @@ use anyhow::{Context as _, ensure};
 
 use crate::cluster::{Cluster, Disk, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
-use crate::wait::{PATIENCE, Probe};
+use crate::scenario::{Scenario, TestContext, Tier};
+use crate::wait::{Probe, TIMEOUT};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -13,37 +13,37 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "A directory has its ballast while online, releases it while saturated, and writes it again \
             afterwards. A broker that cannot write it refuses to start and says why.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
 const BALLAST_BYTES: u64 = 8 * MIB;
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout { ballast_bytes: BALLAST_BYTES, ..Layout::new(1, 1) })?;
-    stage.step("the ballast is there", || {
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout { ballast_bytes: BALLAST_BYTES, ..Layout::new(1, 1) })?;
+    context.step("the ballast is there", || {
         let found = disk(&cluster)?.files_of_size(BALLAST_BYTES)?;
         ensure!(found.len() == 1, "{found:?}");
         Ok(())
     })?;
-    stage.create(&cluster, &NewTopic::new("flood", vec![vec![1]]))?;
-    let flood = stage.load(&cluster, &Load::new("flood", 1))?;
-    stage.partitions("the directory is full", &cluster, "flood", |partition| !partition.is_led())?;
-    ballast_is(stage, &cluster, "the ballast is released", 0)?;
-    stage.step("the disk grows", || disk(&cluster)?.resize(256 * MIB))?;
-    stage.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
-    ballast_is(stage, &cluster, "the ballast is there again", 1)?;
-    stage.give_up(flood);
+    context.create(&cluster, &NewTopic::new("flood", vec![vec![1]]))?;
+    let flood = context.load(&cluster, &Load::new("flood", 1))?;
+    context.partitions("the directory is full", &cluster, "flood", |partition| !partition.is_led())?;
+    ballast_is(context, &cluster, "the ballast is released", 0)?;
+    context.step("the disk grows", || disk(&cluster)?.resize(256 * MIB))?;
+    context.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
+    ballast_is(context, &cluster, "the ballast is there again", 1)?;
+    context.give_up(flood);
 
-    stage.step("stop the broker and take its ballast's place", || {
-        cluster.node(1)?.stop(PATIENCE)?;
+    context.step("stop the broker and take its ballast's place", || {
+        cluster.node(1)?.stop(TIMEOUT)?;
         for file in disk(&cluster)?.files_of_size(BALLAST_BYTES)? {
             disk(&cluster)?.remove(&file.display().to_string())?;
         }
         disk(&cluster)?.fill()
     })?;
-    stage.step("start it", || cluster.node(1)?.start())?;
+    context.step("start it", || cluster.node(1)?.start())?;
     let path = disk(&cluster)?.path().display().to_string();
-    stage.until("it refuses and names the directory", || {
+    context.until("it refuses and names the directory", || {
         let node = cluster.node(1)?;
         Ok(match node.ended() {
             None => Probe::NotYet("it runs".into()),
@@ -53,8 +53,8 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     })
 }
 
-fn ballast_is(stage: &Stage, cluster: &Cluster, condition: &str, files: usize) -> anyhow::Result<()> {
-    stage.until(condition, || {
+fn ballast_is(context: &TestContext, cluster: &Cluster, condition: &str, files: usize) -> anyhow::Result<()> {
+    context.until(condition, || {
         let found = disk(cluster)?.files_of_size(BALLAST_BYTES)?;
         Ok(Probe::holds(found.len() == files, || format!("{found:?}")))
     })

@@ -2,49 +2,49 @@
 
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{ORDERS, Orders, Scenario, Stage, Tier};
+use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "clocks-set-back",
     shows: "Setting clocks back by an hour, on one node and then on all, changes neither the leaders nor \
             the records, also across a restart.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
 const HOUR_S: i64 = 3600;
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
+fn run(context: &TestContext) -> anyhow::Result<()> {
     let layout = Layout { clocks: true, ..Layout::new(3, 1) }.directory_bytes(256 * MIB);
-    let mut cluster = stage.cluster(&layout)?;
+    let mut cluster = context.cluster(&layout)?;
     // The brokers' clocks are in the records, and their age decides what is kept.
     let topic = NewTopic::on_three_nodes(ORDERS)
         .config("message.timestamp.type", "LogAppendTime")
         .config("retention.ms", 24 * HOUR_S * 1000);
-    let orders = Orders::start(stage, &cluster, &topic, &Orders::load())?;
+    let orders = Orders::start(context, &cluster, &topic, &Orders::load())?;
 
     for (nodes, ahead_s) in
         [(&[1][..], -HOUR_S), (&[2, 3], -HOUR_S), (&[1], HOUR_S), (&[1, 2, 3], -2 * HOUR_S)]
     {
-        set(stage, &cluster, nodes, ahead_s)?;
-        orders.go_on(stage, 600)?;
-        stage.partitions("the leaders are unchanged", &cluster, ORDERS, |partition| {
+        set(context, &cluster, nodes, ahead_s)?;
+        orders.go_on(context, 600)?;
+        context.partitions("the leaders are unchanged", &cluster, ORDERS, |partition| {
             partition.is_whole() && partition.leader == partition.replicas.first().copied()
         })?;
     }
-    stage.step("kill node 1 and start it", || {
+    context.step("kill node 1 and start it", || {
         cluster.node(1)?.kill();
         cluster.node(1)?.start()?;
         cluster.wait_until_ready()
     })?;
-    stage.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
-    orders.go_on(stage, 300)?;
-    orders.verify(stage, &cluster)
+    context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
+    orders.go_on(context, 300)?;
+    orders.verify(context, &cluster)
 }
 
 /// The nodes notice within a second, long before the producers have come far.
-fn set(stage: &Stage, cluster: &Cluster, nodes: &[i32], ahead_s: i64) -> anyhow::Result<()> {
-    stage.step(&format!("the clocks of nodes {nodes:?} are {ahead_s} s ahead"), || {
+fn set(context: &TestContext, cluster: &Cluster, nodes: &[i32], ahead_s: i64) -> anyhow::Result<()> {
+    context.step(&format!("the clocks of nodes {nodes:?} are {ahead_s} s ahead"), || {
         let mut set = cluster.nodes().iter().filter(|node| nodes.contains(&node.id));
         set.try_for_each(|node| node.set_clock(ahead_s))
     })

@@ -2,7 +2,7 @@
 
 use crate::cluster::Layout;
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -10,26 +10,26 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "Compaction pauses while the directory is full and resumes afterwards, keeping the last record \
             of every key.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
 /// More than the directory holds.
 const MORE_THAN_FITS: u64 = 5_000;
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let cluster = stage.cluster(&Layout::new(1, 1))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let cluster = context.cluster(&Layout::new(1, 1))?;
     let accounts = NewTopic::new("accounts", vec![vec![1]])
         .config("cleanup.policy", "compact")
         .config("min.cleanable.dirty.ratio", "0.01");
-    stage.create(&cluster, &accounts)?;
+    context.create(&cluster, &accounts)?;
     let load = Load { records_per_second: Some(1_000), compacted: true, ..Load::new("accounts", 1) };
-    let accounts = stage.load(&cluster, &load)?;
-    stage.progress("compaction makes room for more than fits", &accounts, MORE_THAN_FITS)?;
+    let accounts = context.load(&cluster, &load)?;
+    context.progress("compaction makes room for more than fits", &accounts, MORE_THAN_FITS)?;
     let disk = cluster.disk(1, 0)?;
-    stage.step("something else fills the disk", || disk.fill())?;
-    stage.partitions("accounts has no leader", &cluster, "accounts", |partition| !partition.is_led())?;
-    stage.step("give the space back", || disk.unfill())?;
-    stage.partitions("accounts has a leader again", &cluster, "accounts", PartitionView::is_whole)?;
-    stage.progress("compaction makes room again", &accounts, MORE_THAN_FITS)?;
-    stage.verify(&cluster, accounts.stop(), Vec::new()).map(drop)
+    context.step("something else fills the disk", || disk.fill())?;
+    context.partitions("accounts has no leader", &cluster, "accounts", |partition| !partition.is_led())?;
+    context.step("give the space back", || disk.unfill())?;
+    context.partitions("accounts has a leader again", &cluster, "accounts", PartitionView::is_whole)?;
+    context.progress("compaction makes room again", &accounts, MORE_THAN_FITS)?;
+    context.verify(&cluster, accounts.stop(), Vec::new()).map(drop)
 }

@@ -2,7 +2,7 @@
 
 use crate::cluster::Layout;
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::{Group, Load};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -10,30 +10,30 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "When the only copy of a group's offsets and of the transactions' state is on a full disk, both \
             wait, and continue from where they were.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let cluster = stage.cluster(&Layout::new(1, 1))?;
-    stage.create(&cluster, &NewTopic::new("ledger", vec![vec![1]; 2]))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let cluster = context.cluster(&Layout::new(1, 1))?;
+    context.create(&cluster, &NewTopic::new("ledger", vec![vec![1]; 2]))?;
     let load = Load {
         records_per_second: Some(400),
         record_bytes: 1 << 10,
         transaction_records: Some(20),
         ..Load::new("ledger", 2)
     };
-    let ledger = stage.load(&cluster, &load)?;
-    let group = Group::start(&cluster.bootstrap(), "billing", "ledger", 2, stage.clock())?;
-    stage.progress("transactions go through", &ledger, 200)?;
+    let ledger = context.load(&cluster, &load)?;
+    let group = Group::start(&cluster.bootstrap(), "billing", "ledger", 2, context.clock())?;
+    context.progress("transactions go through", &ledger, 200)?;
     let disk = cluster.disk(1, 0)?;
     for _ in 0..2 {
-        stage.step("fill the disk", || disk.fill())?;
-        stage.partitions("nothing is led", &cluster, "ledger", |partition| !partition.is_led())?;
-        stage.step("give the space back", || disk.unfill())?;
-        stage.partitions("ledger has a leader again", &cluster, "ledger", PartitionView::is_whole)?;
-        stage.progress("transactions go through", &ledger, 200)?;
+        context.step("fill the disk", || disk.fill())?;
+        context.partitions("nothing is led", &cluster, "ledger", |partition| !partition.is_led())?;
+        context.step("give the space back", || disk.unfill())?;
+        context.partitions("ledger has a leader again", &cluster, "ledger", PartitionView::is_whole)?;
+        context.progress("transactions go through", &ledger, 200)?;
     }
     let written = ledger.stop();
-    stage.group_catches_up(&group, &written)?;
-    stage.verify(&cluster, written, group.stop()).map(drop)
+    context.group_catches_up(&group, &written)?;
+    context.verify(&cluster, written, group.stop()).map(drop)
 }

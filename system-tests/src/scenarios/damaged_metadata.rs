@@ -2,49 +2,49 @@
 
 use crate::cluster::{Cluster, Layout};
 use crate::operator::NewTopic;
-use crate::scenario::{ORDERS, Scenario, Stage, Tier};
+use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 use crate::workload::Written;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "damaged-metadata",
     shows: "A controller with a damaged metadata log is repaired by the other voters; a sole controller refuses to start and deletes nothing.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    alone(stage)?;
-    one_of_three(stage)
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    alone(context)?;
+    one_of_three(context)
 }
 
-fn alone(stage: &Stage) -> anyhow::Result<()> {
-    let (mut cluster, written) = damaged_cluster(stage, 1)?;
-    stage.start_is_refused(&mut cluster, 1, "__cluster_metadata-0")?;
-    stage.step("undo the damage", || replace(&mut cluster, "niddle", "middle"))?;
-    stage.start(&mut cluster, 1)?;
-    stage.verify_from_zero(&cluster, written)
+fn alone(context: &TestContext) -> anyhow::Result<()> {
+    let (mut cluster, written) = damaged_cluster(context, 1)?;
+    context.start_is_refused(&mut cluster, 1, "__cluster_metadata-0")?;
+    context.step("undo the damage", || replace(&mut cluster, "niddle", "middle"))?;
+    context.start(&mut cluster, 1)?;
+    context.verify_from_zero(&cluster, written)
 }
 
-fn one_of_three(stage: &Stage) -> anyhow::Result<()> {
-    let (mut cluster, written) = damaged_cluster(stage, 3)?;
-    stage.start(&mut cluster, 1)?;
-    stage.quorum_in_sync(&cluster)?;
-    stage.stop(&mut cluster, 2)?;
+fn one_of_three(context: &TestContext) -> anyhow::Result<()> {
+    let (mut cluster, written) = damaged_cluster(context, 3)?;
+    context.start(&mut cluster, 1)?;
+    context.quorum_in_sync(&cluster)?;
+    context.stop(&mut cluster, 2)?;
     // This needs a majority that includes the repaired voter.
-    stage.create(&cluster, &NewTopic::new("after", vec![vec![1]]))?;
-    stage.verify_from_zero(&cluster, written)
+    context.create(&cluster, &NewTopic::new("after", vec![vec![1]]))?;
+    context.verify_from_zero(&cluster, written)
 }
 
 /// A cluster whose node 1 is stopped, with damage before the entry that created the written topic.
-fn damaged_cluster(stage: &Stage, nodes: u8) -> anyhow::Result<(Cluster, Written)> {
-    let mut cluster = stage.cluster(&Layout::new(nodes, 1))?;
+fn damaged_cluster(context: &TestContext, nodes: u8) -> anyhow::Result<(Cluster, Written)> {
+    let mut cluster = context.cluster(&Layout::new(nodes, 1))?;
     for topic in ["middle", ORDERS] {
-        stage.create(&cluster, &NewTopic::new(topic, vec![vec![1]]))?;
+        context.create(&cluster, &NewTopic::new(topic, vec![vec![1]]))?;
     }
-    let written = stage.write(&cluster, ORDERS, 100)?;
-    stage.quorum_in_sync(&cluster)?;
-    stage.stop(&mut cluster, 1)?;
-    stage.step("change a byte of its metadata log", || replace(&mut cluster, "middle", "niddle"))?;
+    let written = context.write(&cluster, ORDERS, 100)?;
+    context.quorum_in_sync(&cluster)?;
+    context.stop(&mut cluster, 1)?;
+    context.step("change a byte of its metadata log", || replace(&mut cluster, "middle", "niddle"))?;
     Ok((cluster, written))
 }
 

@@ -4,31 +4,31 @@ use anyhow::ensure;
 
 use crate::cluster::Layout;
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{ORDERS, Scenario, Stage, Tier};
+use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 use crate::wait::Probe;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "damaged-segment",
     shows: "A zeroed block in a closed segment costs consumers no record: the leader reports it and repairs it from another replica.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
 const CHECKSUM: &str = "cat orders-0/*.log | cksum";
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(3, 1))?;
-    stage.create(&cluster, &NewTopic::new(ORDERS, vec![vec![1, 2, 3]]))?;
-    let written = stage.write(&cluster, ORDERS, 800)?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(3, 1))?;
+    context.create(&cluster, &NewTopic::new(ORDERS, vec![vec![1, 2, 3]]))?;
+    let written = context.write(&cluster, ORDERS, 800)?;
     let disk = cluster.disk(1, 0)?;
     let (checksum, segment) = (disk.output(CHECKSUM)?, disk.output("ls orders-0/*.log | sed -n 2p")?);
-    stage.step("zero a block of the second segment", || {
+    context.step("zero a block of the second segment", || {
         disk.shell(&format!("dd if=/dev/zero of={segment} bs=4096 count=1 conv=notrunc"))
     })?;
-    stage.verify_from_zero(&cluster, written)?;
-    stage.until("the replica has its original bytes", || {
+    context.verify_from_zero(&cluster, written)?;
+    context.until("the replica has its original bytes", || {
         Ok(Probe::holds(disk.output(CHECKSUM)? == checksum, || "its checksum differs".into()))
     })?;
     ensure!(cluster.node(1)?.log().contains(&segment), "node 1 did not log the damage in {segment}");
-    stage.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)
+    context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)
 }

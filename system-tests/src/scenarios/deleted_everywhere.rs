@@ -2,8 +2,8 @@
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
-use crate::wait::PATIENCE;
+use crate::scenario::{Scenario, TestContext, Tier};
+use crate::wait::TIMEOUT;
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -11,30 +11,30 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "When all files of all nodes are deleted under load, the quorum's included, each node restores \
             its own. Nothing is lost, also after a restart.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(3, 2).directory_bytes(256 * MIB))?;
-    stage.create(&cluster, &NewTopic::on_three_nodes("orders"))?;
-    let orders = stage.load(&cluster, &Load { records_per_second: Some(500), ..Load::new("orders", 3) })?;
-    stage.progress("there are several segments", &orders, 500)?;
-    stage.step("delete all files of all nodes", || {
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(3, 2).directory_bytes(256 * MIB))?;
+    context.create(&cluster, &NewTopic::on_three_nodes("orders"))?;
+    let orders = context.load(&cluster, &Load { records_per_second: Some(500), ..Load::new("orders", 3) })?;
+    context.progress("there are several segments", &orders, 500)?;
+    context.step("delete all files of all nodes", || {
         let disks = cluster.nodes().iter().flat_map(|node| node.directories.iter().chain([&node.metadata]));
         disks.into_iter().try_for_each(|disk| disk.clear())
     })?;
-    stage.partitions("no partition has a leader", &cluster, "orders", |partition| !partition.is_led())?;
+    context.partitions("no partition has a leader", &cluster, "orders", |partition| !partition.is_led())?;
     for id in 1..=3 {
-        stage.step(&format!("restore the files of node {id}"), || cluster.node(id)?.restore_files())?;
+        context.step(&format!("restore the files of node {id}"), || cluster.node(id)?.restore_files())?;
     }
-    stage.partitions("all replicas are in sync", &cluster, "orders", PartitionView::is_whole)?;
-    stage.progress("the producers continue", &orders, 200)?;
+    context.partitions("all replicas are in sync", &cluster, "orders", PartitionView::is_whole)?;
+    context.progress("the producers continue", &orders, 200)?;
     let orders = orders.stop();
-    stage.step("stop all nodes and start them", || {
-        cluster.stop(PATIENCE)?;
+    context.step("stop all nodes and start them", || {
+        cluster.stop(TIMEOUT)?;
         cluster.nodes_mut().iter_mut().try_for_each(|node| node.start())?;
         cluster.wait_until_ready()
     })?;
-    stage.partitions("all replicas are in sync", &cluster, "orders", PartitionView::is_whole)?;
-    stage.verify(&cluster, orders, Vec::new()).map(drop)
+    context.partitions("all replicas are in sync", &cluster, "orders", PartitionView::is_whole)?;
+    context.verify(&cluster, orders, Vec::new()).map(drop)
 }

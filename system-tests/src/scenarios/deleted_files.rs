@@ -4,7 +4,7 @@ use anyhow::Context as _;
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -12,30 +12,30 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "When all files of a log directory are deleted under load, leadership moves and the running \
             broker restores the files. No record is lost, even without another replica.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    stage.create(&cluster, &NewTopic::on_three_nodes("orders"))?;
-    stage.create(&cluster, &NewTopic::new("notes", vec![vec![1]; 2]))?;
-    let orders = stage.load(&cluster, &Load { records_per_second: Some(300), ..Load::new("orders", 3) })?;
-    let notes = stage.load(&cluster, &Load { records_per_second: Some(300), ..Load::new("notes", 2) })?;
-    stage.progress("there are several segments", &notes, 300)?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
+    context.create(&cluster, &NewTopic::on_three_nodes("orders"))?;
+    context.create(&cluster, &NewTopic::new("notes", vec![vec![1]; 2]))?;
+    let orders = context.load(&cluster, &Load { records_per_second: Some(300), ..Load::new("orders", 3) })?;
+    let notes = context.load(&cluster, &Load { records_per_second: Some(300), ..Load::new("notes", 2) })?;
+    context.progress("there are several segments", &notes, 300)?;
 
-    stage.step("delete all files of node 1", || {
+    context.step("delete all files of node 1", || {
         cluster.node(1)?.directories.first().context("node 1 has no directory")?.clear()
     })?;
-    stage.partitions("node 1 leads nothing and is out of sync", &cluster, "orders", |partition| {
+    context.partitions("node 1 leads nothing and is out of sync", &cluster, "orders", |partition| {
         partition.is_led() && partition.leader != Some(1) && !partition.in_sync.contains(&1)
     })?;
-    stage.progress("the producers of the replicated topic continue", &orders, 300)?;
+    context.progress("the producers of the replicated topic continue", &orders, 300)?;
 
-    stage.step("restore them on the running broker", || cluster.node(1)?.restore_files())?;
-    stage.partitions("node 1 is in sync again", &cluster, "orders", PartitionView::is_whole)?;
-    stage.partitions("the other topic has a leader again", &cluster, "notes", PartitionView::is_whole)?;
-    stage.progress("its producer continues", &notes, 100)?;
+    context.step("restore them on the running broker", || cluster.node(1)?.restore_files())?;
+    context.partitions("node 1 is in sync again", &cluster, "orders", PartitionView::is_whole)?;
+    context.partitions("the other topic has a leader again", &cluster, "notes", PartitionView::is_whole)?;
+    context.progress("its producer continues", &notes, 100)?;
     let (orders, notes) = (orders.stop(), notes.stop());
-    stage.verify(&cluster, orders, Vec::new())?;
-    stage.verify(&cluster, notes, Vec::new()).map(drop)
+    context.verify(&cluster, orders, Vec::new())?;
+    context.verify(&cluster, notes, Vec::new()).map(drop)
 }

@@ -4,7 +4,7 @@ use anyhow::ensure;
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::NewTopic;
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -12,15 +12,15 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "A broker whose directories are all full stays up, still describes them, and recovers when a \
             topic is deleted.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let cluster = stage.cluster(&Layout::new(1, 2).directory_bytes(48 * MIB))?;
-    stage.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 4]))?;
-    let flood = stage.load(&cluster, &Load::new("flood", 4))?;
-    stage.partitions("no partition has a leader", &cluster, "flood", |partition| !partition.is_led())?;
-    stage.step("the broker reports the size of every replica", || {
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let cluster = context.cluster(&Layout::new(1, 2).directory_bytes(48 * MIB))?;
+    context.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 4]))?;
+    let flood = context.load(&cluster, &Load::new("flood", 4))?;
+    context.partitions("no partition has a leader", &cluster, "flood", |partition| !partition.is_led())?;
+    context.step("the broker reports the size of every replica", || {
         let directories = cluster.operator().log_dirs(1)?;
         let replicas =
             directories.iter().flat_map(|dir| &dir.replicas).filter(|(_, bytes)| **bytes > MIB).count();
@@ -28,11 +28,11 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         Ok(())
     })?;
 
-    stage.give_up(flood);
-    stage.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
-    stage.space_is_back(&cluster, 16 * MIB)?;
-    stage.create(&cluster, &NewTopic::new("after", vec![vec![1]; 2]))?;
-    let after = stage.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("after", 2) })?;
-    stage.progress("a new topic takes records", &after, 200)?;
-    stage.verify(&cluster, after.stop(), Vec::new()).map(drop)
+    context.give_up(flood);
+    context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
+    context.space_is_back(&cluster, 16 * MIB)?;
+    context.create(&cluster, &NewTopic::new("after", vec![vec![1]; 2]))?;
+    let after = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("after", 2) })?;
+    context.progress("a new topic takes records", &after, 200)?;
+    context.verify(&cluster, after.stop(), Vec::new()).map(drop)
 }

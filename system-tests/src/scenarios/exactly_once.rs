@@ -6,7 +6,7 @@ use anyhow::Context as _;
 
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
 use crate::workload::{Fate, History, Load, Outcome, Pipeline, Read, Sent, Written, read_all};
 
@@ -14,65 +14,65 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     name: "exactly-once",
     shows: "Workers that read, write and commit in transactions copy every committed record once, whichever coordinators fill up, die or move.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
 const PARTITIONS: i32 = 3;
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(3, 1).directory_bytes(512 * MIB))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(512 * MIB))?;
     for topic in ["orders", "invoices"] {
-        stage.create(&cluster, &NewTopic::on_three_nodes(topic))?;
+        context.create(&cluster, &NewTopic::on_three_nodes(topic))?;
     }
     let load = Load { producers: 3, record_bytes: 1 << 10, ..Load::new("orders", PARTITIONS) };
     let load = Load { records_per_second: Some(200), transaction_records: Some(10), ..load };
-    let orders = stage.load(&cluster, &load)?;
+    let orders = context.load(&cluster, &load)?;
     let pipeline = Pipeline::start(&cluster.bootstrap(), "orders", "invoices", 2)?;
-    copies(stage, &pipeline)?;
+    copies(context, &pipeline)?;
     for node in 1..=3 {
         let disk = |cluster: &Cluster, fill: bool| {
             let node = cluster.nodes().iter().find(|found| found.id == node).context("no such node")?;
             let disk = node.directories.first().context("no directory")?;
             if fill { disk.fill() } else { disk.unfill() }
         };
-        stage.step(&format!("fill node {node}'s directory"), || disk(&cluster, true))?;
-        copies(stage, &pipeline)?;
-        stage.step("give the space back", || disk(&cluster, false))?;
-        is_whole(stage, &cluster)?;
-        stage.step(&format!("kill node {node}"), || {
+        context.step(&format!("fill node {node}'s directory"), || disk(&cluster, true))?;
+        copies(context, &pipeline)?;
+        context.step("give the space back", || disk(&cluster, false))?;
+        is_whole(context, &cluster)?;
+        context.step(&format!("kill node {node}"), || {
             cluster.node(node)?.kill();
             Ok(())
         })?;
-        copies(stage, &pipeline)?;
-        stage.step(&format!("start node {node}"), || {
+        copies(context, &pipeline)?;
+        context.step(&format!("start node {node}"), || {
             cluster.node(node)?.start()?;
             cluster.wait_until_ready()
         })?;
-        is_whole(stage, &cluster)?;
+        is_whole(context, &cluster)?;
     }
-    let history = stage.verify(&cluster, orders.stop(), Vec::new())?;
+    let history = context.verify(&cluster, orders.stop(), Vec::new())?;
     let expected = invoices(&history);
     let ends = (0..PARTITIONS).map(|partition| (partition, 0)).collect();
-    stage.until("every order has its invoice", || {
+    context.until("every order has its invoice", || {
         let patience = Duration::from_secs(60);
-        let found = read_all(&cluster.bootstrap(), "invoices", &ends, stage.clock(), patience)?.read.len();
+        let found = read_all(&cluster.bootstrap(), "invoices", &ends, context.clock(), patience)?.read.len();
         let wanted = expected.sent.len();
         Ok(Probe::holds(found >= wanted, || format!("there are {found} of {wanted} invoices")))
     })?;
     drop(pipeline);
-    stage.verify(&cluster, expected, Vec::new()).map(drop)
+    context.verify(&cluster, expected, Vec::new()).map(drop)
 }
 
-fn copies(stage: &Stage, pipeline: &Pipeline) -> anyhow::Result<()> {
+fn copies(context: &TestContext, pipeline: &Pipeline) -> anyhow::Result<()> {
     let goal = pipeline.copied() + 300;
-    stage.until("orders are copied", || {
+    context.until("orders are copied", || {
         let copied = pipeline.copied();
         Ok(Probe::holds(copied >= goal, || format!("{copied} of {goal} orders are copied")))
     })
 }
 
-fn is_whole(stage: &Stage, cluster: &Cluster) -> anyhow::Result<()> {
-    stage.partitions("all replicas are in sync again", cluster, "orders", PartitionView::is_whole)
+fn is_whole(context: &TestContext, cluster: &Cluster) -> anyhow::Result<()> {
+    context.partitions("all replicas are in sync again", cluster, "orders", PartitionView::is_whole)
 }
 
 /// The pipeline's expected output: each readable order, once.

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -12,25 +12,25 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "A disk without free inodes is a full disk: the broker stays up, deletion frees it, and it \
             comes back online.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let cluster = stage.cluster(&Layout::new(1, 1).directory_bytes(256 * MIB))?;
-    stage.create(&cluster, &NewTopic::new("kept", vec![vec![1]]))?;
-    stage.create(&cluster, &NewTopic::new("flood", vec![vec![1]]))?;
-    let kept = stage.load(
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let cluster = context.cluster(&Layout::new(1, 1).directory_bytes(256 * MIB))?;
+    context.create(&cluster, &NewTopic::new("kept", vec![vec![1]]))?;
+    context.create(&cluster, &NewTopic::new("flood", vec![vec![1]]))?;
+    let kept = context.load(
         &cluster,
         &Load { records_per_second: Some(100), record_bytes: 1 << 10, ..Load::new("kept", 1) },
     )?;
-    stage.progress("records are kept", &kept, 100)?;
+    context.progress("records are kept", &kept, 100)?;
     let disk = cluster.nodes().first().and_then(|node| node.directories.first()).context("no directory")?;
-    stage.step("room for 40 more files", || disk.limit_files(Some(40)))?;
-    let flood = stage.load(&cluster, &Load::new("flood", 1))?;
-    stage.partitions("no file can be made any more", &cluster, "flood", |partition| !partition.is_led())?;
-    stage.give_up(flood);
-    stage.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
-    stage.partitions("the other topic has a leader again", &cluster, "kept", PartitionView::is_whole)?;
-    stage.progress("it takes records", &kept, 100)?;
-    stage.verify(&cluster, kept.stop(), Vec::new()).map(drop)
+    context.step("room for 40 more files", || disk.limit_files(Some(40)))?;
+    let flood = context.load(&cluster, &Load::new("flood", 1))?;
+    context.partitions("no file can be made any more", &cluster, "flood", |partition| !partition.is_led())?;
+    context.give_up(flood);
+    context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
+    context.partitions("the other topic has a leader again", &cluster, "kept", PartitionView::is_whole)?;
+    context.progress("it takes records", &kept, 100)?;
+    context.verify(&cluster, kept.stop(), Vec::new()).map(drop)
 }

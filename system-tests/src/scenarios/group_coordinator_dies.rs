@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::cluster::{Cluster, Layout};
 use crate::operator::NewTopic;
-use crate::scenario::{ORDERS, Scenario, Stage, Tier};
+use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 use crate::wait::{self, Probe};
 use crate::workload::Pipeline;
 
@@ -13,25 +13,25 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     name: "group-coordinator-dies",
     shows: "An exactly-once worker resumes after its group coordinator has left the cluster, even where the client library blocks.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
 /// Time for the idle client to refresh its metadata and reconnect, which cannot be observed from outside.
 const CLIENT_REFRESH: Duration = Duration::from_secs(3);
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(3, 1))?;
-    let dying = stage.until("the group has a coordinator", || {
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(3, 1))?;
+    let dying = context.until("the group has a coordinator", || {
         Ok(Probe::Ready(cluster.operator().group_coordinator("copiers-of-orders")?))
     })?;
     let survivor = dying % 3 + 1;
-    stage.create(&cluster, &NewTopic::new(ORDERS, vec![vec![survivor]]))?;
-    stage.create(&cluster, &NewTopic::new("invoices", vec![vec![survivor]]))?;
+    context.create(&cluster, &NewTopic::new(ORDERS, vec![vec![survivor]]))?;
+    context.create(&cluster, &NewTopic::new("invoices", vec![vec![survivor]]))?;
     let pipeline = Pipeline::start(&cluster.bootstrap(), ORDERS, "invoices", 1)?;
     let mut total = 0;
     let mut copy_more = |cluster: &Cluster| {
-        total += stage.write(cluster, ORDERS, 20)?.acknowledged();
-        stage.until("the orders are copied", || {
+        total += context.write(cluster, ORDERS, 20)?.acknowledged();
+        context.until("the orders are copied", || {
             Ok(Probe::holds(pipeline.copied() == total, || {
                 format!("{} of {total} are copied", pipeline.copied())
             }))
@@ -39,7 +39,7 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
     };
     copy_more(&cluster)?;
     // A controlled shutdown removes the broker from the metadata before its connections close.
-    stage.stop(&mut cluster, dying)?;
+    context.stop(&mut cluster, dying)?;
     wait::pause(CLIENT_REFRESH);
     copy_more(&cluster)
 }

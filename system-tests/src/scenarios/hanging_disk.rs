@@ -2,7 +2,7 @@
 
 use crate::cluster::Layout;
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -10,27 +10,27 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "A directory whose disk hangs blocks only its own partitions, which resume when the disk \
             responds.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let cluster = stage.cluster(&Layout::new(1, 2))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let cluster = context.cluster(&Layout::new(1, 2))?;
     for topic in ["stuck", "calm"] {
-        stage.create(&cluster, &NewTopic::new(topic, vec![vec![1]]))?;
+        context.create(&cluster, &NewTopic::new(topic, vec![vec![1]]))?;
     }
-    let hanging = stage.directories_apart(&cluster, "stuck-0", "calm-0")?;
+    let hanging = context.directories_apart(&cluster, "stuck-0", "calm-0")?;
     let load = |topic| Load { records_per_second: Some(200), record_bytes: 1 << 10, ..Load::new(topic, 1) };
-    let stuck = stage.load(&cluster, &load("stuck"))?;
-    let calm = stage.load(&cluster, &load("calm"))?;
-    stage.progress("both take records", &stuck, 200)?;
+    let stuck = context.load(&cluster, &load("stuck"))?;
+    let calm = context.load(&cluster, &load("calm"))?;
+    context.progress("both take records", &stuck, 200)?;
 
     let disk = cluster.disk(1, hanging)?;
-    stage.step("its disk hangs", || disk.hang())?;
+    context.step("its disk hangs", || disk.hang())?;
     // More than all threads that a broker has for requests.
-    stage.progress("the other directory continues", &calm, 1_000)?;
-    stage.step("the disk answers", || disk.mend())?;
-    stage.progress("the partition that was stuck continues", &stuck, 200)?;
-    stage.partitions("it is led", &cluster, "stuck", PartitionView::is_whole)?;
-    stage.verify(&cluster, calm.stop(), Vec::new())?;
-    stage.verify(&cluster, stuck.stop(), Vec::new()).map(drop)
+    context.progress("the other directory continues", &calm, 1_000)?;
+    context.step("the disk answers", || disk.mend())?;
+    context.progress("the partition that was stuck continues", &stuck, 200)?;
+    context.partitions("it is led", &cluster, "stuck", PartitionView::is_whole)?;
+    context.verify(&cluster, calm.stop(), Vec::new())?;
+    context.verify(&cluster, stuck.stop(), Vec::new()).map(drop)
 }

@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
 use crate::workload::Load;
 
@@ -11,46 +11,46 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "A broker loses nothing when it is killed while its disk fills, while it is full, during \
             start-up, while space is reclaimed, or as it comes back online.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(1, 1))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(1, 1))?;
     for topic in ["orders", "flood"] {
-        stage.create(&cluster, &NewTopic::new(topic, vec![vec![1]; 2]))?;
+        context.create(&cluster, &NewTopic::new(topic, vec![vec![1]; 2]))?;
     }
-    let orders = stage.load(&cluster, &Load { records_per_second: Some(100), ..Load::new("orders", 2) })?;
-    let flood = stage.load(&cluster, &Load { records_per_second: Some(1_000), ..Load::new("flood", 2) })?;
-    stage.progress("the disk fills", &flood, 500)?;
-    kill(stage, &mut cluster, "kill the broker and start it")?;
-    stage.partitions("the disk is full", &cluster, "flood", |partition| !partition.is_led())?;
-    kill(stage, &mut cluster, "kill the broker and start it, full")?;
+    let orders = context.load(&cluster, &Load { records_per_second: Some(100), ..Load::new("orders", 2) })?;
+    let flood = context.load(&cluster, &Load { records_per_second: Some(1_000), ..Load::new("flood", 2) })?;
+    context.progress("the disk fills", &flood, 500)?;
+    kill(context, &mut cluster, "kill the broker and start it")?;
+    context.partitions("the disk is full", &cluster, "flood", |partition| !partition.is_led())?;
+    kill(context, &mut cluster, "kill the broker and start it, full")?;
 
-    stage.step("start it once more, and kill it after its first log line", || {
+    context.step("start it once more, and kill it after its first log line", || {
         let node = cluster.node(1)?;
         node.kill();
         let before = node.log().len();
         node.start()?;
-        crate::wait::until(stage.patience(), || {
+        crate::wait::until(context.patience(), || {
             Ok(Probe::holds(node.log().len() > before, || "it is silent".into()))
         })?;
         node.kill();
         node.start()?;
         cluster.wait_until_ready()
     })?;
-    stage.give_up(flood);
-    stage.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
-    kill(stage, &mut cluster, "kill the broker at once and start it")?;
-    stage.space_is_back(&cluster, 48 * MIB)?;
-    stage.partitions("the other topic has a leader again", &cluster, "orders", PartitionView::is_whole)?;
-    kill(stage, &mut cluster, "kill the broker, which has just returned, and start it")?;
-    stage.partitions("it has a leader again", &cluster, "orders", PartitionView::is_whole)?;
-    stage.progress("it takes records", &orders, 100)?;
-    stage.verify(&cluster, orders.stop(), Vec::new()).map(drop)
+    context.give_up(flood);
+    context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
+    kill(context, &mut cluster, "kill the broker at once and start it")?;
+    context.space_is_back(&cluster, 48 * MIB)?;
+    context.partitions("the other topic has a leader again", &cluster, "orders", PartitionView::is_whole)?;
+    kill(context, &mut cluster, "kill the broker, which has just returned, and start it")?;
+    context.partitions("it has a leader again", &cluster, "orders", PartitionView::is_whole)?;
+    context.progress("it takes records", &orders, 100)?;
+    context.verify(&cluster, orders.stop(), Vec::new()).map(drop)
 }
 
-fn kill(stage: &Stage, cluster: &mut Cluster, name: &str) -> anyhow::Result<()> {
-    stage.step(name, || {
+fn kill(context: &TestContext, cluster: &mut Cluster, name: &str) -> anyhow::Result<()> {
+    context.step(name, || {
         cluster.node(1)?.kill();
         cluster.node(1)?.start()?;
         cluster.wait_until_ready()

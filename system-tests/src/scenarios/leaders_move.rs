@@ -4,7 +4,7 @@ use anyhow::Context as _;
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{ORDERS, Orders, Scenario, Stage, Tier};
+use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -12,26 +12,26 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "When one of three nodes is full, leadership moves, clients lose nothing, and the node rejoins \
             once its disk has grown.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let cluster = stage.cluster(&Layout::new(3, 1).directory_bytes(512 * MIB))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let cluster = context.cluster(&Layout::new(3, 1).directory_bytes(512 * MIB))?;
     let small = cluster
         .nodes()
         .first()
         .and_then(|node| node.directories.first())
         .context("node 1 has no directory")?;
-    stage.step("node 1 has only 32 MiB", || small.resize(32 * MIB))?;
+    context.step("node 1 has only 32 MiB", || small.resize(32 * MIB))?;
     let load = Load { records_per_second: Some(500), ..Orders::load() };
-    let orders = Orders::start(stage, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
-    stage.partitions("node 1 leads nothing and is out of sync", &cluster, ORDERS, |partition| {
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
+    context.partitions("node 1 leads nothing and is out of sync", &cluster, ORDERS, |partition| {
         partition.is_led() && partition.leader != Some(1) && !partition.in_sync.contains(&1)
     })?;
-    orders.go_on(stage, 500)?;
+    orders.go_on(context, 500)?;
 
-    stage.step("node 1 gets 512 MiB", || small.resize(512 * MIB))?;
-    stage.partitions("node 1 is in sync again", &cluster, ORDERS, PartitionView::is_whole)?;
-    orders.go_on(stage, 200)?;
-    orders.verify(stage, &cluster)
+    context.step("node 1 gets 512 MiB", || small.resize(512 * MIB))?;
+    context.partitions("node 1 is in sync again", &cluster, ORDERS, PartitionView::is_whole)?;
+    orders.go_on(context, 200)?;
+    orders.verify(context, &cluster)
 }

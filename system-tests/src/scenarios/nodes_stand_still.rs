@@ -4,36 +4,36 @@ use rustix::process::Signal;
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{ORDERS, Orders, Scenario, Stage, Tier};
+use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "nodes-stand-still",
     shows: "Each node in turn is paused (SIGSTOP) until others take over, and resumes as a stale leader: \
             no record is lost or duplicated.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
     // A request to a paused node blocks until the client's timeout, which is a minute by default.
     let load = Orders::load().client("socket.timeout.ms", "5000");
-    let orders = Orders::start(stage, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
 
     for id in 1..=3 {
-        stage.step(&format!("node {id} stands still"), || {
+        context.step(&format!("node {id} stands still"), || {
             cluster.node(id)?.signal(Signal::STOP);
             Ok(())
         })?;
-        stage.partitions("the others lead its partitions", &cluster, ORDERS, |partition| {
+        context.partitions("the others lead its partitions", &cluster, ORDERS, |partition| {
             partition.is_led() && partition.leader != Some(id) && !partition.in_sync.contains(&id)
         })?;
-        orders.go_on(stage, 300)?;
-        stage.step(&format!("node {id} goes on"), || {
+        orders.go_on(context, 300)?;
+        context.step(&format!("node {id} goes on"), || {
             cluster.node(id)?.signal(Signal::CONT);
             Ok(())
         })?;
-        stage.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
+        context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
     }
-    orders.verify(stage, &cluster)
+    orders.verify(context, &cluster)
 }

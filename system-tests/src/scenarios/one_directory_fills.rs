@@ -2,7 +2,7 @@
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::NewTopic;
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
 use crate::workload::Load;
 
@@ -11,38 +11,38 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "When one directory is full, the broker and its other directory continue; deleting a topic \
             brings the full one back without a restart.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let cluster = stage.cluster(&Layout::new(1, 2))?;
-    stage.create(&cluster, &NewTopic::new("flood", vec![vec![1]]))?;
-    stage.create(&cluster, &NewTopic::new("calm", vec![vec![1]]))?;
-    let full = stage.directories_apart(&cluster, "flood-0", "calm-0")?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let cluster = context.cluster(&Layout::new(1, 2))?;
+    context.create(&cluster, &NewTopic::new("flood", vec![vec![1]]))?;
+    context.create(&cluster, &NewTopic::new("calm", vec![vec![1]]))?;
+    let full = context.directories_apart(&cluster, "flood-0", "calm-0")?;
 
-    let calm = stage.load(
+    let calm = context.load(
         &cluster,
         &Load { records_per_second: Some(50), record_bytes: 1 << 10, ..Load::new("calm", 1) },
     )?;
-    let flood = stage.load(&cluster, &Load::new("flood", 1))?;
-    stage.partitions("flood fills its directory and loses its leader", &cluster, "flood", |partition| {
+    let flood = context.load(&cluster, &Load::new("flood", 1))?;
+    context.partitions("flood fills its directory and loses its leader", &cluster, "flood", |partition| {
         !partition.is_led()
     })?;
-    stage.progress("calm goes on", &calm, 100)?;
-    stage.create(&cluster, &NewTopic::new("meanwhile", vec![vec![1]; 4]))?;
+    context.progress("calm goes on", &calm, 100)?;
+    context.create(&cluster, &NewTopic::new("meanwhile", vec![vec![1]; 4]))?;
     for partition in 0..4 {
-        stage.directories_apart(&cluster, "flood-0", &format!("meanwhile-{partition}"))?;
+        context.directories_apart(&cluster, "flood-0", &format!("meanwhile-{partition}"))?;
     }
 
-    stage.give_up(flood);
-    stage.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
-    stage.space_is_back(&cluster, 24 * MIB)?;
+    context.give_up(flood);
+    context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
+    context.space_is_back(&cluster, 24 * MIB)?;
 
     // A broker spreads new partitions over its healthy directories: this one is among them again when it gets
     // some.
     let operator = cluster.operator();
     let mut topics = 0;
-    let after = stage.until("new topics go to the directory that was full", || {
+    let after = context.until("new topics go to the directory that was full", || {
         let name = format!("after-{topics}");
         let partitions = (0..8).map(|index| cluster.directory_of(1, &format!("{name}-{index}")));
         let places = partitions.collect::<anyhow::Result<Vec<_>>>()?;
@@ -55,9 +55,9 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
         }
         Ok(Probe::NotYet(format!("{name} is in {places:?}")))
     })?;
-    let after = stage.load(&cluster, &Load { records_per_second: Some(200), ..Load::new(after, 8) })?;
-    stage.progress("they take records", &after, 200)?;
-    stage.verify(&cluster, after.stop(), Vec::new())?;
-    stage.verify(&cluster, calm.stop(), Vec::new())?;
+    let after = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new(after, 8) })?;
+    context.progress("they take records", &after, 200)?;
+    context.verify(&cluster, after.stop(), Vec::new())?;
+    context.verify(&cluster, calm.stop(), Vec::new())?;
     Ok(())
 }

@@ -4,38 +4,38 @@ use anyhow::ensure;
 
 use crate::cluster::Layout;
 use crate::operator::NewTopic;
-use crate::scenario::{ORDERS, Scenario, Stage, Tier};
+use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "refused-starts",
     shows: "An authorizer that is not enforced and an empty meta.properties stop start-up with a message that names them, and cost no record.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
 const AUTHORIZER: &str = "authorizer.class.name";
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(1, 1))?;
-    stage.create(&cluster, &NewTopic::new(ORDERS, vec![vec![1]]))?;
-    let written = stage.write(&cluster, ORDERS, 50)?;
-    stage.stop(&mut cluster, 1)?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(1, 1))?;
+    context.create(&cluster, &NewTopic::new(ORDERS, vec![vec![1]]))?;
+    let written = context.write(&cluster, ORDERS, 50)?;
+    context.stop(&mut cluster, 1)?;
 
     cluster.node(1)?.configure(AUTHORIZER, Some("com.example.UnknownAuthorizer"))?;
-    stage.start_is_refused(&mut cluster, 1, AUTHORIZER)?;
+    context.start_is_refused(&mut cluster, 1, AUTHORIZER)?;
     cluster.node(1)?.configure(AUTHORIZER, None)?;
 
-    stage.step("empty every meta.properties", || {
+    context.step("empty every meta.properties", || {
         cluster
             .node(1)?
             .disks()
             .try_for_each(|disk| disk.shell("cp meta.properties saved && : >meta.properties"))
     })?;
-    let message = stage.start_is_refused(&mut cluster, 1, "meta.properties")?;
+    let message = context.start_is_refused(&mut cluster, 1, "meta.properties")?;
     ensure!(!message.contains("random-uuid"), "it recommends a new cluster id: {message}");
-    stage.step("restore them", || {
+    context.step("restore them", || {
         cluster.node(1)?.disks().try_for_each(|disk| disk.shell("mv saved meta.properties"))
     })?;
-    stage.start(&mut cluster, 1)?;
-    stage.verify_from_zero(&cluster, written)
+    context.start(&mut cluster, 1)?;
+    context.verify_from_zero(&cluster, written)
 }

@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{ORDERS, Orders, Scenario, Stage, Tier};
+use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "restart-combinations",
     shows: "Whichever of its two log directories and its metadata disk are full, a node starts after a kill and after a stop, serves from the others, and rejoins once there is space.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
 const ROOMY_BYTES: u64 = 512 * MIB;
 /// Places in `Node::disks`.
 const COMBINATIONS: [&[usize]; 7] = [&[0], &[1], &[2], &[0, 1], &[0, 2], &[1, 2], &[0, 1, 2]];
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(3, 2).directory_bytes(ROOMY_BYTES))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(3, 2).directory_bytes(ROOMY_BYTES))?;
     let load = Load { record_bytes: 2048, ..Orders::load() };
-    let orders = Orders::start(stage, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
     let places = places(&cluster)?;
     for full in COMBINATIONS {
         let is_as_its_disk = |partition: &PartitionView| {
@@ -29,26 +29,26 @@ fn play(stage: &Stage) -> anyhow::Result<()> {
             partition.is_led() && partition.in_sync.contains(&1) != is_full
         };
         let serves = |cluster: &Cluster| {
-            orders.go_on(stage, 100)?;
-            stage.partitions("node 1 is in sync where it has space", cluster, ORDERS, is_as_its_disk)
+            orders.go_on(context, 100)?;
+            context.partitions("node 1 is in sync where it has space", cluster, ORDERS, is_as_its_disk)
         };
         // Less than the ballast: giving that up frees nothing.
-        stage.step(&format!("disks {full:?} of node 1 are full"), || resize(&mut cluster, full, 4096))?;
+        context.step(&format!("disks {full:?} of node 1 are full"), || resize(&mut cluster, full, 4096))?;
         serves(&cluster)?;
-        stage.step("kill it and start it", || {
+        context.step("kill it and start it", || {
             cluster.node(1)?.kill();
             cluster.revive()
         })?;
         serves(&cluster)?;
-        stage.step("stop it and start it", || {
-            cluster.node(1)?.stop(stage.patience())?;
+        context.step("stop it and start it", || {
+            cluster.node(1)?.stop(context.patience())?;
             cluster.revive()
         })?;
         serves(&cluster)?;
-        stage.step("there is space again", || resize(&mut cluster, full, ROOMY_BYTES))?;
-        stage.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
+        context.step("there is space again", || resize(&mut cluster, full, ROOMY_BYTES))?;
+        context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
     }
-    orders.verify(stage, &cluster)
+    orders.verify(context, &cluster)
 }
 
 /// The directory of each partition on node 1.

@@ -2,29 +2,29 @@
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
-use crate::wait::PATIENCE;
+use crate::scenario::{Scenario, TestContext, Tier};
+use crate::wait::TIMEOUT;
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "restart-with-room",
     shows: "A broker that was stopped with a full disk and is started with a larger one takes records at once.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(1, 1))?;
-    stage.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 2]))?;
-    let flood = stage.load(&cluster, &Load { records_per_second: Some(2_000), ..Load::new("flood", 2) })?;
-    stage.partitions("the directory is full", &cluster, "flood", |partition| !partition.is_led())?;
-    stage.step("stop the broker, enlarge its disk and start it", || {
-        cluster.node(1)?.stop(PATIENCE)?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(1, 1))?;
+    context.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 2]))?;
+    let flood = context.load(&cluster, &Load { records_per_second: Some(2_000), ..Load::new("flood", 2) })?;
+    context.partitions("the directory is full", &cluster, "flood", |partition| !partition.is_led())?;
+    context.step("stop the broker, enlarge its disk and start it", || {
+        cluster.node(1)?.stop(TIMEOUT)?;
         cluster.disk(1, 0)?.resize(512 * MIB)?;
         cluster.node(1)?.start()?;
         cluster.wait_until_ready()
     })?;
-    stage.partitions("flood is led", &cluster, "flood", PartitionView::is_whole)?;
-    stage.progress("its producer continues", &flood, 500)?;
-    stage.verify(&cluster, flood.stop(), Vec::new()).map(drop)
+    context.partitions("flood is led", &cluster, "flood", PartitionView::is_whole)?;
+    context.progress("its producer continues", &flood, 500)?;
+    context.verify(&cluster, flood.stop(), Vec::new()).map(drop)
 }

@@ -2,25 +2,25 @@
 
 use crate::cluster::Layout;
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "retention-frees",
     shows: "A shorter retention frees a full directory, and its producers continue by themselves.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let cluster = stage.cluster(&Layout::new(1, 1))?;
-    stage.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 2]))?;
-    let flood = stage.load(&cluster, &Load { records_per_second: Some(2_000), ..Load::new("flood", 2) })?;
-    stage.partitions("flood fills the directory", &cluster, "flood", |partition| !partition.is_led())?;
-    stage.step("keep only 4 MiB of each partition", || {
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let cluster = context.cluster(&Layout::new(1, 1))?;
+    context.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 2]))?;
+    let flood = context.load(&cluster, &Load { records_per_second: Some(2_000), ..Load::new("flood", 2) })?;
+    context.partitions("flood fills the directory", &cluster, "flood", |partition| !partition.is_led())?;
+    context.step("keep only 4 MiB of each partition", || {
         Ok(cluster.operator().configure_topic("flood", &[("retention.bytes", "4194304")])?)
     })?;
-    stage.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
-    stage.progress("its producer continues, past the size of the disk", &flood, 5_000)?;
-    stage.verify(&cluster, flood.stop(), Vec::new()).map(drop)
+    context.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
+    context.progress("its producer continues, past the size of the disk", &flood, 5_000)?;
+    context.verify(&cluster, flood.stop(), Vec::new()).map(drop)
 }

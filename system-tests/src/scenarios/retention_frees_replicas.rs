@@ -2,7 +2,7 @@
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
 use crate::workload::Load;
 
@@ -10,43 +10,43 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     name: "retention-frees-replicas",
     shows: "A shorter retention frees every full replica, with segments of Kafka's default size and after a kill, and nothing is lost that is written afterwards.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(3, 1).directory_bytes(48 * MIB))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(48 * MIB))?;
     let operator = cluster.operator();
-    stage.create(&cluster, &NewTopic::spread("flood", 3, 3).config("segment.bytes", 1024 * MIB))?;
-    let flood = stage.load(&cluster, &Load::new("flood", 3))?;
-    stage.partitions("no partition has a leader", &cluster, "flood", |partition| !partition.is_led())?;
-    stage.give_up(flood);
-    stage.step("kill node 1 and start it", || {
+    context.create(&cluster, &NewTopic::spread("flood", 3, 3).config("segment.bytes", 1024 * MIB))?;
+    let flood = context.load(&cluster, &Load::new("flood", 3))?;
+    context.partitions("no partition has a leader", &cluster, "flood", |partition| !partition.is_led())?;
+    context.give_up(flood);
+    context.step("kill node 1 and start it", || {
         cluster.node(1)?.kill();
         cluster.revive()
     })?;
 
     let retain = |step, time_ms| {
-        stage.until(step, || {
+        context.until(step, || {
             Ok(Probe::Ready(operator.configure_topic("flood", &[("retention.ms", time_ms)])?))
         })
     };
     retain("keep nothing", "1")?;
-    stage.space_is_back(&cluster, 9 * MIB)?;
-    stage.partitions("every replica is in sync", &cluster, "flood", PartitionView::is_whole)?;
+    context.space_is_back(&cluster, 9 * MIB)?;
+    context.partitions("every replica is in sync", &cluster, "flood", PartitionView::is_whole)?;
     retain("keep everything", "-1")?;
 
-    let calm = stage.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("flood", 3) })?;
-    stage.progress("flood takes records", &calm, 200)?;
+    let calm = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("flood", 3) })?;
+    context.progress("flood takes records", &calm, 200)?;
     let written = calm.stop();
-    stage.step("kill a leader", || {
+    context.step("kill a leader", || {
         let leader = operator.leaders()?.into_values().flatten().next().unwrap_or(1);
         cluster.node(leader)?.kill();
         cluster.revive()
     })?;
-    stage.partitions("every replica is in sync again", &cluster, "flood", PartitionView::is_whole)?;
+    context.partitions("every replica is in sync again", &cluster, "flood", PartitionView::is_whole)?;
     let acknowledged = written.acknowledged();
     // The checks skip what lies before a log's start.
-    let read = stage.verify(&cluster, written, Vec::new())?.read.len() as u64;
+    let read = context.verify(&cluster, written, Vec::new())?.read.len() as u64;
     anyhow::ensure!(read == acknowledged, "{read} of {acknowledged} records are there");
     Ok(())
 }

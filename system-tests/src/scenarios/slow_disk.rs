@@ -2,30 +2,30 @@
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "slow-disk",
     shows: "A replica whose disk is slower than the load falls behind without holding up the others, and catches up once the disk is fast again.",
     tier: Tier::Long,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
+fn run(context: &TestContext) -> anyhow::Result<()> {
     let layout = Layout::new(3, 1).directory_bytes(512 * MIB).property("replica.lag.time.max.ms", 2_000);
-    let cluster = stage.cluster(&layout)?;
+    let cluster = context.cluster(&layout)?;
     let led_elsewhere = vec![vec![2, 3, 1], vec![3, 2, 1]];
-    stage.create(&cluster, &NewTopic::new("orders", led_elsewhere).config("min.insync.replicas", 2))?;
-    let orders = stage.load(&cluster, &Load { records_per_second: Some(300), ..Load::new("orders", 2) })?;
-    stage.progress("records are written", &orders, 300)?;
+    context.create(&cluster, &NewTopic::new("orders", led_elsewhere).config("min.insync.replicas", 2))?;
+    let orders = context.load(&cluster, &Load { records_per_second: Some(300), ..Load::new("orders", 2) })?;
+    context.progress("records are written", &orders, 300)?;
     let disk = cluster.disk(1, 0)?;
-    stage.step("node 1's disk does 200 kB a second", || disk.slow_down(200_000))?;
-    stage.partitions("node 1 is out of sync", &cluster, "orders", |partition| {
+    context.step("node 1's disk does 200 kB a second", || disk.slow_down(200_000))?;
+    context.partitions("node 1 is out of sync", &cluster, "orders", |partition| {
         partition.is_led() && !partition.in_sync.contains(&1)
     })?;
-    stage.progress("the producers continue", &orders, 500)?;
-    stage.step("the disk is fast again", || disk.mend())?;
-    stage.partitions("node 1 has caught up", &cluster, "orders", PartitionView::is_whole)?;
-    stage.verify(&cluster, orders.stop(), Vec::new()).map(drop)
+    context.progress("the producers continue", &orders, 500)?;
+    context.step("the disk is fast again", || disk.mend())?;
+    context.partitions("node 1 has caught up", &cluster, "orders", PartitionView::is_whole)?;
+    context.verify(&cluster, orders.stop(), Vec::new()).map(drop)
 }

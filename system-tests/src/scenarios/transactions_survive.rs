@@ -4,7 +4,7 @@ use anyhow::Context as _;
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::{Group, Load};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -12,42 +12,42 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     shows: "While one node is full and another is killed, transactions stay atomic, aborted ones are never \
             read, and a consumer group misses nothing.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster(&Layout::new(3, 1).directory_bytes(512 * MIB))?;
-    stage.create(&cluster, &NewTopic::on_three_nodes("ledger"))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(512 * MIB))?;
+    context.create(&cluster, &NewTopic::on_three_nodes("ledger"))?;
     let load =
         Load { producers: 2, record_bytes: 1 << 10, transaction_records: Some(20), ..Load::new("ledger", 3) };
-    let ledger = stage.load(&cluster, &Load { records_per_second: Some(400), ..load })?;
-    let group = Group::start(&cluster.bootstrap(), "billing", "ledger", 2, stage.clock())?;
-    stage.progress("transactions go through", &ledger, 400)?;
+    let ledger = context.load(&cluster, &Load { records_per_second: Some(400), ..load })?;
+    let group = Group::start(&cluster.bootstrap(), "billing", "ledger", 2, context.clock())?;
+    context.progress("transactions go through", &ledger, 400)?;
 
     let disk = |cluster: &crate::cluster::Cluster, fill: bool| {
         let disk =
             cluster.nodes().first().and_then(|node| node.directories.first()).context("no directory")?;
         if fill { disk.fill() } else { disk.unfill() }
     };
-    stage.step("fill node 1's directory", || disk(&cluster, true))?;
-    stage.partitions("node 1 leads nothing", &cluster, "ledger", |partition| {
+    context.step("fill node 1's directory", || disk(&cluster, true))?;
+    context.partitions("node 1 leads nothing", &cluster, "ledger", |partition| {
         partition.is_led() && partition.leader != Some(1)
     })?;
-    stage.progress("transactions go through", &ledger, 400)?;
-    stage.step("give the space back", || disk(&cluster, false))?;
-    stage.partitions("node 1 is in sync again", &cluster, "ledger", PartitionView::is_whole)?;
+    context.progress("transactions go through", &ledger, 400)?;
+    context.step("give the space back", || disk(&cluster, false))?;
+    context.partitions("node 1 is in sync again", &cluster, "ledger", PartitionView::is_whole)?;
 
-    stage.step("kill node 2", || {
+    context.step("kill node 2", || {
         cluster.node(2)?.kill();
         Ok(())
     })?;
-    stage.progress("transactions go through", &ledger, 400)?;
-    stage.step("start node 2", || {
+    context.progress("transactions go through", &ledger, 400)?;
+    context.step("start node 2", || {
         cluster.node(2)?.start()?;
         cluster.wait_until_ready()
     })?;
-    stage.partitions("node 2 is in sync again", &cluster, "ledger", PartitionView::is_whole)?;
+    context.partitions("node 2 is in sync again", &cluster, "ledger", PartitionView::is_whole)?;
     let written = ledger.stop();
-    stage.group_catches_up(&group, &written)?;
-    stage.verify(&cluster, written, group.stop()).map(drop)
+    context.group_catches_up(&group, &written)?;
+    context.verify(&cluster, written, group.stop()).map(drop)
 }

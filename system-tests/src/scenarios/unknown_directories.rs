@@ -2,13 +2,13 @@
 
 use crate::cluster::Layout;
 use crate::operator::NewTopic;
-use crate::scenario::{Scenario, Stage, Tier};
+use crate::scenario::{Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "unknown-directories",
     shows: "A broker frees a topic that was deleted while it was down, and keeps every directory whose deletion the metadata does not record.",
     tier: Tier::Default,
-    play,
+    play: run,
 };
 
 const PREPARE: &str = r"set -e
@@ -22,21 +22,21 @@ const COMPARE: &str = "set -e
 cat foreign-0*/*.log | cmp - backup-2024/records
 cat unlabelled-0*/*.log | cmp - backup-2024/records";
 
-fn play(stage: &Stage) -> anyhow::Result<()> {
-    let mut cluster = stage.cluster_with_controller(&Layout::new(2, 1))?;
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    let mut cluster = context.cluster_with_controller(&Layout::new(2, 1))?;
     for topic in ["deleted", "unlabelled"] {
-        stage.create(&cluster, &NewTopic::new(topic, vec![vec![2]]))?;
-        stage.write(&cluster, topic, 50)?;
+        context.create(&cluster, &NewTopic::new(topic, vec![vec![2]]))?;
+        context.write(&cluster, topic, 50)?;
     }
-    stage.stop(&mut cluster, 2)?;
-    stage.step("delete a topic", || Ok(cluster.operator().delete_topic("deleted")?))?;
-    stage.step("add a backup and a foreign log, and remove a partition.metadata", || {
+    context.stop(&mut cluster, 2)?;
+    context.step("delete a topic", || Ok(cluster.operator().delete_topic("deleted")?))?;
+    context.step("add a backup and a foreign log, and remove a partition.metadata", || {
         cluster.disk(2, 0)?.shell(PREPARE)
     })?;
-    stage.start(&mut cluster, 2)?;
-    stage.on_disk("the deleted topic is freed", &cluster, 2, "! ls -d deleted-0*")?;
-    stage.on_disk("the foreign log is marked as stray", &cluster, 2, "ls -d foreign-0*-stray")?;
-    stage.stop(&mut cluster, 2)?;
-    stage.start(&mut cluster, 2)?;
-    stage.step("the backup and both logs are intact", || cluster.disk(2, 0)?.shell(COMPARE))
+    context.start(&mut cluster, 2)?;
+    context.on_disk("the deleted topic is freed", &cluster, 2, "! ls -d deleted-0*")?;
+    context.on_disk("the foreign log is marked as stray", &cluster, 2, "ls -d foreign-0*-stray")?;
+    context.stop(&mut cluster, 2)?;
+    context.start(&mut cluster, 2)?;
+    context.step("the backup and both logs are intact", || cluster.disk(2, 0)?.shell(COMPARE))
 }

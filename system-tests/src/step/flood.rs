@@ -6,7 +6,7 @@ use anyhow::Context as _;
 
 use crate::cluster::Cluster;
 use crate::operator::{NewTopic, Operator, OperatorError};
-use crate::wait::{self, PATIENCE, Probe};
+use crate::wait::{self, Probe, TIMEOUT};
 use crate::workload::Load;
 
 const NAME: &str = "flood";
@@ -31,7 +31,7 @@ pub fn flooding() -> Load {
 
 /// The time for which to retry a request that the cluster may refuse, for example while the only in-sync
 /// replica is down.
-const INSISTENCE: Duration = Duration::from_secs(10);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Asks until the cluster does it: brokers that are full or on their way back refuse for a while.
 fn insist(
@@ -46,28 +46,28 @@ fn insist(
 
 pub(super) fn relieve(cluster: &Cluster) -> anyhow::Result<()> {
     let topic = flood(u8::try_from(cluster.nodes().len())?);
-    insist(cluster, PATIENCE, "deleting flood", |operator| {
+    insist(cluster, TIMEOUT, "deleting flood", |operator| {
         if operator.partitions(NAME)?.is_some() { operator.delete_topic(NAME) } else { Ok(()) }
     })?;
     // The name is free once the deletion has gone round.
-    insist(cluster, PATIENCE, "making flood again", |operator| operator.create_topic(&topic))
+    insist(cluster, TIMEOUT, "making flood again", |operator| operator.create_topic(&topic))
 }
 
 pub(super) fn delete_records(cluster: &Cluster) -> anyhow::Result<()> {
-    insist(cluster, INSISTENCE, "deleting the records of flood", |operator| {
+    insist(cluster, RETRY_TIMEOUT, "deleting the records of flood", |operator| {
         (0..PARTITIONS).try_for_each(|partition| operator.delete_records(NAME, partition, ALL))
     })
 }
 
 pub(super) fn retain(cluster: &Cluster, bytes: u64) -> anyhow::Result<()> {
-    insist(cluster, INSISTENCE, "shortening the retention of flood", |operator| {
+    insist(cluster, RETRY_TIMEOUT, "shortening the retention of flood", |operator| {
         operator.configure_topic(NAME, &[("retention.bytes", &bytes.to_string())])
     })
 }
 
 pub(super) fn evacuate(cluster: &Cluster, node: i32) -> anyhow::Result<()> {
     let others: Vec<_> = cluster.nodes().iter().map(|node| node.id).filter(|id| *id != node).collect();
-    insist(cluster, INSISTENCE, "moving flood", |operator| {
+    insist(cluster, RETRY_TIMEOUT, "moving flood", |operator| {
         (0..PARTITIONS).try_for_each(|partition| operator.reassign(NAME, partition, &others))
     })
 }

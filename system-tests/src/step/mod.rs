@@ -15,7 +15,7 @@ pub use flood::{flood, flooding};
 pub use random::Steps;
 
 use crate::cluster::{Cluster, Disk, Layout};
-use crate::wait::{self, PATIENCE};
+use crate::wait::{self, TIMEOUT};
 
 /// A log directory: the node's id, and the directory's index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -171,12 +171,12 @@ impl Step {
                 cluster.node(node)?.kill();
                 Ok(())
             }
-            Self::Stop(node) => cluster.node(node)?.stop(PATIENCE).map(drop),
+            Self::Stop(node) => cluster.node(node)?.stop(TIMEOUT).map(drop),
             Self::Start(node) => {
                 let node = cluster.node(node)?;
                 if node.is_running() { Ok(()) } else { node.start() }
             }
-            Self::Upgrade(node) => cluster.node(node)?.upgrade(PATIENCE),
+            Self::Upgrade(node) => cluster.node(node)?.upgrade(TIMEOUT),
             Self::Pause(node) => signal(cluster, node, Signal::STOP),
             Self::Continue(node) => signal(cluster, node, Signal::CONT),
             Self::Cut(node) => cluster.split(&[node]),

@@ -18,7 +18,7 @@ pub use plimsoll::Plimsoll;
 
 /// The broker implementation and the hosts of a cluster.
 #[derive(Clone, Debug)]
-pub struct Cast {
+pub struct ClusterSpec {
     /// The brokers.
     pub brokers: Arc<dyn Target>,
     /// The controller, on a node of its own; without it every broker is a controller too.
@@ -29,7 +29,7 @@ pub struct Cast {
     pub backend: Arc<dyn Backend>,
 }
 
-impl Cast {
+impl ClusterSpec {
     /// These brokers on this machine, each a controller too.
     #[must_use]
     pub fn new(brokers: impl Target + 'static) -> Self {
@@ -96,3 +96,7 @@ pub trait Target: fmt::Debug + Send + Sync {
         Vec::new()
     }
 }
+
+/// The former name of [`ClusterSpec`].
+#[deprecated(note = "renamed to `ClusterSpec`")]
+pub type Cast = ClusterSpec;

@@ -11,7 +11,7 @@ use rdkafka::producer::{BaseProducer, Producer as _};
 use rdkafka::util::Timeout;
 
 /// The timeout of one transaction operation.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval between checks for cancellation.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -53,7 +53,7 @@ pub(super) fn patiently(
     let started = Instant::now();
     loop {
         match step(Timeout::After(LOOK_INTERVAL)) {
-            Err(error) if is_resumable(&error) && started.elapsed() < PATIENCE && !is_over() => {}
+            Err(error) if is_resumable(&error) && started.elapsed() < TIMEOUT && !is_over() => {}
             result => return result,
         }
     }

@@ -10,8 +10,8 @@ use std::time::UNIX_EPOCH;
 use rdkafka::producer::{BaseProducer, Producer as _};
 use system_tests::cluster::{Cluster, Layout, Node, RunFolder};
 use system_tests::operator::NewTopic;
-use system_tests::target::{Cast, Plimsoll};
-use system_tests::wait::{self, PATIENCE, Probe};
+use system_tests::target::{ClusterSpec, Plimsoll};
+use system_tests::wait::{self, Probe, TIMEOUT};
 
 use crate::damage::Damage;
 use crate::files::{Files, file_name, walk};
@@ -42,7 +42,7 @@ impl Fixture {
             .property("transaction.state.log.num.partitions", 1)
             .property("offsets.topic.num.partitions", 1)
             .property("log.index.interval.bytes", 1024);
-        let cast = Cast::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
+        let cast = ClusterSpec::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
         let mut fixture = Self {
             cluster: Cluster::start(directory.path(), &layout, &cast)?,
             expected: Records::new(),
@@ -71,7 +71,7 @@ impl Fixture {
         late.drain(..2);
         self.cluster.operator().delete_records(LATE, 0, late[0].offset)?;
         let checkpoint = self.node().directories[0].path().join("cleaner-offset-checkpoint");
-        Ok(wait::until(PATIENCE, || {
+        Ok(wait::until(TIMEOUT, || {
             Ok(Probe::holds(fs::read_to_string(&checkpoint)?.contains(COMPACTED), || {
                 "nothing is compacted".into()
             }))
@@ -92,7 +92,7 @@ impl Fixture {
         let unrecovered = self.lead_from_node_1()?;
         anyhow::ensure!(unrecovered.is_empty(), "node 1 does not lead {unrecovered:?}");
         let producer = writer::producer(&self.cluster.bootstrap(), true)?;
-        producer.init_transactions(PATIENCE)?;
+        producer.init_transactions(TIMEOUT)?;
         for segment in segments {
             // The first segment has current timestamps, so that it can be compacted.
             if segment > 0 {
@@ -108,12 +108,12 @@ impl Fixture {
     fn abort_and_commit(&mut self, producer: &BaseProducer<Deliveries>) -> anyhow::Result<()> {
         producer.begin_transaction()?;
         self.write(producer)?;
-        producer.abort_transaction(PATIENCE)?;
+        producer.abort_transaction(TIMEOUT)?;
         producer.begin_transaction()?;
         for (partition, record) in self.write(producer)? {
             self.expected.entry(partition).or_default().push(record);
         }
-        Ok(producer.commit_transaction(PATIENCE)?)
+        Ok(producer.commit_transaction(TIMEOUT)?)
     }
 
     fn write(
@@ -137,7 +137,7 @@ impl Fixture {
         let set = |value: &str| {
             operator.configure_topic(COMPACTED, &[("leader.replication.throttled.replicas", value)])
         };
-        wait::until(PATIENCE, || {
+        wait::until(TIMEOUT, || {
             for change in 0..4 {
                 set(&vec![format!("100000000{change}:1000000000"); 1_400].join(","))?;
             }
@@ -159,7 +159,7 @@ impl Fixture {
     }
 
     pub(crate) fn stop(&mut self) -> anyhow::Result<()> {
-        self.cluster.node(1)?.stop(PATIENCE).map(drop)
+        self.cluster.node(1)?.stop(TIMEOUT).map(drop)
     }
 
     /// Damages a file of the stopped node. Returns false if that does not change it.

@@ -7,7 +7,7 @@ use anyhow::anyhow;
 use rdkafka::message::Message as _;
 use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext};
 use rdkafka::{ClientConfig, ClientContext};
-use system_tests::wait::PATIENCE;
+use system_tests::wait::TIMEOUT;
 
 const RECORDS_PER_BATCH: i64 = 4;
 
@@ -76,6 +76,6 @@ pub(crate) fn write<'a>(
             producer.send(record).map_err(|(error, _)| error)?;
         }
     }
-    producer.flush(PATIENCE)?;
+    producer.flush(TIMEOUT)?;
     producer.context().0.lock().unwrap().drain(..).collect()
 }

@@ -11,7 +11,7 @@ use wire::records::group::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
 use crate::journal::{Appended, Content, Entry, Millis, Producer, Reply, owned_text};
 
 use super::kind::{Group, Kind};
-use super::{CommittedOffset, Groups, Step, Then, entry};
+use super::{CommittedOffset, Groups, PostCommit, Step, entry};
 
 /// Offsets that a consumer, or a transaction on its behalf, wants to keep.
 #[derive(Clone, Debug)]
@@ -114,7 +114,7 @@ impl Groups {
         is_of_next_epoch: bool,
         reply: Reply<Result<(), ResponseError>>,
     ) {
-        let then = Then(Step::Ended { producer: producer.id, committed: marker.committed, reply });
+        let then = PostCommit(Step::Ended { producer: producer.id, committed: marker.committed, reply });
         self.entries.push(Entry { content: Content::Marker { producer, marker, is_of_next_epoch }, then });
     }
 
@@ -162,7 +162,7 @@ impl Groups {
     pub fn delete(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>, now: Millis) {
         match self.groups.get(group_id) {
             Some(Group { kind: Kind::Share(_), .. }) => {
-                self.step_share(group_id, now, |group, turn| group.delete(reply, turn));
+                self.step_share(group_id, now, |group, context| group.delete(reply, context));
             }
             None => reply.send(Err(ResponseError::GroupIdNotFound)),
             Some(group) if !group.has_no_members() => reply.send(Err(ResponseError::NonEmptyGroup)),

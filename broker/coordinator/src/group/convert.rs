@@ -7,22 +7,22 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
 
 use super::classic::{self, ClassicGroup, Phase, State};
-use super::consumer::{self, ClassicTerms, ConsumerGroup, GroupState};
+use super::consumer::{self, ClassicMetadata, ConsumerGroup, GroupState};
 use super::subscription::{CONSUMER, Subscription, read_assignment};
-use super::{Step, Topics, Turn};
+use super::{Context, Step, Topics};
 use crate::journal::Millis;
 
 impl ClassicGroup {
     /// The group for a first member that speaks the newer protocol. `None` where the members are no
     /// consumers, or not such that the coordinator understands them.
-    pub(super) fn upgrade(&mut self, turn: &Turn<'_>) -> Option<ConsumerGroup> {
+    pub(super) fn upgrade(&mut self, context: &Context<'_>) -> Option<ConsumerGroup> {
         if self.protocol_type.as_deref() != Some(CONSUMER) {
             return None;
         }
         let mut state =
             GroupState { epoch: self.generation, target_epoch: self.generation, ..GroupState::default() };
         for (member_id, member) in &self.members {
-            let upgraded = self.upgraded(member, turn.topics)?;
+            let upgraded = self.upgraded(member, context.topics)?;
             state.target.insert(member_id.clone(), upgraded.assigned.clone());
             state.members.insert(member_id.clone(), upgraded);
         }
@@ -31,7 +31,7 @@ impl ClassicGroup {
             std::mem::take(&mut member.phase).refuse(member_id, ResponseError::RebalanceInProgress);
         }
         tracing::info!(group = %self.id, "upgraded group from classic to consumer protocol");
-        Some(ConsumerGroup::upgraded(self.id.clone(), state, turn))
+        Some(ConsumerGroup::upgraded(self.id.clone(), state, context))
     }
 
     fn upgraded(&self, member: &classic::Member, topics: &dyn Topics) -> Option<consumer::Member> {
@@ -50,7 +50,7 @@ impl ClassicGroup {
             client: member.client.clone(),
             topics: Subscription::read(metadata)?.topics.into_iter().map(StrBytes::from_string).collect(),
             rebalance_timeout_ms: member.rebalance_timeout_ms,
-            terms: Some(ClassicTerms {
+            terms: Some(ClassicMetadata {
                 session_timeout_ms: member.session_timeout_ms,
                 protocols: member.protocols.clone(),
             }),
@@ -64,8 +64,8 @@ impl ClassicGroup {
 
 impl ConsumerGroup {
     /// Converts the group to a classic one once no member uses the consumer protocol.
-    pub(super) fn downgrade(&self, turn: &mut Turn<'_>) -> ClassicGroup {
-        let mut group = ClassicGroup::new(self.id.clone(), turn.now);
+    pub(super) fn downgrade(&self, context: &mut Context<'_>) -> ClassicGroup {
+        let mut group = ClassicGroup::new(self.id.clone(), context.now);
         group.generation = self.state.epoch;
         group.protocol_type = Some(CONSUMER.into());
         group.state = State::Stable;
@@ -76,10 +76,10 @@ impl ConsumerGroup {
                 client: member.client.clone(),
                 rebalance_timeout_ms: member.rebalance_timeout_ms,
                 session_timeout_ms: terms.session_timeout_ms,
-                expires_at: turn.now + Millis::from(terms.session_timeout_ms),
+                expires_at: context.now + Millis::from(terms.session_timeout_ms),
                 protocols: terms.protocols,
                 // It reads on until it joins.
-                assignment: member.classic_assignment(turn.topics),
+                assignment: member.classic_assignment(context.topics),
                 phase: Phase::Idle,
                 newcomer: false,
             };
@@ -91,8 +91,8 @@ impl ConsumerGroup {
         let mut records = consumer::changes(&self.id, &self.state, &GroupState::default());
         records.extend(consumer::tombstones(&self.id));
         records.push(group.record());
-        turn.append(records, Step::Nothing);
-        group.rebalance(turn);
+        context.append(records, Step::Nothing);
+        group.rebalance(context);
         group
     }
 }

@@ -11,7 +11,7 @@ use super::classic::{ClassicGroup, State};
 use super::consumer::{ConsumerGroup, GroupState};
 use super::offsets::Offsets;
 use super::share::{ShareGroup, ShareGroupState};
-use super::{Commit, Step, Turn};
+use super::{Commit, Context, Step};
 
 /// The group's type, which decides where partitions are assigned.
 #[derive(Debug)]
@@ -37,22 +37,22 @@ impl Group {
     }
 
     /// An empty group changes to the protocol of who joins.
-    pub(crate) fn become_classic_if_empty(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn become_classic_if_empty(&mut self, context: &mut Context<'_>) {
         if matches!(self.kind, Kind::Consumer(_)) && self.has_no_members() {
-            turn.append(self.tombstones(), Step::Nothing);
-            self.kind = Kind::Classic(ClassicGroup::new(self.id.clone(), turn.now));
+            context.append(self.tombstones(), Step::Nothing);
+            self.kind = Kind::Classic(ClassicGroup::new(self.id.clone(), context.now));
         }
     }
 
     /// The group for who joins by the consumer protocol, unless the members that it has cannot follow.
-    pub(crate) fn as_consumer(&mut self, turn: &mut Turn<'_>) -> Option<&mut ConsumerGroup> {
+    pub(crate) fn as_consumer(&mut self, context: &mut Context<'_>) -> Option<&mut ConsumerGroup> {
         if let Kind::Classic(group) = &mut self.kind {
             let upgraded = if group.state == State::Empty && group.protocol_type.is_none() {
                 ConsumerGroup::new(self.id.clone(), GroupState::default())
             } else if group.members.is_empty() {
-                ConsumerGroup::upgraded(self.id.clone(), GroupState::default(), turn)
+                ConsumerGroup::upgraded(self.id.clone(), GroupState::default(), context)
             } else {
-                group.upgrade(turn)?
+                group.upgrade(context)?
             };
             self.kind = Kind::Consumer(upgraded);
         }
@@ -74,11 +74,11 @@ impl Group {
     }
 
     /// A group of which only members of the classic protocol are left is theirs again.
-    pub(crate) fn downgrade_if_all_classic(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn downgrade_if_all_classic(&mut self, context: &mut Context<'_>) {
         if let Kind::Consumer(group) = &self.kind
             && group.is_all_classic()
         {
-            self.kind = Kind::Classic(group.downgrade(turn));
+            self.kind = Kind::Classic(group.downgrade(context));
         }
     }
 
@@ -122,11 +122,11 @@ impl Group {
         }
     }
 
-    pub(crate) fn tick(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
         match &mut self.kind {
-            Kind::Classic(group) => group.tick(turn),
-            Kind::Consumer(group) => group.advance(turn),
-            Kind::Share(group) => group.advance(turn),
+            Kind::Classic(group) => group.tick(context),
+            Kind::Consumer(group) => group.advance(context),
+            Kind::Share(group) => group.advance(context),
         }
     }
 

@@ -29,22 +29,24 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, ProducerId, TopicName, TopicPartition};
 use wire::records::group::GroupRecord;
 
-use crate::alarms::Alarms;
-use crate::journal::{Appended, Content, Entry, Machine, Millis, Producer, Record, Reply, owned_text};
+use crate::journal::{
+    Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply, owned_text,
+};
+use crate::timers::Timers;
 
 pub use classic::{Client, Join, refusal};
 pub use commit::Commit;
 pub use config::GroupConfig;
 pub use consumer::{Heartbeat as ConsumerHeartbeat, Topic, Topics};
 pub use offsets::CommittedOffset;
-pub use share::{Errand, ErrandKind, Heartbeat as ShareHeartbeat};
+pub use share::{Heartbeat as ShareHeartbeat, PersisterOperation, PersisterRequest};
 
 use classic::{Assignments, ClassicGroup};
 use kind::{Group, Kind};
 
 /// The action to take once a group's records are committed. It is opaque outside [`Groups`].
 #[derive(Debug)]
-pub struct Then(Step);
+pub struct PostCommit(Step);
 
 #[derive(Debug)]
 pub(crate) enum Step {
@@ -77,18 +79,18 @@ pub(crate) enum Step {
 }
 
 /// The context of each step of a group's state machine.
-pub(crate) struct Turn<'a> {
+pub(crate) struct Context<'a> {
     pub(crate) now: Millis,
     pub(crate) config: &'a GroupConfig,
     pub(crate) topics: &'a dyn Topics,
-    entries: &'a mut Vec<Entry<Then>>,
-    errands: &'a mut Vec<Errand>,
+    entries: &'a mut Vec<Entry<PostCommit>>,
+    persister_requests: &'a mut Vec<PersisterRequest>,
 }
 
-impl Turn<'_> {
+impl Context<'_> {
     /// Asks the broker to do something; the group is told when it is done.
-    pub(crate) fn send(&mut self, errand: Errand) {
-        self.errands.push(errand);
+    pub(crate) fn send(&mut self, persister_request: PersisterRequest) {
+        self.persister_requests.push(persister_request);
     }
 
     /// Asks for records to be appended; `step` continues from there.
@@ -97,12 +99,15 @@ impl Turn<'_> {
     }
 }
 
-fn entry(producer: Option<Producer>, records: Vec<GroupRecord>, step: Step) -> Entry<Then> {
+fn entry(producer: Option<Producer>, records: Vec<GroupRecord>, step: Step) -> Entry<PostCommit> {
     let record = |record: &GroupRecord| {
         let (key, value) = record.encode();
         Record { key, value }
     };
-    Entry { content: Content::Records(producer, records.iter().map(record).collect()), then: Then(step) }
+    Entry {
+        content: Content::Records(producer, records.iter().map(record).collect()),
+        then: PostCommit(step),
+    }
 }
 
 /// The groups of one partition of `__consumer_offsets`.
@@ -111,11 +116,11 @@ pub struct Groups {
     config: Arc<GroupConfig>,
     topics: Arc<dyn Topics>,
     groups: BTreeMap<StrBytes, Group>,
-    alarms: Alarms<StrBytes>,
+    timers: Timers<StrBytes>,
     /// When expired offsets are next looked for.
     expiry_at: Millis,
-    entries: Vec<Entry<Then>>,
-    errands: Vec<Errand>,
+    entries: Vec<Entry<PostCommit>>,
+    persister_requests: Vec<PersisterRequest>,
 }
 
 impl Groups {
@@ -127,10 +132,10 @@ impl Groups {
             config,
             topics,
             groups: BTreeMap::new(),
-            alarms: Alarms::default(),
+            timers: Timers::default(),
             expiry_at,
             entries: Vec::new(),
-            errands: Vec::new(),
+            persister_requests: Vec::new(),
         }
     }
 
@@ -146,11 +151,11 @@ impl Groups {
             ResponseError::UnknownMemberId
         } else {
             let group_id = self.group(&request.group_id, now).id.clone();
-            return self.step(&group_id, now, |group, turn| {
-                group.become_classic_if_empty(turn);
+            return self.step(&group_id, now, |group, context| {
+                group.become_classic_if_empty(context);
                 match &mut group.kind {
-                    Kind::Classic(group) => group.join(join, reply, turn),
-                    Kind::Consumer(group) => group.join(join, reply, turn),
+                    Kind::Classic(group) => group.join(join, reply, context),
+                    Kind::Consumer(group) => group.join(join, reply, context),
                     Kind::Share(_) => {
                         let error = ResponseError::InconsistentGroupProtocol;
                         reply.send(refusal(join.request.member_id, error));
@@ -168,9 +173,9 @@ impl Groups {
         if !self.groups.contains_key(&group_id) {
             return reply.send(refused(ResponseError::UnknownMemberId));
         }
-        self.step(&group_id, now, |group, turn| match &mut group.kind {
-            Kind::Classic(group) => group.sync(request, reply, turn),
-            Kind::Consumer(group) => reply.send(group.sync(&request, turn).unwrap_or_else(refused)),
+        self.step(&group_id, now, |group, context| match &mut group.kind {
+            Kind::Classic(group) => group.sync(request, reply, context),
+            Kind::Consumer(group) => reply.send(group.sync(&request, context).unwrap_or_else(refused)),
             Kind::Share(_) => reply.send(refused(ResponseError::UnknownMemberId)),
         });
     }
@@ -181,10 +186,10 @@ impl Groups {
     /// The error that tells the member to continue the rebalance or to rejoin.
     pub fn heartbeat(&mut self, request: &HeartbeatRequest, now: Millis) -> Result<(), ResponseError> {
         let mut outcome = Err(ResponseError::UnknownMemberId);
-        self.step(&request.group_id.0, now, |group, turn| {
+        self.step(&request.group_id.0, now, |group, context| {
             outcome = match &mut group.kind {
-                Kind::Classic(group) => group.heartbeat(request, turn.now),
-                Kind::Consumer(group) => group.classic_heartbeat(request, turn),
+                Kind::Classic(group) => group.heartbeat(request, context.now),
+                Kind::Consumer(group) => group.classic_heartbeat(request, context),
                 Kind::Share(_) => Err(ResponseError::UnknownMemberId),
             };
         });
@@ -202,10 +207,10 @@ impl Groups {
         now: Millis,
     ) -> Result<(), ResponseError> {
         let mut outcome = Err(ResponseError::UnknownMemberId);
-        self.step(group_id, now, |group, turn| {
+        self.step(group_id, now, |group, context| {
             outcome = match &mut group.kind {
-                Kind::Classic(group) => group.leave(member, turn),
-                Kind::Consumer(group) => group.leave(member, turn),
+                Kind::Classic(group) => group.leave(member, context),
+                Kind::Consumer(group) => group.leave(member, context),
                 Kind::Share(_) => Err(ResponseError::UnknownMemberId),
             };
         });
@@ -220,8 +225,8 @@ impl Groups {
         } else if !self.groups.contains_key(&group_id) {
             return heartbeat.refuse(ResponseError::UnknownMemberId, "there is no such group");
         }
-        self.step(&group_id, now, |group, turn| match group.as_consumer(turn) {
-            Some(group) => group.heartbeat(heartbeat, turn),
+        self.step(&group_id, now, |group, context| match group.as_consumer(context) {
+            Some(group) => group.heartbeat(heartbeat, context),
             None => heartbeat.refuse(ResponseError::GroupIdNotFound, "the group uses the classic protocol"),
         });
     }
@@ -272,32 +277,32 @@ impl Groups {
         &mut self,
         group_id: &StrBytes,
         now: Millis,
-        step: impl FnOnce(&mut ClassicGroup, &mut Turn<'_>),
+        step: impl FnOnce(&mut ClassicGroup, &mut Context<'_>),
     ) {
-        self.step(group_id, now, |group, turn| {
+        self.step(group_id, now, |group, context| {
             if let Kind::Classic(group) = &mut group.kind {
-                step(group, turn);
+                step(group, context);
             }
         });
     }
 
     /// Takes a step in a group, if there is one, and sees to it that the group is looked at in time.
-    fn step(&mut self, group_id: &StrBytes, now: Millis, step: impl FnOnce(&mut Group, &mut Turn<'_>)) {
+    fn step(&mut self, group_id: &StrBytes, now: Millis, step: impl FnOnce(&mut Group, &mut Context<'_>)) {
         let Some(group) = self.groups.get_mut(group_id) else { return };
         let own = self.topics.settings_of(group_id, &self.config);
         let (config, topics) = (own.as_ref().unwrap_or(&self.config), &*self.topics);
-        let (entries, errands) = (&mut self.entries, &mut self.errands);
-        let mut turn = Turn { now, config, topics, entries, errands };
-        step(group, &mut turn);
-        group.downgrade_if_all_classic(&mut turn);
+        let (entries, persister_requests) = (&mut self.entries, &mut self.persister_requests);
+        let mut context = Context { now, config, topics, entries, persister_requests };
+        step(group, &mut context);
+        group.downgrade_if_all_classic(&mut context);
         if let Some(at) = group.deadline() {
-            self.alarms.set(&group.id, at);
+            self.timers.set(&group.id, at);
         }
     }
 }
 
-impl Machine for Groups {
-    type Then = Then;
+impl CoordinatorShard for Groups {
+    type Then = PostCommit;
 
     fn replay(&mut self, record: Record, at: Offset, producer: Option<ProducerId>, now: Millis) {
         match GroupRecord::decode(&record.key, record.value.as_deref()) {
@@ -316,7 +321,7 @@ impl Machine for Groups {
     }
 
     fn tick(&mut self, now: Millis) {
-        while let Some(group_id) = self.alarms.next_due(now) {
+        while let Some(group_id) = self.timers.next_due(now) {
             self.step(&group_id, now, Group::tick);
         }
         if self.expiry_at <= now {
@@ -326,14 +331,14 @@ impl Machine for Groups {
     }
 
     fn deadline(&self) -> Option<Millis> {
-        Some(self.alarms.next_at().map_or(self.expiry_at, |at| at.min(self.expiry_at)))
+        Some(self.timers.next_at().map_or(self.expiry_at, |at| at.min(self.expiry_at)))
     }
 
-    fn take_entries(&mut self) -> Vec<Entry<Then>> {
+    fn take_entries(&mut self) -> Vec<Entry<PostCommit>> {
         std::mem::take(&mut self.entries)
     }
 
-    fn appended(&mut self, then: Then, appended: Appended, now: Millis) {
+    fn appended(&mut self, then: PostCommit, appended: Appended, now: Millis) {
         match then.0 {
             Step::Nothing => {}
             Step::Replaced { reply, answer } => match appended {
@@ -341,18 +346,18 @@ impl Machine for Groups {
                 Err(error) => reply.send(refusal(answer.member_id, error.into())),
             },
             Step::Assigned { group_id, generation, assignments } => {
-                let assigned = |group: &mut ClassicGroup, turn: &mut Turn<'_>| {
-                    group.assigned(generation, assignments, appended, turn);
+                let assigned = |group: &mut ClassicGroup, context: &mut Context<'_>| {
+                    group.assigned(generation, assignments, appended, context);
                 };
                 self.step_classic(&group_id, now, assigned);
             }
-            Step::Changed { group_id, change } => self.step(&group_id, now, |group, turn| {
+            Step::Changed { group_id, change } => self.step(&group_id, now, |group, context| {
                 if let Kind::Consumer(group) = &mut group.kind {
-                    group.changed(change, appended, turn);
+                    group.changed(change, appended, context);
                 }
             }),
             Step::Shared { group_id, change } => {
-                self.step_share(&group_id, now, |group, turn| group.changed(change, appended, turn));
+                self.step_share(&group_id, now, |group, context| group.changed(change, appended, context));
                 if self.groups.get(&group_id).is_some_and(Group::is_unheard_of) {
                     self.groups.remove(&group_id);
                 }
@@ -374,6 +379,17 @@ impl Machine for Groups {
     }
 
     fn has_errands(&self) -> bool {
-        !self.errands.is_empty()
+        !self.persister_requests.is_empty()
     }
 }
+
+/// The former name of [`PersisterRequest`].
+#[deprecated(note = "renamed to `PersisterRequest`")]
+pub type Errand = PersisterRequest;
+
+/// The former name of [`PostCommit`].
+#[deprecated(note = "renamed to `PostCommit`")]
+pub type Then = PostCommit;
+
+#[deprecated(note = "renamed to `PersisterOperation`")]
+pub use self::PersisterOperation as ErrandKind;

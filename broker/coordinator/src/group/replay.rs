@@ -85,10 +85,10 @@ impl Groups {
         // Tombstones leave groups behind of which nothing is known.
         self.groups.retain(|_, group| !group.is_unheard_of());
         for group_id in self.groups.keys().cloned().collect::<Vec<_>>() {
-            self.step(&group_id, now, |group, turn| match &mut group.kind {
+            self.step(&group_id, now, |group, context| match &mut group.kind {
                 Kind::Classic(_) => {}
-                Kind::Consumer(group) => group.begin_sessions(turn),
-                Kind::Share(group) => group.begin_sessions(turn),
+                Kind::Consumer(group) => group.begin_sessions(context),
+                Kind::Share(group) => group.begin_sessions(context),
             });
         }
         if !self.groups.is_empty() {

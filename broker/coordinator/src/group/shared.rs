@@ -9,10 +9,10 @@ use wire::ids::{Offset, TopicId, TopicPartition};
 
 use crate::journal::{Millis, Reply};
 
-use super::consumer::Refusal;
+use super::consumer::ApiError;
 use super::kind::Kind;
-use super::share::{Errand, ShareGroup};
-use super::{Groups, ShareHeartbeat, Turn};
+use super::share::{PersisterRequest, ShareGroup};
+use super::{Context, Groups, ShareHeartbeat};
 
 impl Groups {
     /// ShareGroupHeartbeat. The response comes when the log has what the member has changed.
@@ -21,12 +21,12 @@ impl Groups {
         if heartbeat.request.member_epoch == 0 {
             self.group(&group_id, now);
         } else if !self.groups.contains_key(&group_id) {
-            return heartbeat.refuse(&Refusal(ResponseError::UnknownMemberId, "there is no such group"));
+            return heartbeat.refuse(&ApiError(ResponseError::UnknownMemberId, "there is no such group"));
         }
-        self.step(&group_id, now, |group, turn| match group.as_share() {
-            Some(group) => group.heartbeat(heartbeat, turn),
+        self.step(&group_id, now, |group, context| match group.as_share() {
+            Some(group) => group.heartbeat(heartbeat, context),
             None => {
-                heartbeat.refuse(&Refusal(ResponseError::GroupIdNotFound, "the group is not a share group"))
+                heartbeat.refuse(&ApiError(ResponseError::GroupIdNotFound, "the group is not a share group"))
             }
         });
     }
@@ -59,7 +59,7 @@ impl Groups {
         if self.share(group_id).is_none() {
             return reply.send(Err(ResponseError::GroupIdNotFound));
         }
-        self.step_share(group_id, now, |group, turn| group.forget_topics(topics, reply, turn));
+        self.step_share(group_id, now, |group, context| group.forget_topics(topics, reply, context));
     }
 
     /// AlterShareGroupOffsets: a share group without members, or one that is yet to be, is to continue from
@@ -72,20 +72,33 @@ impl Groups {
         now: Millis,
     ) {
         self.group(group_id, now);
-        self.step(group_id, now, |group, turn| match group.as_share() {
-            Some(group) => group.reset(offsets, reply, turn),
+        self.step(group_id, now, |group, context| match group.as_share() {
+            Some(group) => group.reset(offsets, reply, context),
             None => reply.send(Err(ResponseError::GroupIdNotFound)),
         });
     }
 
     /// Takes the persister requests queued since the last call.
-    pub fn take_errands(&mut self) -> Vec<Errand> {
-        std::mem::take(&mut self.errands)
+    pub fn take_persister_requests(&mut self) -> Vec<PersisterRequest> {
+        std::mem::take(&mut self.persister_requests)
+    }
+
+    /// The former name of [`take_persister_requests`](Self::take_persister_requests).
+    #[deprecated(note = "renamed to `take_persister_requests`")]
+    pub fn take_errands(&mut self) -> Vec<PersisterRequest> {
+        self.take_persister_requests()
     }
 
     /// Handles the result of a persister request.
-    pub fn returned(&mut self, errand: Errand, outcome: Result<(), ResponseError>, now: Millis) {
-        self.step_share(&errand.group_id, now, |group, turn| group.returned(errand.kind, outcome, turn));
+    pub fn returned(
+        &mut self,
+        persister_request: PersisterRequest,
+        outcome: Result<(), ResponseError>,
+        now: Millis,
+    ) {
+        self.step_share(&persister_request.group_id, now, |group, context| {
+            group.returned(persister_request.kind, outcome, context)
+        });
     }
 
     fn share(&self, group_id: &StrBytes) -> Option<&ShareGroup> {
@@ -99,11 +112,11 @@ impl Groups {
         &mut self,
         group_id: &StrBytes,
         now: Millis,
-        step: impl FnOnce(&mut ShareGroup, &mut Turn<'_>),
+        step: impl FnOnce(&mut ShareGroup, &mut Context<'_>),
     ) {
-        self.step(group_id, now, |group, turn| {
+        self.step(group_id, now, |group, context| {
             if let Kind::Share(group) = &mut group.kind {
-                step(group, turn);
+                step(group, context);
             }
         });
     }

@@ -9,7 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::Offset;
 use wire::records::share_state::StateBatch;
 
-use super::delivery::{Delivery, End, GIVEN_UP, Lock, PROCESSED, Standing};
+use super::delivery::{Delivery, End, GIVEN_UP, Lock, PROCESSED, RecordState};
 use super::ranges::Ranges;
 use crate::journal::{Millis, Reply, owned_text};
 
@@ -58,12 +58,12 @@ pub struct Acknowledgement {
     /// The last.
     pub last: Offset,
     /// The acknowledge type.
-    pub verdict: Verdict,
+    pub verdict: AcknowledgeType,
 }
 
 /// A member's word on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum AcknowledgeType {
     /// Done with.
     Accept,
     /// Someone may try again.
@@ -117,16 +117,16 @@ impl Deliveries {
     pub fn new(limits: DeliveryLimits, start: Offset, is_new: bool, written: &[StateBatch]) -> Self {
         let end = written.iter().map(|batch| batch.last_offset.0 + 1).fold(start.0, i64::max);
         let mut records = Ranges::default();
-        let delivery = |standing, count| Delivery { standing, count, is_news: false };
-        records.set(start.0, end - 1, delivery(Standing::Waiting, 0));
+        let delivery = |state, count| Delivery { state, count, is_dirty: false };
+        records.set(start.0, end - 1, delivery(RecordState::Waiting, 0));
         for batch in written {
-            let standing = match batch.delivery_state {
-                PROCESSED => Standing::Over(End::Processed),
-                GIVEN_UP => Standing::Over(End::GivenUp),
-                _ => Standing::Waiting,
+            let state = match batch.delivery_state {
+                PROCESSED => RecordState::Over(End::Processed),
+                GIVEN_UP => RecordState::Over(End::GivenUp),
+                _ => RecordState::Waiting,
             };
             let first = batch.first_offset.0.max(start.0);
-            records.set(first, batch.last_offset.0, delivery(standing, batch.delivery_count));
+            records.set(first, batch.last_offset.0, delivery(state, batch.delivery_count));
         }
         let start_written = (!is_new).then_some(start.0);
         let (start, writing, replies) = (start.0, None, Vec::new());
@@ -143,7 +143,7 @@ impl Deliveries {
     /// Where the next member is to read; `None` while others have as much as they may.
     #[must_use]
     pub fn next(&self) -> Option<Offset> {
-        let mut waiting = self.records.iter().filter(|(.., delivery)| delivery.standing == Standing::Waiting);
+        let mut waiting = self.records.iter().filter(|(.., delivery)| delivery.state == RecordState::Waiting);
         let first_new = (self.end - self.start < self.limits.in_flight_max).then_some(self.end);
         waiting.next().map(|(first, ..)| first).or(first_new).map(Offset)
     }
@@ -175,7 +175,7 @@ impl Deliveries {
             self.give_up(next, first.0 - 1);
             next = last.0 + 1;
             if last.0 >= self.end {
-                let never = Delivery { standing: Standing::Waiting, count: 0, is_news: false };
+                let never = Delivery { state: RecordState::Waiting, count: 0, is_dirty: false };
                 self.records.set(self.end, last.0, never);
                 self.end = next;
             }
@@ -185,8 +185,8 @@ impl Deliveries {
                 if first > last {
                     break;
                 }
-                let standing = Standing::Acquired(lock.clone());
-                self.records.set(first, last, Delivery { standing, count: deliveries, is_news: false });
+                let state = RecordState::Acquired(lock.clone());
+                self.records.set(first, last, Delivery { state, count: deliveries, is_dirty: false });
                 count += last - first + 1;
                 let got = Acquired { first: Offset(first), last: Offset(last), deliveries };
                 push(&mut acquired, got, size.portion);
@@ -200,7 +200,7 @@ impl Deliveries {
     /// The records from `first` to `last` that wait, with how often each will have been delivered with the
     /// next time.
     fn waiting(&self, first: i64, last: i64) -> Vec<(i64, i64, i16)> {
-        let waits = |delivery: &Delivery| delivery.standing == Standing::Waiting;
+        let waits = |delivery: &Delivery| delivery.state == RecordState::Waiting;
         let waiting = self.records.within(first, last).filter(|(.., delivery)| waits(delivery));
         waiting.map(|(first, last, delivery)| (first, last, delivery.count.saturating_add(1))).collect()
     }
@@ -219,10 +219,10 @@ impl Deliveries {
         }
         for Acknowledgement { first, last, verdict } in acknowledgements {
             self.records.change(first.0, last.0, |delivery| match verdict {
-                Verdict::Accept => delivery.decide(End::Processed),
-                Verdict::Reject => delivery.decide(End::GivenUp),
-                Verdict::Release => delivery.release(&self.limits),
-                Verdict::Renew => delivery.renew(now + self.limits.lock_ms),
+                AcknowledgeType::Accept => delivery.decide(End::Processed),
+                AcknowledgeType::Reject => delivery.decide(End::GivenUp),
+                AcknowledgeType::Release => delivery.release(&self.limits),
+                AcknowledgeType::Renew => delivery.renew(now + self.limits.lock_ms),
             });
         }
         self.replies.push(reply);
@@ -230,17 +230,17 @@ impl Deliveries {
 
     /// Whether a member has all these records. What is done with needs no word any more.
     fn is_with(&self, member: &StrBytes, first: i64, last: i64) -> bool {
-        let is_with = |delivery: &Delivery| matches!(&delivery.standing, Standing::Acquired(lock) if lock.member == *member);
+        let is_with = |delivery: &Delivery| matches!(&delivery.state, RecordState::Acquired(lock) if lock.member == *member);
         last < self.end
             && self.records.within(first.max(self.start), last).all(|(.., delivery)| is_with(delivery))
     }
 
     /// A member is gone: what it has and did not speak of counts as not delivered.
     pub fn abandon(&mut self, member: &StrBytes) {
-        self.records.change(self.start, self.end, |delivery| match &delivery.standing {
-            Standing::Acquired(lock) if lock.member == *member => {
+        self.records.change(self.start, self.end, |delivery| match &delivery.state {
+            RecordState::Acquired(lock) if lock.member == *member => {
                 let count = delivery.count - 1;
-                Some(Delivery { standing: Standing::Waiting, count, is_news: count > 0 })
+                Some(Delivery { state: RecordState::Waiting, count, is_dirty: count > 0 })
             }
             _ => None,
         });
@@ -249,8 +249,8 @@ impl Deliveries {
     /// Takes back what members did not finish in time.
     pub fn tick(&mut self, now: Millis) {
         let limits = self.limits;
-        self.records.change(self.start, self.end, |delivery| match &delivery.standing {
-            Standing::Acquired(lock) if lock.until <= now => delivery.release(&limits),
+        self.records.change(self.start, self.end, |delivery| match &delivery.state {
+            RecordState::Acquired(lock) if lock.until <= now => delivery.release(&limits),
             _ => None,
         });
     }
@@ -258,8 +258,8 @@ impl Deliveries {
     /// When something is to be done although nobody asks.
     #[must_use]
     pub fn deadline(&self) -> Option<Millis> {
-        let until = |(.., delivery): (i64, i64, &Delivery)| match &delivery.standing {
-            Standing::Acquired(lock) => Some(lock.until),
+        let until = |(.., delivery): (i64, i64, &Delivery)| match &delivery.state {
+            RecordState::Acquired(lock) => Some(lock.until),
             _ => None,
         };
         let retry = (self.writing.is_none() && self.has_news()).then_some(self.quiet_until);
@@ -269,7 +269,7 @@ impl Deliveries {
     /// Whether nothing is lost when this is forgotten and made again from what was written.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        let is_locked = |delivery: &Delivery| matches!(delivery.standing, Standing::Acquired(_));
+        let is_locked = |delivery: &Delivery| matches!(delivery.state, RecordState::Acquired(_));
         self.writing.is_none()
             && !self.has_news()
             && !self.records.iter().any(|(.., delivery)| is_locked(delivery))
@@ -278,7 +278,7 @@ impl Deliveries {
     fn has_news(&self) -> bool {
         !self.replies.is_empty()
             || self.start_written != Some(self.start)
-            || self.records.iter().any(|(.., delivery)| delivery.is_news)
+            || self.records.iter().any(|(.., delivery)| delivery.is_dirty)
     }
 
     /// The next change to persist, if there is one and no write is pending.
@@ -286,11 +286,12 @@ impl Deliveries {
         if self.writing.is_some() || now < self.quiet_until || !self.has_news() {
             return None;
         }
-        let is_open =
-            |delivery: &Delivery| !matches!(delivery.standing, Standing::Decided { .. } | Standing::Over(_));
+        let is_open = |delivery: &Delivery| {
+            !matches!(delivery.state, RecordState::Decided { .. } | RecordState::Over(_))
+        };
         let open = self.records.iter().find(|(.., delivery)| is_open(delivery));
         let start = open.map_or(self.end, |(first, ..)| first);
-        let news = self.records.iter().filter(|(.., delivery)| delivery.is_news);
+        let news = self.records.iter().filter(|(.., delivery)| delivery.is_dirty);
         let news: Vec<_> =
             news.map(|(first, last, delivery)| (first, last, delivery.batch(first, last))).collect();
         for (first, last, _) in &news {
@@ -319,9 +320,9 @@ impl Deliveries {
 
     /// There is nothing for members from `first` to `last`.
     fn give_up(&mut self, first: i64, last: i64) {
-        let over = |count| Delivery { standing: Standing::Over(End::GivenUp), count, is_news: false };
+        let over = |count| Delivery { state: RecordState::Over(End::GivenUp), count, is_dirty: false };
         self.records.change(first, last, |delivery| {
-            (delivery.standing == Standing::Waiting).then(|| over(delivery.count))
+            (delivery.state == RecordState::Waiting).then(|| over(delivery.count))
         });
         if last >= self.end {
             self.records.set(self.end, last, over(0));
@@ -331,7 +332,7 @@ impl Deliveries {
 
     /// Forgets what is done with at the front.
     fn advance(&mut self) {
-        let is_over = |delivery: &Delivery| matches!(delivery.standing, Standing::Over(_));
+        let is_over = |delivery: &Delivery| matches!(delivery.state, RecordState::Over(_));
         let open = self.records.iter().find(|(.., delivery)| !is_over(delivery));
         self.start = open.map_or(self.end, |(first, ..)| first);
         self.records.remove_before(self.start);

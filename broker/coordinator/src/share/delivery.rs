@@ -24,7 +24,7 @@ pub(super) enum End {
 /// | `Decided` | that is written | `Over` |
 /// | `Decided` | that cannot be written | `Acquired`, as before |
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum RecordState {
     Waiting,
     Acquired(Lock),
     Decided { end: End, lock: Lock, is_on_its_way: bool },
@@ -39,11 +39,11 @@ pub(super) struct Lock {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Delivery {
-    pub(super) standing: Standing,
+    pub(super) state: RecordState,
     /// The delivery count.
     pub(super) count: i16,
     /// The state is not persisted yet.
-    pub(super) is_news: bool,
+    pub(super) is_dirty: bool,
 }
 
 /// Kafka's numbers for what has become of records.
@@ -53,51 +53,51 @@ pub(super) const GIVEN_UP: i8 = 4;
 
 impl Delivery {
     pub(super) fn decide(&self, end: End) -> Option<Self> {
-        let Standing::Acquired(lock) = &self.standing else { return None };
-        let standing = Standing::Decided { end, lock: lock.clone(), is_on_its_way: false };
-        Some(Self { standing, count: self.count, is_news: true })
+        let RecordState::Acquired(lock) = &self.state else { return None };
+        let state = RecordState::Decided { end, lock: lock.clone(), is_on_its_way: false };
+        Some(Self { state, count: self.count, is_dirty: true })
     }
 
     pub(super) fn release(&self, limits: &DeliveryLimits) -> Option<Self> {
         if self.count >= limits.deliveries_max {
             return self.decide(End::GivenUp);
         }
-        Some(Self { standing: Standing::Waiting, count: self.count, is_news: true })
+        Some(Self { state: RecordState::Waiting, count: self.count, is_dirty: true })
     }
 
     pub(super) fn renew(&self, until: Millis) -> Option<Self> {
-        let Standing::Acquired(lock) = &self.standing else { return None };
-        let standing = Standing::Acquired(Lock { until, ..lock.clone() });
-        Some(Self { standing, ..self.clone() })
+        let RecordState::Acquired(lock) = &self.state else { return None };
+        let state = RecordState::Acquired(Lock { until, ..lock.clone() });
+        Some(Self { state, ..self.clone() })
     }
 
     pub(super) fn batch(&self, first: i64, last: i64) -> StateBatch {
-        let delivery_state = match self.standing {
-            Standing::Decided { end: End::Processed, .. } | Standing::Over(End::Processed) => PROCESSED,
-            Standing::Decided { end: End::GivenUp, .. } | Standing::Over(End::GivenUp) => GIVEN_UP,
-            Standing::Waiting | Standing::Acquired(_) => WAITING,
+        let delivery_state = match self.state {
+            RecordState::Decided { end: End::Processed, .. } | RecordState::Over(End::Processed) => PROCESSED,
+            RecordState::Decided { end: End::GivenUp, .. } | RecordState::Over(End::GivenUp) => GIVEN_UP,
+            RecordState::Waiting | RecordState::Acquired(_) => WAITING,
         };
         let (first_offset, last_offset) = (Offset(first), Offset(last));
         StateBatch { first_offset, last_offset, delivery_state, delivery_count: self.count }
     }
 
     pub(super) fn on_its_way(&self) -> Self {
-        let standing = match self.standing.clone() {
-            Standing::Decided { end, lock, .. } => Standing::Decided { end, lock, is_on_its_way: true },
+        let state = match self.state.clone() {
+            RecordState::Decided { end, lock, .. } => RecordState::Decided { end, lock, is_on_its_way: true },
             other => other,
         };
-        Self { standing, count: self.count, is_news: false }
+        Self { state, count: self.count, is_dirty: false }
     }
 
     pub(super) fn arrived(&self, is_written: bool) -> Option<Self> {
-        match &self.standing {
-            Standing::Decided { end, is_on_its_way: true, .. } if is_written => {
-                Some(Self { standing: Standing::Over(*end), ..self.clone() })
+        match &self.state {
+            RecordState::Decided { end, is_on_its_way: true, .. } if is_written => {
+                Some(Self { state: RecordState::Over(*end), ..self.clone() })
             }
-            Standing::Decided { lock, is_on_its_way: true, .. } => {
-                Some(Self { standing: Standing::Acquired(lock.clone()), ..self.clone() })
+            RecordState::Decided { lock, is_on_its_way: true, .. } => {
+                Some(Self { state: RecordState::Acquired(lock.clone()), ..self.clone() })
             }
-            Standing::Waiting if !is_written => Some(Self { is_news: true, ..self.clone() }),
+            RecordState::Waiting if !is_written => Some(Self { is_dirty: true, ..self.clone() }),
             _ => None,
         }
     }

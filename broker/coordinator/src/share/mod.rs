@@ -11,7 +11,7 @@ mod state;
 mod states;
 
 pub use deliveries::{
-    Acknowledgement, AcquireSize, Acquired, Deliveries, DeliveryChange, DeliveryLimits, Verdict,
+    AcknowledgeType, Acknowledgement, AcquireSize, Acquired, Deliveries, DeliveryChange, DeliveryLimits,
 };
 pub use state::ShareState;
 pub use states::{ShareStates, StateWrite};
@@ -24,3 +24,6 @@ use wire::records::share_state::SharePartitionKey;
 pub fn coordinator_key(key: &SharePartitionKey) -> String {
     format!("{}:{}:{}", key.group_id, key.topic_id, key.partition)
 }
+
+#[deprecated(note = "renamed to `AcknowledgeType`")]
+pub use self::AcknowledgeType as Verdict;

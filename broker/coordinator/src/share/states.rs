@@ -11,7 +11,7 @@ use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId};
 use wire::records::share_state::{SharePartitionKey, ShareStateRecord, StateBatch};
 
 use super::state::{ShareState, UNDECIDED, update_record};
-use crate::journal::{Appended, Content, Entry, Machine, Millis, Record, Reply};
+use crate::journal::{Appended, Content, CoordinatorShard, Entry, Millis, Record, Reply};
 
 /// After so many changes to a snapshot a new one is written
 /// (`share.coordinator.snapshot.update.records.per.snapshot`).
@@ -42,7 +42,7 @@ pub struct StateWrite {
 
 /// An operation on one share partition.
 #[derive(Debug)]
-enum Wish {
+enum Operation {
     Initialize { state_epoch: i32, start: Offset, reply: Answer<()> },
     Read { leader_epoch: LeaderEpoch, reply: Answer<ShareState> },
     Write { write: StateWrite, reply: Answer<()> },
@@ -51,7 +51,7 @@ enum Wish {
 
 /// The action to take once a change is committed.
 #[derive(Debug)]
-pub struct Then(SharePartitionKey, Step);
+pub struct PostCommit(SharePartitionKey, Step);
 
 #[derive(Debug)]
 enum Step {
@@ -78,7 +78,7 @@ struct Slot {
     changes: u32,
     /// A change is on its way to the log; the others wait for it.
     writing: bool,
-    waiting: VecDeque<Wish>,
+    waiting: VecDeque<Operation>,
 }
 
 /// The share partitions of one partition of `__share_group_state`.
@@ -91,7 +91,7 @@ pub struct ShareStates {
     end: Offset,
     /// Up to where the broker was told to cut it.
     cut: Offset,
-    entries: Vec<Entry<Then>>,
+    entries: Vec<Entry<PostCommit>>,
 }
 
 impl ShareStates {
@@ -104,7 +104,7 @@ impl ShareStates {
         reply: Answer<()>,
         now: Millis,
     ) {
-        self.ask(key, Wish::Initialize { state_epoch, start, reply }, now);
+        self.ask(key, Operation::Initialize { state_epoch, start, reply }, now);
     }
 
     /// ReadShareGroupState for the leader of `leader_epoch`. It fences earlier leaders.
@@ -115,17 +115,17 @@ impl ShareStates {
         reply: Answer<ShareState>,
         now: Millis,
     ) {
-        self.ask(key, Wish::Read { leader_epoch, reply }, now);
+        self.ask(key, Operation::Read { leader_epoch, reply }, now);
     }
 
     /// WriteShareGroupState.
     pub fn write(&mut self, key: SharePartitionKey, write: StateWrite, reply: Answer<()>, now: Millis) {
-        self.ask(key, Wish::Write { write, reply }, now);
+        self.ask(key, Operation::Write { write, reply }, now);
     }
 
     /// DeleteShareGroupState. What is not there is deleted.
     pub fn delete(&mut self, key: SharePartitionKey, reply: Answer<()>, now: Millis) {
-        self.ask(key, Wish::Delete { reply }, now);
+        self.ask(key, Operation::Delete { reply }, now);
     }
 
     /// ReadShareGroupStateSummary.
@@ -155,17 +155,17 @@ impl ShareStates {
         self.snapshots.first().map_or(self.end, |(at, _)| *at)
     }
 
-    fn ask(&mut self, key: SharePartitionKey, wish: Wish, now: Millis) {
-        self.slots.entry(key.clone()).or_default().waiting.push_back(wish);
+    fn ask(&mut self, key: SharePartitionKey, operation: Operation, now: Millis) {
+        self.slots.entry(key.clone()).or_default().waiting.push_back(operation);
         self.advance(&key, now);
     }
 
     /// Sees to what waits, up to the next change that the log must have first.
     fn advance(&mut self, key: &SharePartitionKey, now: Millis) {
         while let Some(slot) = self.slots.get_mut(key).filter(|slot| !slot.writing)
-            && let Some(wish) = slot.waiting.pop_front()
+            && let Some(operation) = slot.waiting.pop_front()
         {
-            if let Some((record, step)) = slot.carry_out(key, wish, now) {
+            if let Some((record, step)) = slot.carry_out(key, operation, now) {
                 slot.writing = true;
                 self.push(key, record, step);
             }
@@ -178,7 +178,7 @@ impl ShareStates {
     fn push(&mut self, key: &SharePartitionKey, record: ShareStateRecord, step: Step) {
         let (record_key, value) = record.encode();
         let content = Content::Records(None, vec![Record { key: record_key, value }]);
-        self.entries.push(Entry { content, then: Then(key.clone(), step) });
+        self.entries.push(Entry { content, then: PostCommit(key.clone(), step) });
     }
 
     /// Takes over a snapshot that the log has, or the lack of one.
@@ -213,39 +213,41 @@ impl Slot {
     fn carry_out(
         &mut self,
         key: &SharePartitionKey,
-        wish: Wish,
+        operation: Operation,
         now: Millis,
     ) -> Option<(ShareStateRecord, Step)> {
         // Kafka's word for a share partition that was never initialized.
         const UNKNOWN: ResponseError = ResponseError::InvalidRequest;
-        match (wish, &self.state) {
-            (Wish::Initialize { state_epoch, reply, .. }, Some(state)) if state_epoch < state.state_epoch => {
+        match (operation, &self.state) {
+            (Operation::Initialize { state_epoch, reply, .. }, Some(state))
+                if state_epoch < state.state_epoch =>
+            {
                 reply.send(Err(ResponseError::FencedStateEpoch));
             }
-            (Wish::Initialize { state_epoch, start, reply }, Some(state))
+            (Operation::Initialize { state_epoch, start, reply }, Some(state))
                 if (state_epoch, start) == (state.state_epoch, state.start) =>
             {
                 reply.send(Ok(()));
             }
-            (Wish::Initialize { state_epoch, start, reply }, _) => {
+            (Operation::Initialize { state_epoch, start, reply }, _) => {
                 let state = ShareState::new(state_epoch, start.max(UNDECIDED));
                 let record = self.snapshot(key, &state, now);
                 return Some((record, Step::Snapshot { state, reply: Some(reply) }));
             }
-            (Wish::Read { reply, .. }, None) => reply.send(Err(UNKNOWN)),
-            (Wish::Read { leader_epoch, reply }, Some(state)) if leader_epoch < state.leader_epoch => {
+            (Operation::Read { reply, .. }, None) => reply.send(Err(UNKNOWN)),
+            (Operation::Read { leader_epoch, reply }, Some(state)) if leader_epoch < state.leader_epoch => {
                 reply.send(Err(ResponseError::FencedLeaderEpoch));
             }
-            (Wish::Read { leader_epoch, reply }, Some(state)) if leader_epoch == state.leader_epoch => {
+            (Operation::Read { leader_epoch, reply }, Some(state)) if leader_epoch == state.leader_epoch => {
                 reply.send(Ok(state.clone()));
             }
-            (Wish::Read { leader_epoch, reply }, Some(state)) => {
+            (Operation::Read { leader_epoch, reply }, Some(state)) => {
                 let state_epoch = state.state_epoch;
                 let write = StateWrite { state_epoch, leader_epoch, start: UNDECIDED, batches: Vec::new() };
                 return Some(self.update(key, write, Done::Read(reply)));
             }
-            (Wish::Write { reply, .. }, None) => reply.send(Err(UNKNOWN)),
-            (Wish::Write { write, reply }, Some(state)) => {
+            (Operation::Write { reply, .. }, None) => reply.send(Err(UNKNOWN)),
+            (Operation::Write { write, reply }, Some(state)) => {
                 if write.leader_epoch < state.leader_epoch {
                     reply.send(Err(ResponseError::FencedLeaderEpoch));
                 } else if write.state_epoch < state.state_epoch {
@@ -259,8 +261,8 @@ impl Slot {
                     return Some(self.update(key, write, Done::Written(reply)));
                 }
             }
-            (Wish::Delete { reply }, None) => reply.send(Ok(())),
-            (Wish::Delete { reply }, Some(_)) => {
+            (Operation::Delete { reply }, None) => reply.send(Ok(())),
+            (Operation::Delete { reply }, Some(_)) => {
                 let record = ShareStateRecord::Snapshot(key.clone(), None);
                 return Some((record, Step::Deleted { reply }));
             }
@@ -279,8 +281,8 @@ impl Slot {
     }
 }
 
-impl Machine for ShareStates {
-    type Then = Then;
+impl CoordinatorShard for ShareStates {
+    type Then = PostCommit;
 
     fn replay(&mut self, record: Record, at: Offset, _producer: Option<ProducerId>, _now: Millis) {
         self.end = at.plus(1);
@@ -321,12 +323,12 @@ impl Machine for ShareStates {
         None
     }
 
-    fn take_entries(&mut self) -> Vec<Entry<Then>> {
+    fn take_entries(&mut self) -> Vec<Entry<PostCommit>> {
         std::mem::take(&mut self.entries)
     }
 
-    fn appended(&mut self, then: Then, appended: Appended, now: Millis) {
-        let Then(key, step) = then;
+    fn appended(&mut self, then: PostCommit, appended: Appended, now: Millis) {
+        let PostCommit(key, step) = then;
         if let Some(slot) = self.slots.get_mut(&key) {
             slot.writing = false;
         }

@@ -15,8 +15,10 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, ProducerId, TopicPartition};
 use wire::records::transaction::TransactionRecord;
 
-use crate::alarms::Alarms;
-use crate::journal::{Appended, Content, Entry, Machine, Millis, Producer, Record, Reply, owned_text};
+use crate::journal::{
+    Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply, owned_text,
+};
+use crate::timers::Timers;
 
 pub use config::TransactionConfig;
 pub use state::{Decision, Status, Transaction};
@@ -31,7 +33,7 @@ pub type Answer = Result<Producer, ResponseError>;
 
 /// The action to take once a transactional id's next state is committed.
 #[derive(Debug)]
-pub struct Then {
+pub struct PostCommit {
     transactional_id: StrBytes,
     /// `None` forgets it.
     next: Option<Transaction>,
@@ -97,17 +99,17 @@ struct Slot {
 pub struct Transactions {
     config: Arc<TransactionConfig>,
     slots: BTreeMap<StrBytes, Slot>,
-    alarms: Alarms<StrBytes>,
+    timers: Timers<StrBytes>,
     endings: Vec<Ending>,
-    entries: Vec<Entry<Then>>,
+    entries: Vec<Entry<PostCommit>>,
 }
 
 impl Transactions {
     /// Without transactions: the log is to be replayed.
     #[must_use]
     pub fn new(config: Arc<TransactionConfig>) -> Self {
-        let (slots, alarms) = (BTreeMap::new(), Alarms::default());
-        Self { config, slots, alarms, endings: Vec::new(), entries: Vec::new() }
+        let (slots, timers) = (BTreeMap::new(), Timers::default());
+        Self { config, slots, timers, endings: Vec::new(), entries: Vec::new() }
     }
 
     /// InitProducerId: the response is who the producer is from now on.
@@ -243,19 +245,20 @@ impl Transactions {
         if let Some(slot) = self.slots.get_mut(id) {
             slot.writing = true;
             let content = Content::Records(None, vec![record::record(id, next.as_ref())]);
-            self.entries.push(Entry { content, then: Then { transactional_id: id.clone(), next, reply } });
+            self.entries
+                .push(Entry { content, then: PostCommit { transactional_id: id.clone(), next, reply } });
         }
     }
 
     fn set_alarm(&mut self, id: &StrBytes) {
         if let Some(at) = self.slots.get(id).and_then(|slot| slot.deadline(&self.config)) {
-            self.alarms.set(id, at);
+            self.timers.set(id, at);
         }
     }
 }
 
-impl Machine for Transactions {
-    type Then = Then;
+impl CoordinatorShard for Transactions {
+    type Then = PostCommit;
 
     fn replay(&mut self, record: Record, at: Offset, _producer: Option<ProducerId>, _now: Millis) {
         match TransactionRecord::decode(&record.key, record.value.as_deref()) {
@@ -275,21 +278,21 @@ impl Machine for Transactions {
     }
 
     fn tick(&mut self, now: Millis) {
-        while let Some(id) = self.alarms.next_due(now) {
+        while let Some(id) = self.timers.next_due(now) {
             self.advance(&id, now);
         }
     }
 
     fn deadline(&self) -> Option<Millis> {
-        self.alarms.next_at()
+        self.timers.next_at()
     }
 
-    fn take_entries(&mut self) -> Vec<Entry<Then>> {
+    fn take_entries(&mut self) -> Vec<Entry<PostCommit>> {
         std::mem::take(&mut self.entries)
     }
 
-    fn appended(&mut self, then: Then, appended: Appended, now: Millis) {
-        let Then { transactional_id: id, next, reply } = then;
+    fn appended(&mut self, then: PostCommit, appended: Appended, now: Millis) {
+        let PostCommit { transactional_id: id, next, reply } = then;
         let Some(slot) = self.slots.get_mut(&id) else { return };
         slot.writing = false;
         match (appended, next) {
@@ -355,3 +358,7 @@ impl Slot {
         })
     }
 }
+
+/// The former name of [`PostCommit`].
+#[deprecated(note = "renamed to `PostCommit`")]
+pub type Then = PostCommit;

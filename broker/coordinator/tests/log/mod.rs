@@ -1,6 +1,6 @@
 //! The partition that a coordinator writes to, in memory.
 
-use coordinator::journal::{AppendError, Content, Machine, Millis, Record};
+use coordinator::journal::{AppendError, Content, CoordinatorShard, Millis, Record};
 use wire::ids::{Offset, ProducerId};
 
 /// Records as any later coordinator finds them.
@@ -17,7 +17,7 @@ impl Log {
     /// Appends what a coordinator has asked for, or refuses it.
     pub(crate) fn append(
         &mut self,
-        machine: &mut impl Machine,
+        machine: &mut impl CoordinatorShard,
         outcome: Result<(), AppendError>,
         now: Millis,
     ) {
@@ -39,7 +39,7 @@ impl Log {
     }
 
     /// Gives a new coordinator all that there is to go by.
-    pub(crate) fn load<M: Machine>(&self, mut machine: M, now: Millis) -> M {
+    pub(crate) fn load<M: CoordinatorShard>(&self, mut machine: M, now: Millis) -> M {
         for (at, written) in (0..).zip(&self.0) {
             match written {
                 Written::Record(producer, record) => {

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicName};
 use wire::records::metadata::{PartitionRecord, TopicRecord};
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::topics::check_name;
 use crate::image::{BrokerImage, ConfigResource};
 
@@ -44,7 +44,7 @@ impl Adoption {
         self,
         draft: &mut Draft<'_>,
         topic: &CreatableTopic,
-    ) -> Result<CreatableTopicResult, Refusal> {
+    ) -> Result<CreatableTopicResult, ApiError> {
         let has_room = (0..i32::MAX / 2).contains(&self.leader_epoch.0);
         if self.topic_id.0.as_u128() < 100 || !has_room || topic.assignments.is_empty() {
             return Err(invalid("adoption needs a topic id, a leader epoch and an assignment".to_owned()));
@@ -70,7 +70,7 @@ impl Adoption {
         Ok(CreatableTopicResult::default().with_topic_id(self.topic_id.0))
     }
 
-    fn add_topic(self, draft: &mut Draft<'_>, topic: &CreatableTopic) -> Result<(), Refusal> {
+    fn add_topic(self, draft: &mut Draft<'_>, topic: &CreatableTopic) -> Result<(), ApiError> {
         let name = TopicName::from(topic.name.as_str());
         check_name(draft, name.as_str())?;
         if draft.image().removals().deleted_topic(self.topic_id).is_some() {
@@ -88,7 +88,7 @@ impl Adoption {
         draft: &mut Draft<'_>,
         index: i32,
         replicas: Vec<BrokerId>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         draft.check_assignment(&replicas)?;
         let isr: Vec<BrokerId> = replicas.iter().copied().take(1).collect();
         // A broker with a full disk is fenced. It is elected when it has space again.
@@ -109,6 +109,6 @@ impl Adoption {
     }
 }
 
-fn invalid(message: String) -> Refusal {
-    Refusal::new(ResponseError::InvalidRequest, message)
+fn invalid(message: String) -> ApiError {
+    ApiError::new(ResponseError::InvalidRequest, message)
 }

@@ -6,7 +6,7 @@ use kafka_protocol::messages::alter_partition_response::{PartitionData, TopicDat
 use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId as KafkaBrokerId};
 use wire::ids::{BrokerEpoch, BrokerId, TopicId};
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::partition::Election;
 use crate::image::PartitionImage;
 
@@ -17,7 +17,7 @@ use crate::image::PartitionImage;
 pub fn alter_partition(
     draft: &mut Draft<'_>,
     request: AlterPartitionRequest,
-) -> Result<AlterPartitionResponse, Refusal> {
+) -> Result<AlterPartitionResponse, ApiError> {
     let leader = BrokerId(request.broker_id.0);
     draft.check_epoch(leader, BrokerEpoch(request.broker_epoch))?;
     let topics = request.topics.into_iter().map(|topic| {

@@ -13,7 +13,7 @@ use wire::records::metadata::{
 
 use wire::records::schema::{Field, Layout};
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::eligibility::Loss;
 use super::partition::Election;
 use crate::image::{BrokerImage, PartitionImage};
@@ -26,7 +26,7 @@ const RESERVED_DIRECTORY_IDS: u128 = 100;
 ///
 /// # Errors
 /// When the broker is not to run, or another process with its id still does.
-pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Result<BrokerEpoch, Refusal> {
+pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Result<BrokerEpoch, ApiError> {
     let id = BrokerId(request.broker_id.0);
     let directories: Vec<DirectoryId> = request.log_dirs.iter().copied().map(DirectoryId).collect();
     let registered = draft.image().broker(id).cloned();
@@ -40,7 +40,7 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
         let took_over = directories.iter().any(|directory| broker.directories.contains(directory));
         if draft.sessions.is_alive(id, draft.now) && !broker.in_controlled_shutdown && !took_over {
             let message = format!("another broker with id {id} has an active session");
-            return Err(Refusal::new(ResponseError::DuplicateBrokerRegistration, message));
+            return Err(ApiError::new(ResponseError::DuplicateBrokerRegistration, message));
         }
     }
     let epoch = same_life.as_ref().map_or(BrokerEpoch(draft.next_offset().0), |broker| broker.epoch);
@@ -88,7 +88,7 @@ fn feature(feature: kafka_protocol::messages::broker_registration_request::Featu
     }
 }
 
-fn check_features(draft: &Draft<'_>, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+fn check_features(draft: &Draft<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
     for (name, level) in draft.image().features() {
         let supported = request.features.iter().find(|feature| *feature.name == *name);
         let levels =
@@ -96,14 +96,14 @@ fn check_features(draft: &Draft<'_>, request: &BrokerRegistrationRequest) -> Res
         if !levels.contains(&level) {
             let message =
                 format!("the cluster runs {name} at level {level}, which the broker does not support");
-            return Err(Refusal::new(ResponseError::UnsupportedVersion, message));
+            return Err(ApiError::new(ResponseError::UnsupportedVersion, message));
         }
     }
     Ok(())
 }
 
-fn check_directories(draft: &Draft<'_>, id: BrokerId, directories: &[DirectoryId]) -> Result<(), Refusal> {
-    let refused = |message: String| Err(Refusal::new(ResponseError::InvalidRegistration, message));
+fn check_directories(draft: &Draft<'_>, id: BrokerId, directories: &[DirectoryId]) -> Result<(), ApiError> {
+    let refused = |message: String| Err(ApiError::new(ResponseError::InvalidRegistration, message));
     if directories.is_empty() {
         return refused("a broker needs at least one usable log directory".to_owned());
     }
@@ -134,7 +134,7 @@ fn check_directories(draft: &Draft<'_>, id: BrokerId, directories: &[DirectoryId
 pub fn heartbeat(
     draft: &mut Draft<'_>,
     request: &BrokerHeartbeatRequest,
-) -> Result<BrokerHeartbeatResponse, Refusal> {
+) -> Result<BrokerHeartbeatResponse, ApiError> {
     let id = BrokerId(request.broker_id.0);
     let epoch = draft.check_epoch(id, BrokerEpoch(request.broker_epoch))?;
     let applied = Offset(request.current_metadata_offset);
@@ -175,7 +175,7 @@ fn cordoned(request: &BrokerHeartbeatRequest) -> Option<Vec<DirectoryId>> {
 ///
 /// # Errors
 /// When it is not known.
-pub fn unregister(draft: &mut Draft<'_>, request: &UnregisterBrokerRequest) -> Result<(), Refusal> {
+pub fn unregister(draft: &mut Draft<'_>, request: &UnregisterBrokerRequest) -> Result<(), ApiError> {
     let broker_id = BrokerId(request.broker_id.0);
     let broker_epoch = draft.image().broker(broker_id).ok_or_else(|| unregistered(broker_id))?.epoch;
     draft.fence(broker_id);
@@ -184,19 +184,19 @@ pub fn unregister(draft: &mut Draft<'_>, request: &UnregisterBrokerRequest) -> R
     Ok(())
 }
 
-fn unregistered(id: BrokerId) -> Refusal {
-    Refusal::new(ResponseError::BrokerIdNotRegistered, format!("broker {id} is not registered"))
+fn unregistered(id: BrokerId) -> ApiError {
+    ApiError::new(ResponseError::BrokerIdNotRegistered, format!("broker {id} is not registered"))
 }
 
 impl Draft<'_> {
     /// Checks that a request has the broker's current epoch.
-    pub(super) fn check_epoch(&self, id: BrokerId, epoch: BrokerEpoch) -> Result<BrokerEpoch, Refusal> {
+    pub(super) fn check_epoch(&self, id: BrokerId, epoch: BrokerEpoch) -> Result<BrokerEpoch, ApiError> {
         let registered = self.image().broker(id).ok_or_else(|| unregistered(id))?.epoch;
         if registered == epoch {
             return Ok(epoch);
         }
         let message = format!("broker {id} is registered with epoch {registered}, not {epoch}");
-        Err(Refusal::new(ResponseError::StaleBrokerEpoch, message))
+        Err(ApiError::new(ResponseError::StaleBrokerEpoch, message))
     }
 
     /// Fences a broker and moves its leaderships.

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
 };
 use wire::ids::TopicName;
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::min_isr::MIN_ISR;
 use super::partition::Election;
 use crate::image::ConfigResource;
@@ -66,30 +66,34 @@ pub fn alter_configs(draft: &mut Draft<'_>, request: AlterConfigsRequest) -> Alt
     AlterConfigsResponse::default().with_responses(responses.collect())
 }
 
-fn find(draft: &Draft<'_>, kind: i8, name: &str) -> Result<ConfigResource, Refusal> {
+fn find(draft: &Draft<'_>, kind: i8, name: &str) -> Result<ConfigResource, ApiError> {
     let resource = ConfigResource::new(kind, name);
     let resource = resource.ok_or_else(|| {
-        Refusal::new(
+        ApiError::new(
             ResponseError::InvalidRequest,
             format!("there is no resource of type {kind} named `{name}`"),
         )
     })?;
     match &resource {
         ConfigResource::Topic(topic) if draft.image().topic(topic.as_str()).is_none() => {
-            Err(Refusal::new(ResponseError::UnknownTopicOrPartition, format!("there is no topic {topic}")))
+            Err(ApiError::new(ResponseError::UnknownTopicOrPartition, format!("there is no topic {topic}")))
         }
         _ => Ok(resource),
     }
 }
 
 /// One change: SET, DELETE, APPEND or SUBTRACT, where the last two treat the value as a list.
-fn change(draft: &mut Draft<'_>, resource: &ConfigResource, config: &AlterableConfig) -> Result<(), Refusal> {
+fn change(
+    draft: &mut Draft<'_>,
+    resource: &ConfigResource,
+    config: &AlterableConfig,
+) -> Result<(), ApiError> {
     let key = &*config.name;
     if config.config_operation == 1 {
         return draft.configure(resource, key, None);
     }
     let missing =
-        || Refusal::new(ResponseError::InvalidConfig, format!("{key} is to be set, but has no value"));
+        || ApiError::new(ResponseError::InvalidConfig, format!("{key} is to be set, but has no value"));
     let value = config.value.as_deref().ok_or_else(missing)?;
     let present = draft.image().config(resource, key).map(str::to_owned);
     let present = present.or_else(|| draft.rules.default(resource, key)).unwrap_or_default();
@@ -110,7 +114,7 @@ fn change(draft: &mut Draft<'_>, resource: &ConfigResource, config: &AlterableCo
             items.join(",")
         }
         other => {
-            return Err(Refusal::new(
+            return Err(ApiError::new(
                 ResponseError::InvalidRequest,
                 format!("unknown config operation {other}"),
             ));
@@ -126,7 +130,7 @@ impl Draft<'_> {
         resource: &ConfigResource,
         key: &str,
         value: Option<String>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         if key == MIN_ISR {
             self.check_min_isr(resource, value.is_none())?;
         }

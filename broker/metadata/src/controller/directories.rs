@@ -5,7 +5,7 @@ use kafka_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, 
 use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 use wire::ids::{BrokerEpoch, BrokerId, DirectoryId, TopicId};
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::eligibility::Loss;
 use super::log_report::LogReport;
 use super::partition::Election;
@@ -17,11 +17,11 @@ use super::partition::Election;
 pub fn assign_replicas(
     draft: &mut Draft<'_>,
     request: AssignReplicasToDirsRequest,
-) -> Result<AssignReplicasToDirsResponse, Refusal> {
+) -> Result<AssignReplicasToDirsResponse, ApiError> {
     let broker = BrokerId(request.broker_id.0);
     draft.check_epoch(broker, BrokerEpoch(request.broker_epoch))?;
     let malformed =
-        |error| Refusal::new(ResponseError::InvalidRequest, format!("malformed log report: {error}"));
+        |error| ApiError::new(ResponseError::InvalidRequest, format!("malformed log report: {error}"));
     if let Some(reports) = LogReport::read(&request).map_err(malformed)? {
         draft.apply_log_reports(broker, reports);
     }

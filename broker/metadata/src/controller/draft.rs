@@ -14,14 +14,14 @@ use crate::image::{ConfigResource, MetadataImage};
 /// Why a request is not carried out: Kafka's error, which says what a client does, and a text for people.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Refusal {
+pub struct ApiError {
     /// For the client.
     pub error: ResponseError,
     /// For people.
     pub message: String,
 }
 
-impl Refusal {
+impl ApiError {
     /// Refuses with `error` and says why.
     pub fn new(error: ResponseError, message: impl Into<String>) -> Self {
         Self { error, message: message.into() }

@@ -5,7 +5,7 @@ use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaE
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName as KafkaTopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::partition::Election;
 use crate::hold::Movement;
 use crate::image::PartitionImage;
@@ -59,11 +59,14 @@ fn result(
     ReplicaElectionResult::default().with_topic(topic).with_partition_result(results)
 }
 
-fn elect(draft: &mut Draft<'_>, topic: &str, index: i32, election: Election) -> Result<(), Refusal> {
+fn elect(draft: &mut Draft<'_>, topic: &str, index: i32, election: Election) -> Result<(), ApiError> {
     let found =
         draft.image().topic(topic).and_then(|topic| Some((topic.id, topic.partitions.get(&index)?.clone())));
     let (id, partition) = found.ok_or_else(|| {
-        Refusal::new(ResponseError::UnknownTopicOrPartition, format!("there is no partition {topic}-{index}"))
+        ApiError::new(
+            ResponseError::UnknownTopicOrPartition,
+            format!("there is no partition {topic}-{index}"),
+        )
     })?;
     let is_settled = match election {
         Election::Preferred => {
@@ -72,7 +75,7 @@ fn elect(draft: &mut Draft<'_>, topic: &str, index: i32, election: Election) -> 
         Election::Needed | Election::Unclean => partition.leader.is_some(),
     };
     if is_settled {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ResponseError::ElectionNotNeeded,
             "no election is needed for the partition",
         ));
@@ -80,12 +83,12 @@ fn elect(draft: &mut Draft<'_>, topic: &str, index: i32, election: Election) -> 
     draft.change_partition(id, index, election, |_| {});
     let leader = draft.image().partition(id, index).and_then(|partition| partition.leader);
     match election {
-        Election::Preferred if leader != partition.replicas.first().copied() => Err(Refusal::new(
+        Election::Preferred if leader != partition.replicas.first().copied() => Err(ApiError::new(
             ResponseError::PreferredLeaderNotAvailable,
             "the preferred replica is not active and in sync",
         )),
         Election::Unclean if leader.is_none() => {
-            Err(Refusal::new(ResponseError::EligibleLeadersNotAvailable, "no replica is alive"))
+            Err(ApiError::new(ResponseError::EligibleLeadersNotAvailable, "no replica is alive"))
         }
         _ => Ok(()),
     }

@@ -6,7 +6,7 @@ use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use wire::records::metadata::FeatureLevelRecord;
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::min_isr::ELR_FEATURE;
 use crate::features::{METADATA_VERSION, SUPPORTED_FEATURES};
 
@@ -49,9 +49,9 @@ pub fn update_features(draft: &mut Draft<'_>, request: UpdateFeaturesRequest) ->
     }
 }
 
-fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey) -> Result<(), Refusal> {
+fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey) -> Result<(), ApiError> {
     let (name, level) = (&*update.feature, update.max_version_level);
-    let refused = |message: String| Err(Refusal::new(ResponseError::InvalidUpdateVersion, message));
+    let refused = |message: String| Err(ApiError::new(ResponseError::InvalidUpdateVersion, message));
     let supported =
         SUPPORTED_FEATURES.iter().find(|(feature, _)| *feature == name).map(|(_, levels)| levels.clone());
     let Some(supported) = supported.filter(|supported| supported.contains(&level)) else {

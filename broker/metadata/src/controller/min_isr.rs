@@ -7,7 +7,7 @@ use kafka_protocol::ResponseError;
 use wire::ids::{BrokerId, TopicId, TopicName};
 use wire::records::metadata::{ConfigRecord, PartitionChangeRecord};
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::eligibility::demote;
 use super::partition::Election;
 use crate::image::{ConfigResource, MetadataImage, PartitionImage, TopicImage};
@@ -36,7 +36,7 @@ pub(super) fn min_isr(image: &MetadataImage, topic: &str, replicas: &[BrokerId])
 
 impl Draft<'_> {
     /// Refuses the changes that would let brokers disagree on the value.
-    pub(super) fn check_min_isr(&self, resource: &ConfigResource, is_removal: bool) -> Result<(), Refusal> {
+    pub(super) fn check_min_isr(&self, resource: &ConfigResource, is_removal: bool) -> Result<(), ApiError> {
         let message = match resource {
             _ if !has_elr(self.image()) => return Ok(()),
             // Older releases accepted a value for one broker, and it must be possible to remove it.
@@ -50,7 +50,7 @@ impl Draft<'_> {
             }
             _ => return Ok(()),
         };
-        Err(Refusal::new(ResponseError::InvalidConfig, message))
+        Err(ApiError::new(ResponseError::InvalidConfig, message))
     }
 
     /// Makes this controller's static value the cluster-wide one, unless there is one, and removes per-broker

@@ -28,7 +28,7 @@ pub use alter_partition::alter_partition;
 pub use brokers::{heartbeat, register, unregister};
 pub use configs::{alter_configs, incremental_alter_configs};
 pub use directories::assign_replicas;
-pub use draft::{Draft, Refusal, Rules};
+pub use draft::{ApiError, Draft, Rules};
 pub use elect_leaders::elect_leaders;
 pub use features::{bootstrap, update_features};
 pub use log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
@@ -37,3 +37,7 @@ pub use producer_ids::allocate_producer_ids;
 pub use reassignments::{alter_reassignments, list_reassignments};
 pub use sessions::Sessions;
 pub use topics::{create_topics, delete_topics};
+
+/// The former name of [`ApiError`].
+#[deprecated(note = "renamed to `ApiError`")]
+pub type Refusal = ApiError;

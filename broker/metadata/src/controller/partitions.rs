@@ -6,7 +6,7 @@ use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicR
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use wire::ids::BrokerId;
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 
 /// Adds partitions to topics, to each wholly or not at all.
 pub fn create_partitions(
@@ -26,10 +26,10 @@ pub fn create_partitions(
     CreatePartitionsResponse::default().with_results(results.collect())
 }
 
-fn create(draft: &mut Draft<'_>, wanted: &CreatePartitionsTopic) -> Result<(), Refusal> {
+fn create(draft: &mut Draft<'_>, wanted: &CreatePartitionsTopic) -> Result<(), ApiError> {
     let name = &**wanted.name;
     let Some(topic) = draft.image().topic(name).cloned() else {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ResponseError::UnknownTopicOrPartition,
             format!("there is no topic {name}"),
         ));
@@ -38,7 +38,7 @@ fn create(draft: &mut Draft<'_>, wanted: &CreatePartitionsTopic) -> Result<(), R
     let added = wanted.count.saturating_sub(present);
     if added < 1 {
         let message = format!("topic {name} has {present} partitions; their number can only grow");
-        return Err(Refusal::new(ResponseError::InvalidPartitions, message));
+        return Err(ApiError::new(ResponseError::InvalidPartitions, message));
     }
     let replicas = topic.partitions.get(&0).map_or(1, |partition| partition.replicas.len());
     let partitions = match &wanted.assignments {
@@ -52,7 +52,7 @@ fn create(draft: &mut Draft<'_>, wanted: &CreatePartitionsTopic) -> Result<(), R
                 i32::try_from(chosen.len()) == Ok(added) && chosen.iter().all(|one| one.len() == replicas);
             if !is_whole {
                 let message = format!("{added} partitions are added, which need {replicas} replicas each");
-                return Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
+                return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
             }
             chosen
         }

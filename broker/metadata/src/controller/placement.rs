@@ -6,7 +6,7 @@ use kafka_protocol::ResponseError;
 use wire::ids::{BrokerId, LeaderEpoch, TopicId};
 use wire::records::metadata::PartitionRecord;
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use crate::hold::{Holds, Movement};
 use crate::image::BrokerImage;
 
@@ -15,16 +15,16 @@ impl Draft<'_> {
     /// far as there are enough, and leaders and followers are spread evenly. Brokers whose directories are
     /// all full or cordoned (KIP-1066) are left out. Those that are down follow only where too few are up, as
     /// during a rolling restart.
-    pub(super) fn place(&self, count: i32, replicas: usize) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    pub(super) fn place(&self, count: i32, replicas: usize) -> Result<Vec<Vec<BrokerId>>, ApiError> {
         if self.is_held(Movement::Placement) {
             let message = format!("replica placement is paused by {}", Holds::KEY);
-            return Err(Refusal::new(ResponseError::PolicyViolation, message));
+            return Err(ApiError::new(ResponseError::PolicyViolation, message));
         }
         let (up, down) = (self.stripe(BrokerImage::is_active), self.stripe(|broker| !broker.is_active()));
         let available = if up.is_empty() { 0 } else { up.len() + down.len() };
         if replicas == 0 || available < replicas {
             let message = format!("replication factor {replicas} exceeds the {available} available brokers");
-            return Err(Refusal::new(ResponseError::InvalidReplicationFactor, message));
+            return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
         }
         // Topics begin at different brokers; where, follows from the log, as all decisions do.
         let start = usize::try_from(self.next_offset().0).unwrap_or_default();
@@ -75,8 +75,8 @@ impl Draft<'_> {
     }
 
     /// Checks replicas that a person or a tool has chosen.
-    pub(super) fn check_assignment(&self, replicas: &[BrokerId]) -> Result<(), Refusal> {
-        let refused = |message: String| Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
+    pub(super) fn check_assignment(&self, replicas: &[BrokerId]) -> Result<(), ApiError> {
+        let refused = |message: String| Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
         if replicas.is_empty() {
             return refused("a partition needs a replica".to_owned());
         }
@@ -97,12 +97,12 @@ impl Draft<'_> {
         topic_id: TopicId,
         index: i32,
         replicas: Vec<BrokerId>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let is_alive = |broker: &BrokerId| self.image().broker(*broker).is_some_and(BrokerImage::is_active);
         let isr: Vec<BrokerId> = replicas.iter().copied().filter(is_alive).collect();
         let Some(leader) = isr.first().copied() else {
             let message = format!("none of the brokers chosen for partition {index} is alive");
-            return Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
+            return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
         };
         self.push(PartitionRecord {
             partition_id: index,

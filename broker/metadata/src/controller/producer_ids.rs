@@ -6,7 +6,7 @@ use kafka_protocol::messages::{
 use wire::ids::{BrokerEpoch, BrokerId, ProducerId};
 use wire::records::metadata::ProducerIdsRecord;
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 
 const BLOCK: i32 = 1000;
 
@@ -17,7 +17,7 @@ const BLOCK: i32 = 1000;
 pub fn allocate_producer_ids(
     draft: &mut Draft<'_>,
     request: &AllocateProducerIdsRequest,
-) -> Result<AllocateProducerIdsResponse, Refusal> {
+) -> Result<AllocateProducerIdsResponse, ApiError> {
     let broker_id = BrokerId(request.broker_id.0);
     let broker_epoch = draft.check_epoch(broker_id, BrokerEpoch(request.broker_epoch))?;
     let first = draft.image().next_producer_id();

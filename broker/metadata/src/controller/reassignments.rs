@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::BrokerId;
 
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::partition::Election;
 use crate::hold::{Holds, Movement};
 use crate::image::{MetadataImage, PartitionImage};
@@ -52,11 +52,14 @@ fn reassign(
     index: i32,
     wanted: Option<Vec<BrokerId>>,
     may_resize: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let found =
         draft.image().topic(topic).and_then(|topic| Some((topic.id, topic.partitions.get(&index)?.clone())));
     let (id, partition) = found.ok_or_else(|| {
-        Refusal::new(ResponseError::UnknownTopicOrPartition, format!("there is no partition {topic}-{index}"))
+        ApiError::new(
+            ResponseError::UnknownTopicOrPartition,
+            format!("there is no partition {topic}-{index}"),
+        )
     })?;
     // Where the partition was before any reassignment that still runs.
     let settled = |broker: &BrokerId| !partition.adding.contains(broker);
@@ -64,14 +67,14 @@ fn reassign(
     let Some(wanted) = wanted else { return cancel(draft, id, index, &partition, settled) };
     if draft.is_held(Movement::Reassignment) {
         let message = format!("reassignment is paused by {}", Holds::KEY);
-        return Err(Refusal::new(ResponseError::PolicyViolation, message));
+        return Err(ApiError::new(ResponseError::PolicyViolation, message));
     }
     draft.check_assignment(&wanted)?;
     let factor = partition.replicas.iter().filter(|broker| !partition.removing.contains(broker)).count();
     if !may_resize && wanted.len() != factor {
         let message =
             format!("the request must not change the replication factor from {factor} to {}", wanted.len());
-        return Err(Refusal::new(ResponseError::InvalidReplicationFactor, message));
+        return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
     }
     let adding = sorted_difference(&wanted, &settled);
     // A replica that an earlier target brought in may be the only complete one, so it stays until the end as
@@ -99,16 +102,16 @@ fn cancel(
     index: i32,
     partition: &PartitionImage,
     settled: Vec<BrokerId>,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     if !partition.is_reassigning() {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ResponseError::NoReassignmentInProgress,
             "the partition is not being reassigned",
         ));
     }
     if !partition.isr.iter().any(|broker| settled.contains(broker)) && !draft.allows_unclean_election(id) {
         let message = "none of the replicas before the reassignment is in sync any more";
-        return Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
+        return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
     }
     draft.change_partition(id, index, Election::Needed, |partition| {
         partition.isr.retain(|broker| settled.contains(broker));

@@ -14,7 +14,7 @@ use wire::ids::{BrokerId, TopicId, TopicName};
 use wire::records::metadata::{ConfigRecord, RemoveTopicRecord, TopicRecord};
 
 use super::adoption::Adoption;
-use super::draft::{Draft, Refusal};
+use super::draft::{ApiError, Draft};
 use super::min_isr::MIN_ISR;
 use crate::image::ConfigResource;
 
@@ -42,7 +42,7 @@ pub fn create_topics(draft: &mut Draft<'_>, request: CreateTopicsRequest) -> Cre
     CreateTopicsResponse::default().with_topics(topics.collect())
 }
 
-fn create(draft: &mut Draft<'_>, topic: CreatableTopic) -> Result<CreatableTopicResult, Refusal> {
+fn create(draft: &mut Draft<'_>, topic: CreatableTopic) -> Result<CreatableTopicResult, ApiError> {
     if let Some(adoption) = Adoption::of(&topic) {
         return adoption.apply(draft, &topic);
     }
@@ -61,7 +61,7 @@ fn create(draft: &mut Draft<'_>, topic: CreatableTopic) -> Result<CreatableTopic
     let resource = ConfigResource::Topic(name);
     let configs = topic.configs.into_iter().map(|config| {
         let Some(value) = config.value.clone() else {
-            return Err(Refusal::new(ResponseError::InvalidConfig, format!("{} has no value", config.name)));
+            return Err(ApiError::new(ResponseError::InvalidConfig, format!("{} has no value", config.name)));
         };
         draft.set_config(&resource, &config.name, Some(value.to_string()))?;
         Ok(CreatableTopicConfigs::default()
@@ -69,7 +69,7 @@ fn create(draft: &mut Draft<'_>, topic: CreatableTopic) -> Result<CreatableTopic
             .with_value(config.value)
             .with_config_source(FROM_TOPIC))
     });
-    let configs = configs.collect::<Result<Vec<_>, Refusal>>()?;
+    let configs = configs.collect::<Result<Vec<_>, ApiError>>()?;
     Ok(CreatableTopicResult::default()
         .with_topic_id(topic_id.0)
         .with_num_partitions(num_partitions)
@@ -77,16 +77,16 @@ fn create(draft: &mut Draft<'_>, topic: CreatableTopic) -> Result<CreatableTopic
         .with_configs(Some(configs)))
 }
 
-pub(super) fn check_name(draft: &Draft<'_>, name: &str) -> Result<(), Refusal> {
+pub(super) fn check_name(draft: &Draft<'_>, name: &str) -> Result<(), ApiError> {
     if !TopicName::is_valid(name) {
         let message = format!(
             "`{name}` is not a valid topic name: use up to {NAME_BYTES_MAX} of a-z, A-Z, 0-9, `.`, \
                      `_` and `-`"
         );
-        return Err(Refusal::new(ResponseError::InvalidTopicException, message));
+        return Err(ApiError::new(ResponseError::InvalidTopicException, message));
     }
     if draft.image().topic(name).is_some() {
-        return Err(Refusal::new(ResponseError::TopicAlreadyExists, format!("topic {name} exists already")));
+        return Err(ApiError::new(ResponseError::TopicAlreadyExists, format!("topic {name} exists already")));
     }
     // Metrics are named with `_` for `.`, so that two such topics would share theirs.
     let collides = |other: &str| other.replace('.', "_") == name.replace('.', "_");
@@ -94,29 +94,29 @@ pub(super) fn check_name(draft: &Draft<'_>, name: &str) -> Result<(), Refusal> {
     match draft.image().topics().find(|other| has_either && collides(other.name.as_str())) {
         Some(other) => {
             let message = format!("topic {name} differs from {} only by `.` and `_`", other.name);
-            Err(Refusal::new(ResponseError::InvalidTopicException, message))
+            Err(ApiError::new(ResponseError::InvalidTopicException, message))
         }
         None => Ok(()),
     }
 }
 
 /// Replicas of the controller's choice.
-fn placed(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+fn placed(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     let (partitions, replicas) = draft.rules.topic_size();
     let partitions = if topic.num_partitions == -1 { partitions } else { topic.num_partitions };
     let replicas = if topic.replication_factor == -1 { replicas } else { topic.replication_factor };
     if partitions < 1 {
-        return Err(Refusal::new(ResponseError::InvalidPartitions, "a topic needs a partition"));
+        return Err(ApiError::new(ResponseError::InvalidPartitions, "a topic needs a partition"));
     }
     draft.place(partitions, usize::try_from(replicas).unwrap_or_default())
 }
 
 /// Replicas that the request names for each partition.
-fn assigned(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, Refusal> {
-    let refused = |message: &str| Err(Refusal::new(ResponseError::InvalidReplicaAssignment, message));
+fn assigned(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+    let refused = |message: &str| Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
         let message = "the partition count and replication factor cannot be combined with an assignment";
-        return Err(Refusal::new(ResponseError::InvalidRequest, message));
+        return Err(ApiError::new(ResponseError::InvalidRequest, message));
     }
     let mut assignments: Vec<_> = topic.assignments.iter().collect();
     assignments.sort_unstable_by_key(|assignment| assignment.partition_index);
@@ -153,10 +153,10 @@ pub fn delete_topics(draft: &mut Draft<'_>, request: DeleteTopicsRequest) -> Del
     DeleteTopicsResponse::default().with_responses(responses.collect())
 }
 
-fn delete(draft: &mut Draft<'_>, topic: &DeleteTopicState) -> Result<(TopicName, TopicId), Refusal> {
+fn delete(draft: &mut Draft<'_>, topic: &DeleteTopicState) -> Result<(TopicName, TopicId), ApiError> {
     let allowed = draft.rules.default(&ConfigResource::Broker(None), "delete.topic.enable");
     if allowed.is_some_and(|allowed| allowed.trim().eq_ignore_ascii_case("false")) {
-        return Err(Refusal::new(ResponseError::TopicDeletionDisabled, "delete.topic.enable is false"));
+        return Err(ApiError::new(ResponseError::TopicDeletionDisabled, "delete.topic.enable is false"));
     }
     let found = match &topic.name {
         Some(name) => draft.image().topic(name),
@@ -165,9 +165,9 @@ fn delete(draft: &mut Draft<'_>, topic: &DeleteTopicState) -> Result<(TopicName,
     let found = found.map(|found| (found.name.clone(), found.id));
     let (name, topic_id) = found.ok_or_else(|| match &topic.name {
         Some(name) => {
-            Refusal::new(ResponseError::UnknownTopicOrPartition, format!("there is no topic {}", **name))
+            ApiError::new(ResponseError::UnknownTopicOrPartition, format!("there is no topic {}", **name))
         }
-        None => Refusal::new(ResponseError::UnknownTopicId, "there is no topic with this id"),
+        None => ApiError::new(ResponseError::UnknownTopicId, "there is no topic with this id"),
     })?;
     draft.push(RemoveTopicRecord { topic_id });
     Ok((name, topic_id))
@@ -180,10 +180,10 @@ impl Draft<'_> {
         resource: &ConfigResource,
         key: &str,
         value: Option<String>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         if let Some(value) = &value {
             let checked = self.rules.check(resource, key, value);
-            checked.map_err(|allowed| Refusal::new(ResponseError::InvalidConfig, allowed))?;
+            checked.map_err(|allowed| ApiError::new(ResponseError::InvalidConfig, allowed))?;
         }
         // Leaders and the controller must read the same number, whether or not they trim it.
         let value = value.map(|value| if key == MIN_ISR { value.trim().to_owned() } else { value });

@@ -9,7 +9,7 @@ use wire::ids::ProducerId;
 
 use super::disk::create_backup_directory;
 use super::format::pair::Kind;
-use super::{Checkpoint, Folder, founders};
+use super::{Checkpoint, Folder, initial_voters};
 
 /// An empty file, which exists until the new quorum has committed its first records.
 const FILE: &str = "force-new-quorum";
@@ -21,7 +21,7 @@ const FILE: &str = "force-new-quorum";
 pub fn force_new_quorum(directory: &Path) -> io::Result<Option<PathBuf>> {
     let directory = &std::path::absolute(directory)?;
     Folder::create(directory.to_owned())?;
-    let names = Kind::all_files().chain([founders::FILE.to_owned()]);
+    let names = Kind::all_files().chain([initial_voters::FILE.to_owned()]);
     let paths =
         names.map(|name| directory.join(name)).chain([Checkpoint::beside(directory).path().to_owned()]);
     let old: Vec<PathBuf> = paths.filter(|path| path.exists()).collect();

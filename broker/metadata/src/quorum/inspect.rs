@@ -8,7 +8,7 @@ use super::format::pair::{HEADER_BYTES, Kind, Pair};
 use super::format::records::{Entry, LogId, Payload, StoredSnapshot, StoredVote};
 use super::format::{decode, frames};
 use super::slots::SlotError;
-use super::{Checkpoint, Voter, founders};
+use super::{Checkpoint, Voter, initial_voters};
 
 /// A damaged or unreadable file of the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,11 +28,11 @@ pub fn verify(directory: &Path) -> Vec<Problem> {
         Ok(found) => [found.damage, found.harmless].concat(),
         Err(error) => vec![error.into_problem()],
     };
-    if founders::has_begun(directory)
-        && let Err(error) = founders::recorded_founders(directory)
+    if initial_voters::has_begun(directory)
+        && let Err(error) = initial_voters::recorded_initial_voters(directory)
     {
         let description = format!("cannot be read ({}); it is only needed for the first start", error.kind());
-        problems.push(Problem { file: directory.join(founders::FILE), description });
+        problems.push(Problem { file: directory.join(initial_voters::FILE), description });
     }
     problems
 }

@@ -21,7 +21,7 @@ use super::network::Transport;
 use super::slots::SlotError;
 use super::stall::MonitoredDisk;
 use super::supervisor::Supervisor;
-use super::{Proposal, Types, Verdict, Voter};
+use super::{ApplyResult, Proposal, Types, Voter};
 
 /// How a member takes part.
 #[derive(Clone)]
@@ -233,8 +233,8 @@ impl Member {
             self.while_leading(raft.client_write(proposal)).await.ok_or(ProposeError::NotLeading)?;
         match written {
             Ok(written) => match written.data {
-                Verdict::Committed(end) => Ok(Offset(end)),
-                Verdict::Void => Err(ProposeError::Void),
+                ApplyResult::Committed(end) => Ok(Offset(end)),
+                ApplyResult::Void => Err(ProposeError::Void),
             },
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)) | RaftError::Fatal(_)) => {
                 Err(ProposeError::NotLeading)

@@ -8,8 +8,8 @@ mod disk;
 mod elections;
 mod forced;
 mod format;
-mod founders;
 mod handler;
+mod initial_voters;
 mod inspect;
 mod instance;
 mod join;
@@ -35,7 +35,7 @@ pub use disk::{Disk, DiskFile, Folder};
 pub use forced::{finish_forced_quorum, force_new_quorum, forced_quorum};
 pub use format::FORMAT_VERSION;
 pub use format::rpc::is_status_request;
-pub use founders::{has_begun, has_kafkas_log, record_founders, recorded_founders};
+pub use initial_voters::{has_begun, has_kafkas_log, record_initial_voters, recorded_initial_voters};
 pub use inspect::{Problem, is_intact, verify};
 pub use log_store::LogStore;
 pub use member::{
@@ -51,7 +51,7 @@ openraft::declare_raft_types!(
     /// The type configuration for openraft.
     pub Types:
         D = Proposal,
-        R = Verdict,
+        R = ApplyResult,
         NodeId = u64,
         Node = Voter,
         SnapshotData = std::io::Cursor<Vec<u8>>,
@@ -72,7 +72,7 @@ pub struct Proposal {
 
 /// The result of applying an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Verdict {
+pub enum ApplyResult {
     /// The batch is part of the log, which continues at this offset.
     Committed(i64),
     /// The log had gone on since the records were decided on.
@@ -109,3 +109,12 @@ impl Proposal {
         self.base_offset == end.0
     }
 }
+
+#[deprecated(note = "renamed to `ApplyResult`")]
+pub use self::ApplyResult as Verdict;
+
+#[deprecated(note = "renamed to `record_initial_voters`")]
+pub use self::record_initial_voters as record_founders;
+
+#[deprecated(note = "renamed to `recorded_initial_voters`")]
+pub use self::recorded_initial_voters as recorded_founders;

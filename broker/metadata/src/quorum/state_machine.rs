@@ -23,7 +23,7 @@ use super::inspect::Inspection;
 use super::metadata_log::{MetadataLog, Snapshot, SnapshotId};
 use super::slots::{SlotError, Slots};
 use super::voters::voters_records;
-use super::{Entry, Proposal, Types, Verdict, Voter};
+use super::{ApplyResult, Entry, Proposal, Types, Voter};
 use crate::image::MetadataImage;
 
 /// No batch of metadata inflates to more: ours are not compressed.
@@ -111,15 +111,15 @@ impl StateMachine {
     }
 
     /// A proposal counts if it comes where it was meant to. Every controller comes to the same verdict.
-    fn judge(&mut self, log_id: LogId<u64>, proposal: &Proposal) -> Verdict {
+    fn judge(&mut self, log_id: LogId<u64>, proposal: &Proposal) -> ApplyResult {
         if !proposal.fits(self.end.end) {
-            return Verdict::Void;
+            return ApplyResult::Void;
         }
         self.push(log_id, proposal.batch.clone())
     }
 
     /// Kafka's brokers find the controllers by control records in the log.
-    fn tell_voters(&mut self, log_id: LogId<u64>) -> Verdict {
+    fn tell_voters(&mut self, log_id: LogId<u64>) -> ApplyResult {
         let mut batch = BatchBuilder::new(self.end.end);
         for (kind, value) in voters_records(&self.membership) {
             batch.append_control(0, kind, value);
@@ -127,15 +127,15 @@ impl StateMachine {
         self.push(log_id, batch.build())
     }
 
-    fn push(&mut self, log_id: LogId<u64>, mut batch: Bytes) -> Verdict {
+    fn push(&mut self, log_id: LogId<u64>, mut batch: Bytes) -> ApplyResult {
         let epoch = LeaderEpoch(i32::try_from(log_id.leader_id.term).unwrap_or(i32::MAX));
-        let Ok(mut batch) = Batch::split_from(&mut batch) else { return Verdict::Void };
+        let Ok(mut batch) = Batch::split_from(&mut batch) else { return ApplyResult::Void };
         batch.stamp(self.end.end, epoch, None);
         let image = Arc::make_mut(&mut self.image);
         records(&batch).for_each(|record| image.apply(record));
         self.end = SnapshotId { end: batch.header.next_offset(), epoch };
         self.log.push(batch.header, batch.to_stamped_bytes(), Arc::clone(&self.image));
-        Verdict::Committed(self.end.end.0)
+        ApplyResult::Committed(self.end.end.0)
     }
 
     /// Makes room for the next snapshot, which is not larger than the last with all that was logged since.
@@ -197,7 +197,7 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok((self.applied, self.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Verdict>, StorageError<u64>>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ApplyResult>, StorageError<u64>>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -205,7 +205,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let apply = |entry: Entry| {
             self.applied = Some(entry.log_id);
             match entry.payload {
-                EntryPayload::Blank => Verdict::Committed(self.end.end.0),
+                EntryPayload::Blank => ApplyResult::Committed(self.end.end.0),
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership);
                     self.tell_voters(entry.log_id)

@@ -133,7 +133,7 @@ impl Member {
     }
 
     /// Adds a controller as a learner, then as a voter. It is removed if it has not caught up within
-    /// `patience`.
+    /// `max_wait`.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -141,7 +141,7 @@ impl Member {
         &self,
         id: BrokerId,
         voter: Voter,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<(), MembershipError> {
         self.change(|raft| async move {
             if self.voter(id, Uuid::nil()).is_ok() {
@@ -151,7 +151,7 @@ impl Member {
             let new = BTreeSet::from([raft_id(id)]);
             // openraft's own wait takes one that never answered for caught up, as long as the log is short.
             let learning = raft.add_learner(raft_id(id), voter, false).await?;
-            if !reaches_majority(&raft, learning.log_id, &new, patience).await {
+            if !reaches_majority(&raft, learning.log_id, &new, max_wait).await {
                 raft.change_membership(ChangeMembers::RemoveNodes(new), false).await?;
                 return Err(MembershipError::Absent { id, address });
             }
@@ -175,7 +175,7 @@ impl Member {
         Ok(())
     }
 
-    /// Removes a voter, if a majority of the others responds within `patience`.
+    /// Removes a voter, if a majority of the others responds within `max_wait`.
     ///
     /// The leader resigns instead, and its successor has to be asked. Should it crash as the only one with
     /// the entry that removes it, it would neither stand again nor vote for a shorter log (Ongaro's thesis,
@@ -187,7 +187,7 @@ impl Member {
         &self,
         id: BrokerId,
         directory: Uuid,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<(), MembershipError> {
         self.change(|raft| async move {
             self.voter(id, directory)?;
@@ -197,7 +197,7 @@ impl Member {
                 return Err(MembershipError::Last);
             }
             let roll_call = raft.client_write(Proposal::VOID).await?;
-            if !reaches_majority(&raft, roll_call.log_id, &others, patience).await {
+            if !reaches_majority(&raft, roll_call.log_id, &others, max_wait).await {
                 return Err(MembershipError::Needed(id));
             }
             if id == self.id() {
@@ -267,11 +267,11 @@ async fn reaches_majority(
     raft: &Raft<Types>,
     entry: LogId<u64>,
     members: &BTreeSet<u64>,
-    patience: Duration,
+    max_wait: Duration,
 ) -> bool {
     let is_reached = |seen: &RaftMetrics<u64, Voter>| {
         let copies = seen.replication.iter().flatten();
         2 * copies.filter(|(id, last)| members.contains(id) && **last >= Some(entry)).count() > members.len()
     };
-    raft.wait(Some(patience)).metrics(is_reached, "a majority has the entry").await.is_ok()
+    raft.wait(Some(max_wait)).metrics(is_reached, "a majority has the entry").await.is_ok()
 }

@@ -67,7 +67,7 @@ pub(crate) struct Cluster {
     pub(crate) network: SimNetwork,
     pub(crate) disks: BTreeMap<i32, SimDisk>,
     random: StdRng,
-    founders: i32,
+    initial_voters: i32,
     nodes: BTreeMap<i32, Node>,
     /// Controllers whose files were damaged at some time.
     damaged: BTreeSet<i32>,
@@ -81,12 +81,12 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// The first so many found the quorum.
-    pub(crate) async fn start(seed: u64, founders: i32) -> Self {
+    pub(crate) async fn start(seed: u64, initial_voters: i32) -> Self {
         let mut cluster = Self {
             network: SimNetwork::new(seed),
             disks: IDS.map(|id| (id, SimDisk::default())).collect(),
             random: StdRng::seed_from_u64(seed),
-            founders,
+            initial_voters,
             nodes: BTreeMap::new(),
             damaged: BTreeSet::new(),
             written: Vec::new(),
@@ -115,7 +115,7 @@ impl Cluster {
             heartbeat: HEARTBEAT,
             seed: self.random.random(),
         };
-        let voters = (1..=self.founders).map(|id| (BrokerId(id), Voter::default())).collect();
+        let voters = (1..=self.initial_voters).map(|id| (BrokerId(id), Voter::default())).collect();
         let mut options = StartOptions::default();
         if self.damaged.contains(&id) {
             options.prior_state = Some("it has partition data".to_owned());

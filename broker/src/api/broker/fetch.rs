@@ -13,7 +13,7 @@ use wire::ids::{BrokerEpoch, BrokerId};
 use crate::api::broker::Broker;
 use crate::network::{Answer, Frame, Reply, RequestContext};
 use crate::replica::DEBUGGING_REPLICA;
-use crate::replica::fetch::{Answers, Fetch, Follower, Reader};
+use crate::replica::fetch::{Fetch, Follower, Reader, Responses};
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
@@ -37,9 +37,9 @@ pub(super) async fn handle(
     };
     let (broker, asked) = (Arc::clone(broker), asked.clone());
     let frame = async move {
-        let mut answers = fetch.run(&broker.replicas, &context.wanted).await;
-        broker.fetch_sessions.answers(&context, &mut answers);
-        let (topics, records) = by_topic(answers);
+        let mut responses = fetch.run(&broker.replicas, &context.wanted).await;
+        broker.fetch_sessions.responses(&context, &mut responses);
+        let (topics, records) = by_topic(responses);
         let response = FetchResponse::default().with_session_id(context.session_id).with_responses(topics);
         Frame::spliced::<FetchRequest>(&asked, &response, records)
     };
@@ -58,11 +58,11 @@ fn follow(
     let (broker, asked) = (Arc::clone(broker), asked.clone());
     let frame = async move {
         let answered = broker.follower_sessions.answer(&broker.replicas, &fetch, follower, request).await;
-        let (response, answers) = match answered {
-            Ok((session_id, answers)) => (FetchResponse::default().with_session_id(session_id), answers),
-            Err(error) => (FetchResponse::default().with_error_code(error.code()), Answers::new()),
+        let (response, responses) = match answered {
+            Ok((session_id, responses)) => (FetchResponse::default().with_session_id(session_id), responses),
+            Err(error) => (FetchResponse::default().with_error_code(error.code()), Responses::new()),
         };
-        let (topics, records) = by_topic(answers);
+        let (topics, records) = by_topic(responses);
         Frame::spliced::<FetchRequest>(&asked, &response.with_responses(topics), records)
     };
     Answer::Encoded(Reply::Later(frame.boxed()))
@@ -81,10 +81,10 @@ fn reader(request: &FetchRequest) -> Reader {
 }
 
 /// Partitions of one topic that follow each other share its entry. The records come apart, in the same order.
-fn by_topic(answers: Answers) -> (Vec<FetchableTopicResponse>, Vec<StoredRecords>) {
+fn by_topic(responses: Responses) -> (Vec<FetchableTopicResponse>, Vec<StoredRecords>) {
     let mut topics: Vec<FetchableTopicResponse> = Vec::new();
-    let mut all_records = Vec::with_capacity(answers.len());
-    for (key, answer, records) in answers {
+    let mut all_records = Vec::with_capacity(responses.len());
+    for (key, answer, records) in responses {
         all_records.push(records);
         match topics.last_mut() {
             Some(topic) if topic.topic_id == key.topic_id && topic.topic.0 == key.topic => {

@@ -19,7 +19,7 @@ use crate::lifecycle::ControllerError;
 use crate::network::{Answer, Backoff, Principal, RequestContext};
 
 /// The time to wait for a new active controller.
-const PATIENCE: Duration = Duration::from_secs(10);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 enum ForwardError {
@@ -59,7 +59,7 @@ async fn forward<R: Request>(
         .with_request_data(encode(&header, request)?.slice(4..))
         .with_request_principal(Some(serialize(&context.principal)?))
         .with_client_host_address(address(context.peer.ip()));
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let mut backoff = Backoff::default();
     loop {
         let answer = if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&R::KEY) {

@@ -18,7 +18,7 @@ use wire::ids::BrokerId;
 
 use super::transaction;
 use crate::api::broker::Broker;
-use crate::coordinators::Admissions;
+use crate::coordinators::VerificationResults;
 use crate::network::{Answer, RequestContext};
 use crate::replica::{Acks, Appending, ReplicaError};
 
@@ -40,7 +40,8 @@ pub(super) async fn handle(
         _ => Err(ResponseError::InvalidRequiredAcks),
     };
     // Awaited before the connection's next request begins, so that the order of the batches stays.
-    let mut admissions = transaction::admission::admissions(broker, context.api_version, &request).await;
+    let mut verifications =
+        transaction::verification::verifications(broker, context.api_version, &request).await;
     let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     let request_bytes = partitions.filter_map(|partition| partition.records.as_ref()).map(Bytes::len).sum();
     let mut topics = Vec::with_capacity(request.topic_data.len());
@@ -50,10 +51,10 @@ pub(super) async fn handle(
             let appending = match acks {
                 Ok(acks) => {
                     let batches = Incoming::in_request(records.unwrap_or_default(), request_bytes);
-                    queue(broker, (&topic.name.0, topic.topic_id), index, batches, acks, &mut admissions)
+                    queue(broker, (&topic.name.0, topic.topic_id), index, batches, acks, &mut verifications)
                         .await
                 }
-                Err(error) => Err(Refusal::Code(error)),
+                Err(error) => Err(ApiError::Code(error)),
             };
             partitions.push((index, appending));
         }
@@ -64,12 +65,12 @@ pub(super) async fn handle(
     let response = async move {
         let mut responses = Vec::with_capacity(topics.len());
         for (name, id, partitions) in topics {
-            let mut answers = Vec::with_capacity(partitions.len());
+            let mut results = Vec::with_capacity(partitions.len());
             for (index, appending) in partitions {
-                answers.push(answer(&broker, (&name.0, id), index, appending, handover_by).await);
+                results.push(answer(&broker, (&name.0, id), index, appending, handover_by).await);
             }
             let response = TopicProduceResponse::default().with_name(name).with_topic_id(id);
-            responses.push(response.with_partition_responses(answers));
+            responses.push(response.with_partition_responses(results));
         }
         let mut response = ProduceResponse::default().with_responses(responses);
         response.node_endpoints = new_leaders(&broker, &listener, &response.responses);
@@ -89,7 +90,7 @@ pub(super) async fn handle(
 }
 
 /// Why a partition takes no records.
-enum Refusal {
+enum ApiError {
     Code(ResponseError),
     Replica(ReplicaError),
 }
@@ -101,12 +102,12 @@ async fn queue(
     index: i32,
     batches: Incoming,
     acks: Acks,
-    admissions: &mut Admissions,
-) -> Result<Appending, Refusal> {
-    let partition = broker.replicas.find(topic.0, topic.1, index).map_err(Refusal::Replica)?;
+    verifications: &mut VerificationResults,
+) -> Result<Appending, ApiError> {
+    let partition = broker.replicas.find(topic.0, topic.1, index).map_err(ApiError::Replica)?;
     // Held until the batches have their place, so that the end of their transaction comes behind them.
-    let _pass = admissions.remove(partition.name()).transpose().map_err(Refusal::Code)?;
-    partition.queue(batches, Origin::Client, acks).await.map_err(Refusal::Replica)
+    let _pass = verifications.remove(partition.name()).transpose().map_err(ApiError::Code)?;
+    partition.queue(batches, Origin::Client, acks).await.map_err(ApiError::Replica)
 }
 
 /// Waits for what becomes of the batches.
@@ -114,14 +115,14 @@ async fn answer(
     broker: &Broker,
     topic: (&StrBytes, uuid::Uuid),
     index: i32,
-    appending: Result<Appending, Refusal>,
+    appending: Result<Appending, ApiError>,
     handover_by: Instant,
 ) -> PartitionProduceResponse {
     let response = PartitionProduceResponse::default().with_index(index);
     let appended = match appending {
         Ok(appending) => appending.await,
-        Err(Refusal::Replica(error)) => Err(error),
-        Err(Refusal::Code(error)) => {
+        Err(ApiError::Replica(error)) => Err(error),
+        Err(ApiError::Code(error)) => {
             return response.with_error_code(error.code()).with_base_offset(-1);
         }
     };

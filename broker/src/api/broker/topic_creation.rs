@@ -12,7 +12,7 @@ use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRA
 
 /// A client that asked is kept waiting for so long, so that its first response has the topic with its
 /// leaders.
-const PATIENCE: Duration = Duration::from_secs(2);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asks the controller for topics that are not there, and waits until they have leaders. What goes wrong is
 /// logged: the client will find the topic missing and ask again.
@@ -22,7 +22,7 @@ pub async fn create_missing(broker: &Broker, names: Vec<String>) {
     if topics.is_empty() {
         return;
     }
-    let timeout_ms = i32::try_from(PATIENCE.as_millis()).unwrap_or(i32::MAX);
+    let timeout_ms = i32::try_from(WAIT_TIMEOUT.as_millis()).unwrap_or(i32::MAX);
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
     let response = match broker.controllers.call(request).await {
         Ok(response) => response,
@@ -37,7 +37,7 @@ pub async fn create_missing(broker: &Broker, names: Vec<String>) {
     }
     let created = |image: &MetadataImage| names.iter().all(|name| image.topic(name).is_some_and(has_leaders));
     let mut metadata = broker.metadata.clone();
-    let _ = tokio::time::timeout(PATIENCE, metadata.wait_for(|metadata| created(&metadata.image))).await;
+    let _ = tokio::time::timeout(WAIT_TIMEOUT, metadata.wait_for(|metadata| created(&metadata.image))).await;
 }
 
 /// An empty topic must not take the name of stray logs: its clients would not notice that records are

@@ -71,14 +71,14 @@ impl ControllerNode {
         let known = (Offset(partition.fetch_offset), Offset(partition.high_watermark));
         let epoch = LeaderEpoch(partition.current_leader_epoch);
         // An error means that the controller is stopping, which also ends the wait.
-        let news = async {
+        let dirty_partitions = async {
             tokio::select! {
                 _ = committed.wait_for(|log| log.end != known.0 || log.end > known.1) => {}
                 _ = leadership.wait_for(|now| !now.active || (epoch.0 >= 0 && now.epoch != epoch)) => {}
             }
         };
         // Running out of time is what happens when nothing does.
-        let _ = tokio::time::timeout(wait, news).await;
+        let _ = tokio::time::timeout(wait, dirty_partitions).await;
     }
 
     fn read(&self, partition: &FetchPartition, leadership: &Leadership, bytes_max: usize) -> PartitionData {

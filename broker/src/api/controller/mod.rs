@@ -10,6 +10,7 @@ mod decisions;
 mod describe_cluster;
 mod describe_quorum;
 mod envelope;
+mod failure_detector;
 mod fetch;
 mod fetch_snapshot;
 mod health;
@@ -17,7 +18,6 @@ mod own_address;
 mod prior_state;
 mod quorum_call;
 mod rules;
-mod silence;
 mod voters;
 
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ pub(crate) use bootstrap_servers::other_controllers;
 use describe_quorum::Observer;
 pub(crate) use health::ControllerCollector;
 pub(crate) use prior_state::{PriorState, QUORUM_DIRECTORY};
-use quorum_call::{Addressee, Network, QuorumCallRequest};
+use quorum_call::{Network, QuorumCallRequest, ReplicaKey};
 use rules::ConfigRules;
 pub(crate) use voters::VOTER_CHANGE_MAX;
 
@@ -84,7 +84,7 @@ fn permits(_node: &ControllerNode, _context: &RequestContext) -> bool {
 /// One running controller. It leads, or knows who does.
 pub struct ControllerNode {
     cluster_id: String,
-    addressee: Addressee,
+    replica_key: ReplicaKey,
     member: Arc<Member>,
     controller: Controller,
     /// The brokers that follow the metadata log from here.
@@ -134,7 +134,7 @@ impl ControllerNode {
             heartbeat: (election / HEARTBEATS).max(Duration::from_millis(10)),
             seed: rand::random(),
         };
-        let addressee = Addressee::new(quorum.id, settings.own.clone().unwrap_or_default());
+        let replica_key = ReplicaKey::new(quorum.id, settings.own.clone().unwrap_or_default());
         let network = Network::new(config.node_id, &settings.cluster_id);
         let member = Member::start_with(quorum, settings.voters, network, options).await?;
         let balance = milliseconds(config.leader_imbalance_check_interval_seconds.saturating_mul(1000));
@@ -155,12 +155,12 @@ impl ControllerNode {
             tokio::spawn(stop.clone().run_until_cancelled_owned(finish));
         }
         let node =
-            Arc::new(Self { cluster_id, addressee, member, controller, observers, stop: stop.clone() });
+            Arc::new(Self { cluster_id, replica_key, member, controller, observers, stop: stop.clone() });
         if let Some(own) = settings.own {
             let tell = own_address::tell(Arc::clone(&node), NodeId(config.node_id), own);
             tokio::spawn(stop.clone().run_until_cancelled_owned(tell));
         }
-        tokio::spawn(stop.run_until_cancelled_owned(silence::watch(Arc::clone(&node))));
+        tokio::spawn(stop.run_until_cancelled_owned(failure_detector::watch(Arc::clone(&node))));
         Ok(node)
     }
 

@@ -16,7 +16,7 @@ use crate::network::connector;
 
 /// Between two attempts.
 const INTERVAL: Duration = Duration::from_secs(1);
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs until the quorum knows that this controller, if it is a voter, is at `own`.
 pub(super) async fn tell(node: Arc<ControllerNode>, id: BrokerId, own: Voter) {
@@ -55,7 +55,7 @@ async fn ask(node: &ControllerNode, id: BrokerId, own: &Voter, address: &str) ->
         .with_voter_directory_id(own.directory)
         .with_listeners(vec![listener]);
     let client_id = format!("controller-{id}");
-    let answer = timeout(ANSWER_MAX, async {
+    let answer = timeout(RESPONSE_TIMEOUT, async {
         let client = connector::connect(address, &client_id).await.ok()?;
         client.call(request).await.ok()
     });

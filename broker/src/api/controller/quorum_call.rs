@@ -93,14 +93,14 @@ impl Address {
 
 /// This controller, as calls have to name it.
 #[derive(Debug)]
-pub(super) struct Addressee {
+pub(super) struct ReplicaKey {
     id: BrokerId,
     own: Voter,
     /// Rate-limits the warning, because a misdirected peer retries many times a second.
     complaint: Once,
 }
 
-impl Addressee {
+impl ReplicaKey {
     pub(super) const fn new(id: BrokerId, own: Voter) -> Self {
         Self { id, own, complaint: Once::new() }
     }
@@ -114,7 +114,7 @@ pub(super) async fn handle(
     let Some(to) = Address::take(&mut call) else {
         return Answer::Disconnect("a quorum request has no destination replica key".to_owned());
     };
-    let me = &node.addressee;
+    let me = &node.replica_key;
     let is_for_me = to.id == me.id || (to.id == BrokerId::NONE && is_status_request(&call));
     if to.cluster_id != node.cluster_id || !is_for_me || !me.own.is_in(to.directory) {
         me.complaint.call_once(|| {

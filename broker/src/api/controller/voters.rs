@@ -78,8 +78,8 @@ pub(super) mod add {
             let id = subject(node, request.cluster_id.as_deref(), request.voter_id)?;
             let at = request.listeners.first().ok_or(ChangeError::Incomplete)?;
             let voter = voter(request.voter_directory_id, &at.name, &at.host, at.port);
-            let patience = milliseconds(request.timeout_ms.into()).min(VOTER_CHANGE_MAX);
-            Ok(node.member.add_voter(id, voter, patience).await?)
+            let max_wait = milliseconds(request.timeout_ms.into()).min(VOTER_CHANGE_MAX);
+            Ok(node.member.add_voter(id, voter, max_wait).await?)
         };
         let (code, text) = outcome(added.await);
         AddRaftVoterResponse::default().with_error_code(code).with_error_message(text)

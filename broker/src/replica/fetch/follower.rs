@@ -14,9 +14,9 @@ use storage::StoredRecords;
 use tokio::time::{Instant, timeout_at};
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 
-use super::read::{Answers, Fetch, diverging, refused};
+use super::read::{Fetch, Responses, diverging, refused};
 use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Key, forgotten, named, next_epoch};
-use crate::replica::{News, Partition, ReplicaManager, Subscription, Throttle};
+use crate::replica::{DirtyPartitions, Partition, ReplicaManager, Subscription, Throttle};
 
 /// A following broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ struct Session {
     id: i32,
     follower: BrokerId,
     used: Mutex<Instant>,
-    news: Arc<News>,
+    dirty_partitions: Arc<DirtyPartitions>,
     /// Held by a request until it is answered. One that comes while the last still waits, on a connection
     /// that its follower has given up, begins a new session.
     state: tokio::sync::Mutex<State>,
@@ -87,27 +87,27 @@ impl FollowerSessions {
         fetch: &Fetch,
         follower: Follower,
         request: FetchRequest,
-    ) -> Result<(i32, Answers), ResponseError> {
+    ) -> Result<(i32, Responses), ResponseError> {
         let session = self.session(follower.id, request.session_id, request.session_epoch)?;
         let mut state = session.state.lock().await;
         state.begin(request)?;
-        state.note(replicas, follower, &session.news);
+        state.note(replicas, follower, &session.dirty_partitions);
         let mut over = state.wanted.is_empty();
         loop {
-            state.hear(&session.news);
-            let answers = state.look(replicas, fetch, follower).await;
-            if over || fetch.is_enough(&answers) {
-                state.tell(&answers, &replicas.throttles().leader);
-                return Ok((session.id, answers));
+            state.collect_dirty(&session.dirty_partitions);
+            let responses = state.look(replicas, fetch, follower).await;
+            if over || fetch.is_enough(&responses) {
+                state.tell(&responses, &replicas.throttles().leader);
+                return Ok((session.id, responses));
             }
-            over = timeout_at(fetch.deadline, session.news.ring()).await.is_err();
+            over = timeout_at(fetch.deadline, session.dirty_partitions.notified()).await.is_err();
         }
     }
 
     fn session(&self, follower: BrokerId, id: i32, epoch: i32) -> Result<Arc<Session>, ResponseError> {
         let begin = |id| {
             let (used, state) = (Mutex::new(Instant::now()), tokio::sync::Mutex::default());
-            Arc::new(Session { id, follower, used, news: Arc::default(), state })
+            Arc::new(Session { id, follower, used, dirty_partitions: Arc::default(), state })
         };
         let mut sessions = self.0.lock();
         match epoch {
@@ -182,17 +182,22 @@ impl State {
         }
     }
 
-    fn hear(&mut self, news: &News) {
-        news.take().into_iter().for_each(|place| self.pend(place));
+    fn collect_dirty(&mut self, dirty_partitions: &DirtyPartitions) {
+        dirty_partitions.take().into_iter().for_each(|place| self.pend(place));
     }
 
     /// Notes how far the follower is: it has all before the offset that it asks from. Those that are out of
     /// sync are noted each time, as what keeps them out may pass.
-    fn note(&mut self, replicas: &ReplicaManager, follower: Follower, news: &Arc<News>) {
+    fn note(
+        &mut self,
+        replicas: &ReplicaManager,
+        follower: Follower,
+        dirty_partitions: &Arc<DirtyPartitions>,
+    ) {
         let eligible = replicas.may_join(follower.id, follower.epoch);
         for place in &self.pending {
             if let Some(wanted) = self.wanted.get_mut(place) {
-                wanted.find(replicas, news, *place);
+                wanted.find(replicas, dirty_partitions, *place);
                 wanted.note(follower, eligible);
             }
         }
@@ -200,21 +205,21 @@ impl State {
 
     /// Reads what the pending partitions have for the follower. Those that have nothing are pending no
     /// longer.
-    async fn look(&mut self, replicas: &ReplicaManager, fetch: &Fetch, follower: Follower) -> Answers {
-        let (mut answers, mut total) = (Answers::new(), 0);
+    async fn look(&mut self, replicas: &ReplicaManager, fetch: &Fetch, follower: Follower) -> Responses {
+        let (mut responses, mut total) = (Responses::new(), 0);
         for place in &self.pending {
             let Some(wanted) = self.wanted.get_mut(place) else { continue };
-            if wanted.is_held_back(replicas, follower) {
+            if wanted.is_throttled(replicas, follower) {
                 continue;
             }
             let (answer, records) = wanted.look(replicas, fetch, total).await.unwrap_or_else(refused);
             total += records.size_bytes();
             let told = Some((answer.high_watermark, answer.log_start_offset));
             let failed = answer.error_code != 0 || answer.diverging_epoch.end_offset >= 0;
-            let is_news = failed || records.size_bytes() > 0 || wanted.told != told;
-            wanted.is_pending = is_news || !wanted.is_settled(follower);
-            if is_news {
-                answers.push((
+            let has_changed = failed || records.size_bytes() > 0 || wanted.told != told;
+            wanted.is_pending = has_changed || !wanted.is_caught_up(follower);
+            if has_changed {
+                responses.push((
                     wanted.key.clone(),
                     answer.with_partition_index(wanted.asked.partition),
                     records,
@@ -223,13 +228,13 @@ impl State {
         }
         let wanted = &self.wanted;
         self.pending.retain(|place| wanted.get(place).is_some_and(|wanted| wanted.is_pending));
-        answers
+        responses
     }
 
     /// Remembers what the follower is told. Partitions with records are served last the next time, so that
     /// none is starved.
-    fn tell(&mut self, answers: &Answers, throttle: &Throttle) {
-        for (key, answer, records) in answers {
+    fn tell(&mut self, responses: &Responses, throttle: &Throttle) {
+        for (key, answer, records) in responses {
             let wanted = self.places.get(key).and_then(|place| self.wanted.get_mut(place));
             if let Some(wanted) = wanted {
                 wanted.told = Some((answer.high_watermark, answer.log_start_offset));
@@ -247,11 +252,11 @@ impl State {
 }
 
 impl Wanted {
-    fn find(&mut self, replicas: &ReplicaManager, news: &Arc<News>, place: u64) {
+    fn find(&mut self, replicas: &ReplicaManager, dirty_partitions: &Arc<DirtyPartitions>, place: u64) {
         if self.replica.is_none() {
             let found = replicas.find(&self.key.topic, self.key.topic_id, self.asked.partition);
             self.replica = found.ok().map(|partition| {
-                let subscription = news.subscription(place);
+                let subscription = dirty_partitions.subscription(place);
                 partition.subscribers().add(Arc::clone(&subscription));
                 Watched { partition, subscription }
             });
@@ -270,7 +275,7 @@ impl Wanted {
     }
 
     /// Whether the follower is to wait, as it is not in sync and has had its share (KIP-73).
-    fn is_held_back(&self, replicas: &ReplicaManager, follower: Follower) -> bool {
+    fn is_throttled(&self, replicas: &ReplicaManager, follower: Follower) -> bool {
         self.replica.as_ref().is_some_and(|Watched { partition, .. }| {
             partition.throttled().as_leader()
                 && replicas.throttles().leader.closed_until(Instant::now()).is_some()
@@ -300,7 +305,7 @@ impl Wanted {
     }
 
     /// Whether nothing is left to do for the follower until the partition changes.
-    fn is_settled(&self, follower: Follower) -> bool {
+    fn is_caught_up(&self, follower: Follower) -> bool {
         self.replica.as_ref().is_some_and(|Watched { partition, .. }| {
             Offset(self.asked.fetch_offset) >= partition.log().end_offset()
                 && partition.leading(|leader| leader.isr().contains(&follower.id)).unwrap_or_default()

@@ -6,5 +6,5 @@ mod session;
 
 pub(crate) use follower::Follower;
 pub use follower::FollowerSessions;
-pub(crate) use read::{Answers, Fetch, Reader};
+pub(crate) use read::{Fetch, Reader, Responses};
 pub use session::Sessions;

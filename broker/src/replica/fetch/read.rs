@@ -15,7 +15,7 @@ use wire::splice::placeholder;
 
 use super::follower::Follower;
 use super::session::{Key, Wanted};
-use crate::replica::{Awaited, Partition, ReplicaError, ReplicaManager, Seat};
+use crate::replica::{Awaited, Partition, ReplicaError, ReplicaManager, Watcher};
 
 /// The kind of reader, which sets the highest readable offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,45 +46,45 @@ pub(crate) struct Fetch {
 
 /// A reader that wants more than there is would otherwise have everything read again with each record that
 /// comes.
-const GATHERING: Duration = Duration::from_millis(5);
+const LINGER: Duration = Duration::from_millis(5);
 
 /// Each partition's response, with a placeholder for its records, and the records.
-pub(crate) type Answers = Vec<(Key, PartitionData, StoredRecords)>;
+pub(crate) type Responses = Vec<(Key, PartitionData, StoredRecords)>;
 
-fn size_bytes(answers: &Answers) -> usize {
-    answers.iter().map(|(.., records)| records.size_bytes()).sum()
+fn size_bytes(responses: &Responses) -> usize {
+    responses.iter().map(|(.., records)| records.size_bytes()).sum()
 }
 
 impl Fetch {
     /// Answers for each partition.
-    pub(crate) async fn run(&self, replicas: &ReplicaManager, wanted: &[Wanted]) -> Answers {
+    pub(crate) async fn run(&self, replicas: &ReplicaManager, wanted: &[Wanted]) -> Responses {
         let found: Vec<_> = wanted
             .iter()
             .map(|(key, partition)| replicas.find(&key.topic, key.topic_id, partition.partition))
             .collect();
-        let answers = self.read_all(replicas, &found, wanted).await;
-        if wanted.is_empty() || self.is_enough(&answers) {
-            return answers;
+        let responses = self.read_all(replicas, &found, wanted).await;
+        if wanted.is_empty() || self.is_enough(&responses) {
+            return responses;
         }
-        let bell = Arc::new(Notify::new());
+        let notify = Arc::new(Notify::new());
         let mut over = false;
         loop {
             // Register watchers before reading, so a concurrent append is not missed.
-            let _seats: Vec<Seat> = found
+            let _watchers: Vec<Watcher> = found
                 .iter()
                 .zip(wanted)
                 .filter_map(|(found, (_, partition))| {
                     let awaited = self.awaited(Offset(partition.fetch_offset));
-                    found.as_ref().ok().map(|found| found.room().enter(awaited, &bell))
+                    found.as_ref().ok().map(|found| found.purgatory().enter(awaited, &notify))
                 })
                 .collect();
-            let answers = self.read_all(replicas, &found, wanted).await;
-            if over || self.is_enough(&answers) {
-                return answers;
+            let responses = self.read_all(replicas, &found, wanted).await;
+            if over || self.is_enough(&responses) {
+                return responses;
             }
-            over = tokio::time::timeout_at(self.deadline, bell.notified()).await.is_err();
-            if !over && size_bytes(&answers) > 0 {
-                tokio::time::sleep_until(self.deadline.min(Instant::now() + GATHERING)).await;
+            over = tokio::time::timeout_at(self.deadline, notify.notified()).await.is_err();
+            if !over && size_bytes(&responses) > 0 {
+                tokio::time::sleep_until(self.deadline.min(Instant::now() + LINGER)).await;
             }
         }
     }
@@ -98,13 +98,13 @@ impl Fetch {
     }
 
     /// An error or a divergence is told at once.
-    pub(super) fn is_enough(&self, answers: &Answers) -> bool {
+    pub(super) fn is_enough(&self, responses: &Responses) -> bool {
         let told = |(_, answer, _): &(Key, PartitionData, StoredRecords)| {
             answer.error_code != 0
                 || answer.diverging_epoch.end_offset >= 0
                 || answer.preferred_read_replica.0 >= 0
         };
-        size_bytes(answers) >= self.bytes_min || answers.iter().any(told)
+        size_bytes(responses) >= self.bytes_min || responses.iter().any(told)
     }
 
     async fn read_all(
@@ -112,8 +112,8 @@ impl Fetch {
         replicas: &ReplicaManager,
         found: &[Result<Arc<Partition>, ReplicaError>],
         wanted: &[Wanted],
-    ) -> Answers {
-        let mut answers = Answers::with_capacity(wanted.len());
+    ) -> Responses {
+        let mut responses = Responses::with_capacity(wanted.len());
         let mut total = 0;
         for (partition, (key, asked)) in found.iter().zip(wanted) {
             let answer = match partition {
@@ -122,9 +122,9 @@ impl Fetch {
             };
             let (answer, records) = answer.unwrap_or_else(refused);
             total += records.size_bytes();
-            answers.push((key.clone(), answer.with_partition_index(asked.partition), records));
+            responses.push((key.clone(), answer.with_partition_index(asked.partition), records));
         }
-        answers
+        responses
     }
 
     pub(super) async fn read(

@@ -135,13 +135,13 @@ impl Sessions {
 
     /// Whether a response has to name this partition: with no session, or when there is anything to tell.
     /// Partitions with records are served last the next time, so that none is starved.
-    pub(crate) fn answers<T>(&self, context: &Context, answers: &mut Vec<(Key, PartitionData, T)>) {
+    pub(crate) fn responses<T>(&self, context: &Context, responses: &mut Vec<(Key, PartitionData, T)>) {
         if context.session_id == 0 {
             return;
         }
         let mut sessions = self.lock();
         let Some(session) = sessions.get_mut(&context.session_id) else { return };
-        answers.retain(|(key, answer, _)| session.tell(key, answer) || !context.incremental);
+        responses.retain(|(key, answer, _)| session.tell(key, answer) || !context.incremental);
     }
 }
 
@@ -193,14 +193,15 @@ impl Session {
         let Some(entry) = self.wanted.get_mut(place) else { return true };
         let failed = answer.error_code != 0 || answer.diverging_epoch.end_offset >= 0;
         let told = Some((answer.high_watermark, answer.log_start_offset, failed));
-        let news = has_records || failed || answer.preferred_read_replica.0 >= 0 || entry.told != told;
+        let dirty_partitions =
+            has_records || failed || answer.preferred_read_replica.0 >= 0 || entry.told != told;
         entry.told = told;
         if has_records && let Some(entry) = self.wanted.remove(place) {
             *place = self.next_place;
             self.wanted.insert(self.next_place, entry);
             self.next_place += 1;
         }
-        news
+        dirty_partitions
     }
 }
 
@@ -231,7 +232,7 @@ mod tests {
     }
 
     fn answer(sessions: &Sessions, context: &Context, high_watermark: i64, bytes: [usize; 2]) -> Vec<i32> {
-        let mut answers: Vec<_> = context
+        let mut responses: Vec<_> = context
             .wanted
             .iter()
             .map(|(key, _)| {
@@ -240,8 +241,8 @@ mod tests {
                 (key.clone(), data.with_records(Some(records)), ())
             })
             .collect();
-        sessions.answers(context, &mut answers);
-        answers.iter().map(|(key, ..)| key.partition).collect()
+        sessions.responses(context, &mut responses);
+        responses.iter().map(|(key, ..)| key.partition).collect()
     }
 
     #[tokio::test]

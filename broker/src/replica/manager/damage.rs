@@ -119,7 +119,7 @@ impl ReplicaManager {
                 }
             }
             drop(running);
-            manager.settle(partition.name().clone());
+            manager.reconcile(partition.name().clone());
         });
     }
 
@@ -144,7 +144,7 @@ impl ReplicaManager {
                             "no reachable replica has these damaged records: reading them fails, the rest is served. \
                              `plimsoll log-dirs` lists the options"
                         );
-                        self.settle(name.clone());
+                        self.reconcile(name.clone());
                     }
                 }
             }

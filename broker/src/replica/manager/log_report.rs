@@ -15,7 +15,7 @@ use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, Offset, TopicIdPartition, To
 
 use super::ReplicaManager;
 use super::disposition::{Disposition, decide};
-use crate::lifecycle::{Controllers, Standing};
+use crate::lifecycle::{BrokerStatus, Controllers};
 use crate::network::Backoff;
 
 /// The shortest time between two reports.
@@ -148,7 +148,7 @@ impl LocalLogs for StoredLogs<'_> {
     fn resolve_missing(&self, id: &TopicIdPartition) -> Option<LogState> {
         let name = &id.topic_partition;
         // Reconciliation repairs a lost topic id, or adopts a stray.
-        if self.manager.settling().contains_key(name) {
+        if self.manager.reconciling().contains_key(name) {
             return None;
         }
         let may_hold_records = |stray: &Stray| {
@@ -174,7 +174,7 @@ fn log_end(log: &PartitionLog) -> LogEnd {
 pub(super) struct LogReporter {
     pub(super) manager: Arc<ReplicaManager>,
     pub(super) controllers: Arc<Controllers>,
-    pub(super) standing: watch::Receiver<Standing>,
+    pub(super) broker_status: watch::Receiver<BrokerStatus>,
 }
 
 impl LogReporter {
@@ -185,7 +185,8 @@ impl LogReporter {
     /// the leader of a log that it has lost, and an empty log in place of a missing one would look intact
     /// after another restart.
     pub(super) async fn report_start(&mut self) -> Option<()> {
-        let epoch = self.standing.wait_for(|standing| standing.epoch.is_some()).await.ok()?.epoch?;
+        let epoch =
+            self.broker_status.wait_for(|broker_status| broker_status.epoch.is_some()).await.ok()?.epoch?;
         let mut metadata = self.manager.metadata.clone();
         let registered = metadata.wait_for(|it| it.offset.0 > epoch.0 && it.offset >= it.committed);
         let image = Arc::clone(&registered.await.ok()?.image);
@@ -225,7 +226,7 @@ impl LogReporter {
 
     /// Returns whether the controller accepted the reports.
     async fn send(&self, reports: Vec<LogReport>) -> bool {
-        let Some(epoch) = self.standing.borrow().epoch else { return false };
+        let Some(epoch) = self.broker_status.borrow().epoch else { return false };
         let error =
             match self.controllers.call(LogReport::request(self.manager.node_id(), epoch, reports)).await {
                 Ok(response) => {

@@ -80,7 +80,7 @@ impl LogDirectory {
                 && error.operation != io::SYNC
                 && Errno::from_io_error(&error.source) == Some(Errno::NOSPC);
             if !may_be_over || attempt == ATTEMPTS {
-                self.draw_consequence(event, &error);
+                self.handle_error(event, &error);
                 break;
             }
         }
@@ -88,7 +88,7 @@ impl LogDirectory {
     }
 
     /// Changes the state after an I/O error, if that is due, and gives the ballast back to a full disk.
-    pub(super) fn draw_consequence(&self, event: Event, error: &FileError) {
+    pub(super) fn handle_error(&self, event: Event, error: &FileError) {
         let changing = self.changing();
         if self.enter(&changing, event, Some(&error.to_string())) != Some(State::Saturated) {
             return;

@@ -1,13 +1,13 @@
 //! One log directory: its state, its ballast, its threads and the files that are its own.
 
 mod ballast;
-mod belongings;
 pub(crate) mod checkpoint;
 pub(crate) mod clean_stop;
 mod health;
-mod lane;
+mod io_pool;
 mod lock;
 mod meta_properties;
+mod metadata_files;
 mod open;
 mod relief;
 mod space;
@@ -27,15 +27,15 @@ use wire::ids::DirectoryId;
 
 use crate::FileError;
 use ballast::Ballast;
-use belongings::Belongings;
-pub use belongings::RestoreError;
 use checkpoint::Checkpointed;
 pub(crate) use health::Access;
-use lane::Lane;
+use io_pool::IoPool;
 use lock::DirectoryLock;
 pub use meta_properties::{MetaProperties, MetaPropertiesError};
+use metadata_files::MetadataFiles;
+pub use metadata_files::RestoreError;
 pub use open::OpenDirectoryError;
-pub(crate) use relief::Patience;
+pub(crate) use relief::ReturnBackoff;
 pub use state::{Event, State};
 pub use status::{DirectoryStatus, DirectoryUnavailable};
 
@@ -50,9 +50,9 @@ pub(crate) struct LogDirectory {
     /// Unknown when the directory could not be read at start-up.
     pub(crate) id: Option<DirectoryId>,
     /// For appends and whatever else changes a log.
-    pub(crate) writes: Lane,
+    pub(crate) writes: IoPool,
     /// For reads, which do not wait behind writes.
-    pub(crate) reads: Lane,
+    pub(crate) reads: IoPool,
     pub(crate) stall: stall::Stall,
     index: usize,
     statuses: Arc<Statuses>,
@@ -73,23 +73,23 @@ pub(crate) struct LogDirectory {
     /// The checkpoints on disk may say more of a log than is true: it was deleted, or truncated.
     has_old_checkpoints: AtomicBool,
     lock: Mutex<Option<DirectoryLock>>,
-    belongings: Mutex<Belongings>,
+    metadata_files: Mutex<MetadataFiles>,
     /// Held while deleted files are put back.
     pub(crate) restoring: Mutex<()>,
 }
 
 /// A log's place in a directory: new logs go where the fewest are taken.
 #[derive(Debug)]
-pub(crate) struct Berth(Arc<LogDirectory>);
+pub(crate) struct PlacementGuard(Arc<LogDirectory>);
 
-impl Berth {
+impl PlacementGuard {
     pub(crate) fn take(directory: &Arc<LogDirectory>) -> Self {
         directory.population.fetch_add(1, Ordering::Relaxed);
         Self(Arc::clone(directory))
     }
 }
 
-impl Drop for Berth {
+impl Drop for PlacementGuard {
     fn drop(&mut self) {
         self.0.population.fetch_sub(1, Ordering::Relaxed);
     }

@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::ballast::Ballast;
-use super::belongings::Belongings;
-use super::lane::Lane;
+use super::io_pool::IoPool;
 use super::lock::DirectoryLock;
 use super::meta_properties::append_id;
+use super::metadata_files::MetadataFiles;
 use super::space::{self, Space};
 use super::stall::Stall;
 use super::{DirectoryStatus, Event, LogDirectory, MetaProperties, MetaPropertiesError, State, Statuses};
@@ -81,11 +81,11 @@ impl LogDirectory {
         let (lock, identity, state, reason) = match prepare(config, path, &ballast) {
             Ok((lock, identity, None)) => (Some(lock), Some(identity), State::Online, None),
             Ok((lock, identity, Some(full))) => (Some(lock), Some(identity), State::Saturated, Some(full)),
-            Err(Refusal::Disk(error)) => {
+            Err(PrepareError::Disk(error)) => {
                 tracing::error!(path = %path.display(), %error, "log directory is offline: its disk failed");
                 (None, None, State::Offline, Some(error.to_string()))
             }
-            Err(Refusal::Fatal(error)) => return Err(error),
+            Err(PrepareError::Fatal(error)) => return Err(error),
         };
         let (id, unwritten) = identity.map_or((None, None), |found| (Some(found.id), found.unwritten));
         statuses.send_modify(|all| {
@@ -93,14 +93,14 @@ impl LogDirectory {
                 *status = DirectoryStatus { id, state, reason: reason.map(Into::into), ..status.clone() };
             }
         });
-        let lane = |kind, threads| {
-            Lane::start(&format!("{kind}-{index}"), threads, SLOTS).map_err(OpenDirectoryError::Threads)
+        let io_pool = |kind, threads| {
+            IoPool::start(&format!("{kind}-{index}"), threads, SLOTS).map_err(OpenDirectoryError::Threads)
         };
         let directory = Self {
             path: path.to_owned(),
             id,
-            writes: lane("write", WRITE_THREADS)?,
-            reads: lane("read", READ_THREADS)?,
+            writes: io_pool("write", WRITE_THREADS)?,
+            reads: io_pool("read", READ_THREADS)?,
             stall: Stall::default(),
             index,
             statuses,
@@ -113,7 +113,11 @@ impl LogDirectory {
             ballast,
             checkpointing: Mutex::new(()),
             has_old_checkpoints: AtomicBool::new(false),
-            belongings: Mutex::new(if lock.is_some() { Belongings::of(path) } else { Belongings::default() }),
+            metadata_files: Mutex::new(if lock.is_some() {
+                MetadataFiles::of(path)
+            } else {
+                MetadataFiles::default()
+            }),
             lock: Mutex::new(lock),
             restoring: Mutex::new(()),
         };
@@ -122,14 +126,14 @@ impl LogDirectory {
     }
 }
 
-enum Refusal {
+enum PrepareError {
     /// The directory starts offline.
     Disk(FileError),
     /// The broker does not start.
     Fatal(OpenDirectoryError),
 }
 
-impl From<FileError> for Refusal {
+impl From<FileError> for PrepareError {
     fn from(error: FileError) -> Self {
         Self::Disk(error)
     }
@@ -145,44 +149,44 @@ struct Identity {
 /// The last part is why the directory starts saturated, if it does.
 type Prepared = (DirectoryLock, Identity, Option<String>);
 
-fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Prepared, Refusal> {
+fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Prepared, PrepareError> {
     // Without a lock nothing may be done with the directory, so that a new one needs room for that at least.
     let refused = |error| refuse(path, ballast, error);
     std::fs::create_dir_all(path).map_err(FileError::needing("create", path, 1)).map_err(refused)?;
-    let in_use = || Refusal::Fatal(OpenDirectoryError::InUse(path.to_owned()));
+    let in_use = || PrepareError::Fatal(OpenDirectoryError::InUse(path.to_owned()));
     let lock = DirectoryLock::acquire(path).map_err(refused)?.ok_or_else(in_use)?;
     let identity = identify(config, path, ballast)?;
     Ok((lock, identity, hold_ballast(config, path, ballast)?))
 }
 
 /// An error for lack of space keeps the broker from starting, any other leaves the directory offline.
-fn refuse(path: &Path, ballast: &Ballast, error: FileError) -> Refusal {
+fn refuse(path: &Path, ballast: &Ballast, error: FileError) -> PrepareError {
     let space = Space::of(path);
     let free_bytes = space.as_ref().map_or(0, |space| space.usable_bytes);
     match space::event_of(&error, space) {
-        Event::NoSpace => Refusal::Fatal(OpenDirectoryError::Ballast {
+        Event::NoSpace => PrepareError::Fatal(OpenDirectoryError::Ballast {
             path: path.to_owned(),
             needed_bytes: ballast.size_bytes,
             free_bytes,
         }),
-        _ => Refusal::Disk(error),
+        _ => PrepareError::Disk(error),
     }
 }
 
 /// Reads whose directory this is; a new one becomes this broker's.
-fn identify(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Identity, Refusal> {
+fn identify(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Identity, PrepareError> {
     let found = MetaProperties::read(path).map_err(|error| match error {
-        MetaPropertiesError::Io(error) => Refusal::Disk(error),
-        damaged => Refusal::Fatal(OpenDirectoryError::MetaProperties(damaged)),
+        MetaPropertiesError::Io(error) => PrepareError::Disk(error),
+        damaged => PrepareError::Fatal(OpenDirectoryError::MetaProperties(damaged)),
     })?;
     let formatted = match (&found, &config.cluster_id) {
         (Some(found), _) => found.clone(),
         (None, Some(cluster_id)) => {
             MetaProperties { cluster_id: cluster_id.clone(), node_id: config.node_id, directory_id: None }
         }
-        (None, None) => return Err(Refusal::Fatal(OpenDirectoryError::NotFormatted(path.to_owned()))),
+        (None, None) => return Err(PrepareError::Fatal(OpenDirectoryError::NotFormatted(path.to_owned()))),
     };
-    formatted.check(path, config.node_id, config.cluster_id.as_deref()).map_err(Refusal::Fatal)?;
+    formatted.check(path, config.node_id, config.cluster_id.as_deref()).map_err(PrepareError::Fatal)?;
     if let Some(id) = formatted.directory_id {
         return Ok(Identity { id, unwritten: None });
     }
@@ -195,7 +199,7 @@ fn identify(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Id
     }
     match refuse(path, ballast, error) {
         // There is no room for the ballast either, and the directory starts saturated.
-        Refusal::Fatal(_) if config.ballast_startup_failure == BallastFailure::Saturate => {
+        PrepareError::Fatal(_) if config.ballast_startup_failure == BallastFailure::Saturate => {
             Ok(Identity { id, unwritten: Some(properties) })
         }
         refusal => Err(refusal),
@@ -226,7 +230,11 @@ impl MetaProperties {
 }
 
 /// Answers why the directory starts saturated, if it does.
-fn hold_ballast(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Option<String>, Refusal> {
+fn hold_ballast(
+    config: &StorageConfig,
+    path: &Path,
+    ballast: &Ballast,
+) -> Result<Option<String>, PrepareError> {
     if ballast.is_marked_saturated()? {
         ballast.release()?;
         tracing::warn!(path = %path.display(), "log directory was full when the broker stopped, and starts saturated");
@@ -234,7 +242,7 @@ fn hold_ballast(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Resul
     }
     let Err(error) = ballast.hold() else { return Ok(None) };
     match refuse(path, ballast, error) {
-        Refusal::Fatal(error) if config.ballast_startup_failure == BallastFailure::Saturate => {
+        PrepareError::Fatal(error) if config.ballast_startup_failure == BallastFailure::Saturate => {
             tracing::warn!(%error, "log directory starts saturated");
             // Where there is no room for the marker, the next start finds the disk full by itself.
             let _ = ballast.release();

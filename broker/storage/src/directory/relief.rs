@@ -10,7 +10,7 @@ use crate::FileError;
 /// Decides when a saturated directory tries to come back. Space that comes and goes must not make leaders
 /// hop: a directory that fills again soon after its return waits longer each time.
 #[derive(Debug)]
-pub(crate) struct Patience {
+pub(crate) struct ReturnBackoff {
     wait: Duration,
     returned: Option<Instant>,
     not_before: Option<Instant>,
@@ -19,13 +19,13 @@ pub(crate) struct Patience {
 const WAIT_MIN: Duration = Duration::from_millis(500);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-impl Default for Patience {
+impl Default for ReturnBackoff {
     fn default() -> Self {
         Self { wait: WAIT_MIN, returned: None, not_before: None }
     }
 }
 
-impl Patience {
+impl ReturnBackoff {
     /// Whether a directory that is saturated at `now` may try to return. Asked often.
     fn allows(&mut self, now: Instant) -> bool {
         let not_before = *self.not_before.get_or_insert_with(|| {
@@ -77,13 +77,13 @@ impl LogDirectory {
     /// online again.
     pub(crate) fn try_return(
         &self,
-        patience: &mut Patience,
+        backoff: &mut ReturnBackoff,
         space: Space,
         recover: impl FnOnce() -> Result<(), FileError>,
     ) -> bool {
         let now = Instant::now();
         let is_held = self.is_return_held.load(Ordering::Relaxed);
-        if self.state() != State::Saturated || is_held || !patience.allows(now) {
+        if self.state() != State::Saturated || is_held || !backoff.allows(now) {
             return false;
         }
         if space.lacks(self.return_bytes() - MARGIN_BYTES) {
@@ -99,11 +99,11 @@ impl LogDirectory {
         let changing = self.changing();
         match returned {
             Ok(()) => {
-                patience.returned(now);
+                backoff.returned(now);
                 self.enter(&changing, Event::Relieved, None);
             }
             Err(error) => {
-                patience.failed(now);
+                backoff.failed(now);
                 let event = self.event_of(&error);
                 self.enter(&changing, event, Some(&error.to_string()));
                 if self.state() == State::Saturated {
@@ -124,23 +124,23 @@ mod tests {
 
     #[test]
     fn a_directory_that_fills_again_soon_waits_longer_each_time() {
-        let mut patience = Patience::default();
+        let mut backoff = ReturnBackoff::default();
         let mut now = Instant::now();
         let mut waits = Vec::new();
         for _ in 0..10 {
             let saturated = now;
-            while !patience.allows(now) {
+            while !backoff.allows(now) {
                 now += Duration::from_millis(100);
             }
             waits.push((now - saturated).as_millis());
-            patience.returned(now);
+            backoff.returned(now);
             now += Duration::from_secs(1);
         }
         assert_eq!(waits, [500, 1000, 2000, 4000, 8000, 16000, 32000, 60000, 60000, 60000]);
         now += 2 * WAIT_MAX;
-        patience.allows(now);
-        assert!(patience.allows(now + WAIT_MIN), "calm again after a minute online");
-        patience.failed(now);
-        assert!(!patience.allows(now + WAIT_MIN) && patience.allows(now + 2 * WAIT_MIN));
+        backoff.allows(now);
+        assert!(backoff.allows(now + WAIT_MIN), "calm again after a minute online");
+        backoff.failed(now);
+        assert!(!backoff.allows(now + WAIT_MIN) && backoff.allows(now + 2 * WAIT_MIN));
     }
 }

@@ -47,8 +47,8 @@ fn fill(directory: &LogDirectory) {
 
 fn wait_for_return(directory: &LogDirectory) {
     let deadline = Instant::now() + Duration::from_secs(60);
-    let mut patience = Patience::default();
-    while !directory.try_return(&mut patience, directory.look().unwrap(), || Ok(())) {
+    let mut backoff = ReturnBackoff::default();
+    while !directory.try_return(&mut backoff, directory.look().unwrap(), || Ok(())) {
         assert!(Instant::now() < deadline, "{:?} does not return", directory.state());
         std::thread::yield_now();
     }
@@ -68,7 +68,7 @@ fn a_full_directory_saturates_gives_its_ballast_back_and_returns() {
         .attempt(Access::Administer, || DiskFile::create(directory.path.join("small")).map(drop))
         .unwrap();
 
-    assert!(!directory.try_return(&mut Patience::default(), directory.look().unwrap(), || Ok(())));
+    assert!(!directory.try_return(&mut ReturnBackoff::default(), directory.look().unwrap(), || Ok(())));
     disk.set_quota(64 * MIB).unwrap();
     wait_for_return(&directory);
     write(&directory, "more", MIB).unwrap();

@@ -12,8 +12,8 @@ use wire::ids::{LeaderEpoch, Offset};
 
 use super::incoming::Incoming;
 use super::producers::{Changes, Ended, ProducerError};
-use super::recent::Append;
 use super::roll::is_countable;
+use super::tail_cache::Append;
 use super::transaction_index::AbortedTransaction;
 use super::transactions::Transactions;
 use super::{Log, validate};
@@ -206,7 +206,7 @@ impl Log {
             && first.base_offset != end_offset
         {
             // The leader's log starts inside of a batch, after its records were deleted up to there.
-            self.restart_at(first.base_offset, now_ms)?;
+            self.truncate_fully_and_start_at(first.base_offset, now_ms)?;
             end_offset = first.base_offset;
         }
         let mut whole = Vec::new();
@@ -266,8 +266,8 @@ impl Log {
             self.roll(now_ms)?;
         }
         let size_bytes = self.write(batches, &staged.aborted)?;
-        let is_followed = origin != Origin::Replication && self.shared.read().recent.is_followed();
-        let recent = if is_followed { Append::new(batches, held_bytes) } else { None };
+        let is_followed = origin != Origin::Replication && self.shared.read().tail_cache.is_followed();
+        let tail_cache = if is_followed { Append::new(batches, held_bytes) } else { None };
 
         self.producers.commit(staged.changes);
         let mut view = self.shared.write();
@@ -282,7 +282,7 @@ impl Log {
         }
         view.fresh.appended(first.header.base_offset, Instant::now());
         view.end_offset = last.header.next_offset();
-        recent.into_iter().for_each(|append| view.recent.push(append));
+        tail_cache.into_iter().for_each(|append| view.tail_cache.push(append));
         Ok(())
     }
 
@@ -338,7 +338,7 @@ impl Log {
                 .and_then(|()| segment.times.truncate(marks.1))
                 .and_then(|()| segment.transactions.truncate(end_offset));
             if let Err(worse) = cut {
-                self.poison(&worse);
+                self.poison_after(&worse);
             }
             return Err(error);
         }

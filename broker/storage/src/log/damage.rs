@@ -175,7 +175,7 @@ impl Log {
         if self.shared.read().end_offset > Offset(0) {
             return Ok(());
         }
-        self.restart_at(offsets.start, now_ms)?;
+        self.truncate_fully_and_start_at(offsets.start, now_ms)?;
         if offsets.is_empty() {
             return Ok(());
         }

@@ -29,7 +29,6 @@ pub(crate) mod partition_metadata;
 pub(crate) mod presence;
 mod producers;
 mod read;
-mod recent;
 mod recovery;
 mod repair;
 mod replay;
@@ -42,6 +41,7 @@ mod seek;
 mod segment;
 mod segment_file;
 mod segment_view;
+mod tail_cache;
 mod transaction_index;
 mod transactions;
 mod truncate;
@@ -180,15 +180,21 @@ impl Log {
     }
 
     /// Takes no more writes: what is on disk is not known.
-    fn poison(&mut self, error: &FileError) {
+    fn poison_after(&mut self, error: &FileError) {
         tracing::error!(%error, folder = %self.folder.display(), "the log refuses writes until it is recovered");
         self.poisoned = Some(error.source.raw_os_error().unwrap_or(rustix::io::Errno::IO.raw_os_error()));
     }
 
     /// Takes no more writes until it is [reopened](Self::reopen): something with it ended half-way.
-    pub fn distrust(&mut self) {
+    pub fn poison(&mut self) {
         tracing::error!(folder = %self.folder.display(), "internal error: the log will be recovered before its next use");
         self.poisoned = Some(rustix::io::Errno::IO.raw_os_error());
+    }
+
+    /// The former name of [`poison`](Self::poison).
+    #[deprecated(note = "renamed to `poison`")]
+    pub fn distrust(&mut self) {
+        self.poison()
     }
 
     /// Writes the epochs' checkpoint if they changed.
@@ -225,10 +231,10 @@ impl Log {
             // The epochs first: recovery finds only those again that lie behind the recovery point.
             self.save_epochs()?;
             if self.is_new {
-                partition_metadata::sync(&self.folder).inspect_err(|error| self.poison(error))?;
+                partition_metadata::sync(&self.folder).inspect_err(|error| self.poison_after(error))?;
                 self.is_new = false;
             }
-            self.sync(&segments, recovery_point).inspect_err(|error| self.poison(error))?;
+            self.sync(&segments, recovery_point).inspect_err(|error| self.poison_after(error))?;
             self.shared.write().recovery_point = end_offset;
             self.checkpointed = self.checkpointed.max(end_offset);
         }

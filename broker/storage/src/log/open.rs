@@ -14,10 +14,10 @@ use super::fresh::Fresh;
 use super::io;
 use super::listing::Listing;
 use super::names::{EPOCHS, HOLES, Kind, LACKING, TRUNCATED, with_unique_suffix};
-use super::recent::Recent;
 use super::recovery::{Found, Recovery};
 use super::restore::read_offset;
 use super::segment::Segment;
+use super::tail_cache::TailCache;
 use super::view::{Offsets, Shared, View};
 use super::{Log, LogConfig, epoch_rebuild, indexer, partition_metadata};
 use crate::FileError;
@@ -182,7 +182,7 @@ impl Log {
                 folder = %log.folder.display(), %end_offset, %start_offset,
                 "the log end offset is below the log start offset; truncating fully"
             );
-            log.restart_at(start_offset, now_ms)?;
+            log.truncate_fully_and_start_at(start_offset, now_ms)?;
         }
         Ok(log)
     }
@@ -196,10 +196,10 @@ impl Log {
         if let Some(path) = self.missing()?.records.first() {
             return Err(FileError::of("open", path)(std::io::ErrorKind::NotFound.into()).into());
         }
-        self.open_anew(now_ms)
+        self.recover_in_place(now_ms)
     }
 
-    pub(super) fn open_anew(&mut self, now_ms: i64) -> Result<(), OpenError> {
+    pub(super) fn recover_in_place(&mut self, now_ms: i64) -> Result<(), OpenError> {
         let last_stop = LastStop { clean: false, offsets: self.shared.read().offsets() };
         self.save_damage()?;
         let opened = Self::open_replica(&self.folder, self.config.clone(), last_stop, now_ms)?;
@@ -291,7 +291,7 @@ impl Opening<'_> {
         let active = segments.pop().ok_or_else(|| OpenError::damaged(self.folder, 0, "it has no segment"))?;
         active.transactions.track_from(found.end_offset);
         Ok(View {
-            recent: Recent::default(),
+            tail_cache: TailCache::default(),
             fresh: Fresh::default(),
             older: segments,
             active,

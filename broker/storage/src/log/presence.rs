@@ -129,7 +129,7 @@ impl Log {
     ///
     /// # Errors
     /// When a file cannot be written.
-    pub(crate) fn mend(&mut self, missing: &Missing) -> Result<(), FileError> {
+    pub(crate) fn repair_files(&mut self, missing: &Missing) -> Result<(), FileError> {
         let is_missing = |path: PathBuf| missing.others.contains(&path);
         if let Some(topic_id) = self.topic_id.filter(|_| is_missing(self.folder.join(PARTITION_METADATA))) {
             partition_metadata::save(&self.folder, topic_id)?;

@@ -117,7 +117,7 @@ impl LogReader {
         view.high_watermark = offset.max(view.start_offset).min(view.end_offset);
         let high_watermark = view.high_watermark;
         view.transactions.replicated_up_to(high_watermark);
-        view.recent.release(high_watermark);
+        view.tail_cache.release(high_watermark);
         high_watermark
     }
 
@@ -242,7 +242,7 @@ impl LogReader {
                     return Ok(Slice::default());
                 }
                 if from >= view.high_watermark {
-                    view.recent.follow();
+                    view.tail_cache.follow();
                 }
                 if let Some(damage) = view.damage.find(&(at..at.plus(1))) {
                     return Err(damage.clone().into());
@@ -311,7 +311,7 @@ impl LogReader {
         upto: Offset,
         at_least_one: bool,
     ) -> Vec<Bytes> {
-        self.0.read().recent.read(from, max_bytes, upto, at_least_one)
+        self.0.read().tail_cache.read(from, max_bytes, upto, at_least_one)
     }
 
     /// The first record from `timestamp_ms` on.

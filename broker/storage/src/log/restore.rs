@@ -39,7 +39,7 @@ pub struct Restored {
 }
 
 /// The result for one segment.
-enum Fate {
+enum SegmentOutcome {
     /// Its file was there.
     InPlace,
     /// Its file is there again.
@@ -66,17 +66,17 @@ impl Log {
         let mut changed_from = None;
         for (segment, next_offset) in segments.iter().zip(next_offsets) {
             match put_back(segment, next_offset == end_offset, &mut restored)? {
-                Fate::InPlace => continue,
-                Fate::Back => {
+                SegmentOutcome::InPlace => continue,
+                SegmentOutcome::Back => {
                     restored.bytes += segment.size_bytes();
                     self.let_go(segment)?;
                 }
-                Fate::Gone if next_offset > segment.base_offset => {
+                SegmentOutcome::Gone if next_offset > segment.base_offset => {
                     restored.lost.push(segment.base_offset..next_offset);
                     self.shared.report(Damage::missing(&self.folder, segment.base_offset..next_offset));
                     DiskFile::create(segment.log.path())?;
                 }
-                Fate::Gone => {}
+                SegmentOutcome::Gone => {}
             }
             changed_from.get_or_insert(segment.base_offset);
         }
@@ -92,7 +92,7 @@ impl Log {
             view.recovery_point = view.recovery_point.min(offset);
         }
         let producers = self.producers.clone();
-        self.open_anew(now_ms)?;
+        self.recover_in_place(now_ms)?;
         if restored.lost.is_empty() && self.shared.read().end_offset == end_offset {
             // A snapshot has only each producer's last batch, and those before it may be sent again.
             self.producers = producers;
@@ -162,14 +162,14 @@ pub(super) fn read_offset(folder: &Path, name: &str) -> Result<Option<Offset>, F
 
 /// Sees to it that the segment's file has its name. Another file that has the name keeps it only if its
 /// batches go further, which those of a segment that is no longer written cannot.
-fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result<Fate, FileError> {
+fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result<SegmentOutcome, FileError> {
     let path = segment.log.path();
     let named = Identity::named(&path)?;
     let Some(open) = segment.log.opened() else {
-        return Ok(if named.is_some() { Fate::InPlace } else { Fate::Gone });
+        return Ok(if named.is_some() { SegmentOutcome::InPlace } else { SegmentOutcome::Gone });
     };
     if named == Some(Identity::of(open, &path)?) {
-        return Ok(Fate::InPlace);
+        return Ok(SegmentOutcome::InPlace);
     }
     if named.is_some() {
         let stranger = DiskFile::open(path.clone())?;
@@ -178,18 +178,18 @@ fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result
         let is_whole = segment.moved_bytes() == 0;
         // Someone has copied it back.
         if is_whole && theirs == ours {
-            return Ok(Fate::Back);
+            return Ok(SegmentOutcome::Back);
         }
         if is_whole && is_last && theirs.goes_further_than(&ours) {
             let aside = free_name(&path)?;
             bring(segment, open, &aside)?;
             restored.put_aside.push(aside);
-            return Ok(Fate::Back);
+            return Ok(SegmentOutcome::Back);
         }
         restored.put_aside.push(put_aside(&path)?);
     }
     bring(segment, open, &path)?;
-    Ok(Fate::Back)
+    Ok(SegmentOutcome::Back)
 }
 
 /// The extent of a file's valid batches.

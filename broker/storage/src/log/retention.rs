@@ -48,9 +48,10 @@ impl Log {
     /// When a segment's time cannot be read.
     pub fn expire(&mut self, now_ms: i64) -> Result<(), FileError> {
         let end_offset = self.shared.read().end_offset;
-        let dispensable = self.dispensable(now_ms, end_offset)?;
+        let deletable_segments = self.deletable_segments(now_ms, end_offset)?;
         let mut view = self.shared.write();
-        let first_kept = view.segments().nth(dispensable).map_or(end_offset, |segment| segment.base_offset);
+        let first_kept =
+            view.segments().nth(deletable_segments).map_or(end_offset, |segment| segment.base_offset);
         view.start_at(first_kept);
         Ok(())
     }
@@ -69,16 +70,16 @@ impl Log {
             let view = self.shared.read();
             (view.older.clone(), view.active.clone(), view.high_watermark, view.end_offset)
         };
-        let dispensable = self.dispensable(now_ms, high_watermark)?;
-        let all: Vec<_> = older.iter().chain([&active]).take(dispensable).collect();
+        let deletable_segments = self.deletable_segments(now_ms, high_watermark)?;
+        let all: Vec<_> = older.iter().chain([&active]).take(deletable_segments).collect();
         let reclaimed =
             Reclaimed { segments: all.len(), bytes: all.iter().map(|segment| segment.size_bytes()).sum() };
-        if dispensable > 0 {
+        if deletable_segments > 0 {
             // Recorded first, so that recovery can tell these segments from lost ones.
-            let first_kept = older.iter().chain([&active]).nth(dispensable);
+            let first_kept = older.iter().chain([&active]).nth(deletable_segments);
             self.save_start_offset(first_kept.map_or(end_offset, |segment| segment.base_offset))?;
         }
-        if dispensable > older.len() {
+        if deletable_segments > older.len() {
             if delete_first {
                 self.drop_segments(end_offset, now_ms)?;
                 self.shared.write().epochs.advance_start(end_offset);
@@ -92,14 +93,14 @@ impl Log {
             }
             self.roll(now_ms)?;
         }
-        for _ in 0..dispensable {
+        for _ in 0..deletable_segments {
             self.drop_oldest(now_ms)?;
         }
         Ok(reclaimed)
     }
 
     /// The number of segments at the front that may go, of those that end by `upto`.
-    fn dispensable(&self, now_ms: i64, upto: Offset) -> Result<usize, FileError> {
+    fn deletable_segments(&self, now_ms: i64, upto: Offset) -> Result<usize, FileError> {
         let (segments, start_offset, end_offset) = {
             let view = self.shared.read();
             let segments: Vec<_> = view.segments().cloned().collect();

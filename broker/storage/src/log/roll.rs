@@ -160,7 +160,7 @@ impl Log {
         };
         if let Err(error) = finish() {
             if let Err(worse) = active.times.truncate(entries) {
-                self.poison(&worse);
+                self.poison_after(&worse);
             }
             return Err(error);
         }

@@ -33,9 +33,9 @@ impl Log {
             return Ok(end_offset);
         }
         if first_offset.is_none_or(|first_offset| offset < first_offset) {
-            return self.restart_at(offset, now_ms).map(|()| offset);
+            return self.truncate_fully_and_start_at(offset, now_ms).map(|()| offset);
         }
-        self.cut(offset, now_ms).inspect_err(|error| self.poison(error))
+        self.cut(offset, now_ms).inspect_err(|error| self.poison_after(error))
     }
 
     fn cut(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
@@ -78,7 +78,7 @@ impl Log {
     ///
     /// # Errors
     /// When a file cannot be renamed or cut. The log then takes no more writes until it is opened again.
-    pub fn restart_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
+    pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
         self.check_writable()?;
         self.drop_segments(offset, now_ms)?;
         self.producers = Producers::default();
@@ -89,10 +89,16 @@ impl Log {
         Ok(())
     }
 
+    /// The former name of [`truncate_fully_and_start_at`](Self::truncate_fully_and_start_at).
+    #[deprecated(note = "renamed to `truncate_fully_and_start_at`")]
+    pub fn restart_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
+        self.truncate_fully_and_start_at(offset, now_ms)
+    }
+
     /// Drops all segments and continues at `offset`, with the files of the active one used again: no space is
     /// taken.
     pub(super) fn drop_segments(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
-        self.try_drop_segments(offset, now_ms).inspect_err(|error| self.poison(error))
+        self.try_drop_segments(offset, now_ms).inspect_err(|error| self.poison_after(error))
     }
 
     fn try_drop_segments(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {

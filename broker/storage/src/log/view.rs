@@ -9,8 +9,8 @@ use wire::ids::Offset;
 use super::damage::{Damage, DamageList};
 use super::epochs::Epochs;
 use super::fresh::Fresh;
-use super::recent::Recent;
 use super::segment::Segment;
+use super::tail_cache::TailCache;
 use super::transactions::Transactions;
 
 /// A log's checkpointed offsets.
@@ -50,7 +50,7 @@ pub(super) struct View {
     pub(super) first_dirty: Offset,
     pub(super) epochs: Epochs,
     pub(super) transactions: Transactions,
-    pub(super) recent: Recent,
+    pub(super) tail_cache: TailCache,
     pub(super) fresh: Fresh,
     pub(super) damage: DamageList,
     /// Whether the topic is compacted, or its settings are not known yet.
@@ -187,7 +187,7 @@ impl View {
         self.end_offset = end_offset;
         self.is_truncating = false;
         self.damage = self.current_damage();
-        self.recent.clear();
+        self.tail_cache.clear();
         self.high_watermark = self.high_watermark.min(end_offset);
         self.start_offset = self.start_offset.min(end_offset);
         self.recovery_point = self.recovery_point.min(end_offset);
@@ -201,7 +201,7 @@ impl View {
         self.is_truncating = false;
         self.damage = DamageList::default();
         self.older.clear();
-        self.recent.clear();
+        self.tail_cache.clear();
         self.active = segment;
         (self.start_offset, self.end_offset, self.high_watermark) = (offset, offset, offset);
         (self.recovery_point, self.first_dirty) = (offset, offset);

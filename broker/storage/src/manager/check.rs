@@ -3,7 +3,7 @@
 use std::io::{Error, ErrorKind};
 use std::path::Path;
 
-use super::folder::{Content, Folder};
+use super::directory_kind::{Content, DirectoryKind};
 use crate::directory::{checkpoint, clean_stop};
 use crate::log::offline::{CheckReport, Finding, check_partition};
 use crate::log::{LastStop, io};
@@ -29,8 +29,10 @@ pub fn check(path: &Path, report: &mut CheckReport) -> Result<(), FileError> {
         .into_iter()
         .filter(|it| it.is_dir() && Content::of(it).ok().is_none_or(|it| it == Content::Log))
     {
-        let offsets = match Folder::of(&folder) {
-            Folder::Log(partition) | Folder::Future(partition) => checkpointed.remove(&partition),
+        let offsets = match DirectoryKind::of(&folder) {
+            DirectoryKind::Log(partition) | DirectoryKind::Future(partition) => {
+                checkpointed.remove(&partition)
+            }
             _ if is_partition => None,
             _ => continue,
         };

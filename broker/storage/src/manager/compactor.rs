@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use wire::ids::{TopicId, TopicPartition};
 
-use super::keeper::Letters;
 use super::logs::Logs;
+use super::maintenance::Mailbox;
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory};
 use crate::log::{Compacted, Compaction, CompactionError};
@@ -22,7 +22,7 @@ const KEYS_BYTES_MAX: usize = 128 << 20;
 pub(super) struct Compactor {
     pub(super) directory: Arc<LogDirectory>,
     pub(super) logs: Arc<Logs>,
-    pub(super) letters: Arc<Letters>,
+    pub(super) mailbox: Arc<Mailbox>,
     /// `log.cleaner.backoff.ms`.
     pub(super) pause: Duration,
 }
@@ -33,7 +33,7 @@ type Refused = HashSet<(TopicId, TopicPartition)>;
 impl Compactor {
     pub(super) fn run(self) {
         let mut refused = Refused::new();
-        while self.letters.rest(self.pause) {
+        while self.mailbox.rest(self.pause) {
             while let Some((log, place, compaction)) = self.dirtiest(&refused) {
                 let compact = AssertUnwindSafe(|| self.compact(&log, &place, compaction));
                 match std::panic::catch_unwind(compact) {
@@ -152,7 +152,7 @@ mod tests {
         let compactor = Compactor {
             directory: Arc::clone(&manager.directories[0]),
             logs: Arc::clone(&manager.logs),
-            letters: Arc::default(),
+            mailbox: Arc::default(),
             pause: Duration::ZERO,
         };
         let (log, place, compaction) = compactor.dirtiest(&Refused::new()).unwrap();

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use wire::ids::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
-use super::folder::Content;
+use super::directory_kind::Content;
 use super::{LogManager, checkpoints};
 use crate::clock::now_ms;
-use crate::directory::{Access, Berth, LogDirectory, State};
+use crate::directory::{Access, LogDirectory, PlacementGuard, State};
 use crate::log::Log;
 use crate::{DirectoryUnavailable, FileError, LogConfig, PartitionLog};
 
@@ -93,7 +93,7 @@ impl LogManager {
             return Err(failure.unwrap_or_else(|| unopened.directory.unavailable().into()));
         }
         let directory = self.choose(placement)?;
-        let _berth = Berth::take(&directory);
+        let _placement_guard = PlacementGuard::take(&directory);
         let (topic_id, folder) = (partition.topic_id, directory.path.join(name.to_string()));
         let path = folder.clone();
         let content = directory.run(Access::Append, move || Content::of(&path)).await;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use wire::ids::TopicPartition;
 
 use super::LogManager;
-use super::folder::Folder;
+use super::directory_kind::DirectoryKind;
 use crate::directory::{Access, State};
 use crate::log::io;
 use crate::{DirectoryUnavailable, FileError};
@@ -25,7 +25,7 @@ impl LogManager {
         let _staying = log.stay().await;
         let doomed = log.place();
         let directory = &Arc::clone(&doomed.directory);
-        let folder = directory.path.join(Folder::deleted(partition));
+        let folder = directory.path.join(DirectoryKind::deleted(partition));
         let delay = directory.run(Access::Administer, {
             let (name, folder) = (partition.to_string(), folder.clone());
             move || {
@@ -46,8 +46,8 @@ impl LogManager {
             }
         });
         let Some(delay) = delay.await else { return Err(directory.unavailable()) };
-        if let (Some(delay), Some(keeper)) = (delay?, self.keeper(directory)) {
-            keeper.remove(folder, delay);
+        if let (Some(delay), Some(maintenance)) = (delay?, self.maintenance(directory)) {
+            maintenance.remove(folder, delay);
         }
         self.logs.current.write().remove(partition);
         directory.outdate_checkpoints();

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use wire::ids::{BrokerEpoch, TopicPartition};
 
 use super::delete::remove_folder;
-use super::folder::{Content, Folder};
+use super::directory_kind::{Content, DirectoryKind};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, checkpoint, clean_stop};
 use crate::log::{LastStop, Log};
@@ -75,14 +75,14 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
         Unopened::new(partition, Arc::clone(directory), folder, LastStop { clean: stop.is_some(), offsets })
     };
     for folder in folders(path)? {
-        match Folder::of(&folder) {
-            Folder::Future(partition) => loaded.futures.push(found(partition, folder)),
-            Folder::Log(_) if Content::of(&folder)? != Content::Log => {
+        match DirectoryKind::of(&folder) {
+            DirectoryKind::Future(partition) => loaded.futures.push(found(partition, folder)),
+            DirectoryKind::Log(_) if Content::of(&folder)? != Content::Log => {
                 tracing::warn!(path = %folder.display(), "ignoring a directory without readable log files");
             }
-            Folder::Log(partition) => loaded.unopened.push(found(partition, folder)),
-            Folder::Deleted => loaded.deleted.push(folder),
-            Folder::Stray(_) | Folder::Other => {}
+            DirectoryKind::Log(partition) => loaded.unopened.push(found(partition, folder)),
+            DirectoryKind::Deleted => loaded.deleted.push(folder),
+            DirectoryKind::Stray(_) | DirectoryKind::Other => {}
         }
     }
     if !checkpointed.is_empty() {

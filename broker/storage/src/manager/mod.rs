@@ -1,16 +1,17 @@
 //! All log directories of a broker and the partitions in them.
 
+mod changed_paths;
 mod check;
 mod checkpoints;
 mod compactor;
 mod create;
 mod damage;
 mod delete;
-mod folder;
-mod guard;
-mod keeper;
+mod directory_kind;
+mod file_watcher;
 mod load;
 mod logs;
+mod maintenance;
 mod parallel;
 mod recover;
 mod relocate;
@@ -20,7 +21,6 @@ mod start;
 mod stop;
 mod stray_admin;
 mod strays;
-mod touched;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -35,8 +35,8 @@ use crate::{DirectoryStatus, PartitionLog};
 pub use check::check;
 use create::InProgress;
 pub use create::{CreateError, Placement};
-use keeper::Keeper;
 use logs::Logs;
+use maintenance::MaintenanceWorker;
 use relocate::Moves;
 pub use relocate::RelocateError;
 pub use restore::RestoredDirectory;
@@ -50,7 +50,7 @@ pub struct LogManager {
     statuses: Arc<Statuses>,
     directories: Vec<Arc<LogDirectory>>,
     /// One for each directory, in the same order.
-    keepers: Vec<Arc<Keeper>>,
+    maintenance_workers: Vec<Arc<MaintenanceWorker>>,
     logs: Arc<Logs>,
     in_progress: InProgress,
     moves: Moves,
@@ -126,8 +126,8 @@ impl LogManager {
         self.directories.iter().any(|directory| directory.state() == state)
     }
 
-    fn keeper(&self, directory: &Arc<LogDirectory>) -> Option<&Arc<Keeper>> {
+    fn maintenance(&self, directory: &Arc<LogDirectory>) -> Option<&Arc<MaintenanceWorker>> {
         let index = self.directories.iter().position(|other| Arc::ptr_eq(other, directory))?;
-        self.keepers.get(index)
+        self.maintenance_workers.get(index)
     }
 }

@@ -11,10 +11,10 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use wire::ids::{DirectoryId, LeaderEpoch, Offset, TopicPartition};
 
 use super::create::Claim;
-use super::folder::{Content, Folder};
-use super::keeper::Keeper;
+use super::directory_kind::{Content, DirectoryKind};
 use super::load::Unopened;
 use super::logs::Logs;
+use super::maintenance::MaintenanceWorker;
 use super::{LogManager, checkpoints, delete, parallel};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State, Statuses};
@@ -50,7 +50,7 @@ pub enum RelocateError {
 
 /// Why a move ended early.
 #[derive(Debug, thiserror::Error)]
-enum Halt {
+enum MoveError {
     #[error(transparent)]
     Log(#[from] PartitionError),
     #[error("the future log belongs to another topic")]
@@ -64,7 +64,7 @@ enum Halt {
     Stopped,
 }
 
-impl From<DirectoryUnavailable> for Halt {
+impl From<DirectoryUnavailable> for MoveError {
     fn from(error: DirectoryUnavailable) -> Self {
         Self::Log(error.into())
     }
@@ -82,7 +82,7 @@ pub(super) struct Moves {
 
 impl Moves {
     /// Lets them end where they are, and waits until they have.
-    pub(super) async fn stop(&self, patience: Duration) {
+    pub(super) async fn stop(&self, timeout: Duration) {
         self.stopping.store(true, Ordering::Relaxed);
         let running = std::mem::take(&mut *self.running.lock());
         let ended = async {
@@ -91,7 +91,7 @@ impl Moves {
             }
         };
         // Of one that hangs, the copy is told from the log at the next start.
-        let _ = tokio::time::timeout(patience, ended).await;
+        let _ = tokio::time::timeout(timeout, ended).await;
     }
 
     fn start(&self, relocation: Relocation, claim: Claim) -> Result<(), RelocateError> {
@@ -120,7 +120,7 @@ impl LogManager {
     pub fn relocate(&self, partition: &TopicPartition, to: DirectoryId) -> Result<(), RelocateError> {
         let target = self.directories.iter().find(|directory| directory.id == Some(to));
         let target = Arc::clone(target.ok_or(RelocateError::UnknownDirectory(to))?);
-        let folder = target.path.join(Folder::future(partition));
+        let folder = target.path.join(DirectoryKind::future(partition));
         self.begin(partition, target, folder, None)
     }
 
@@ -154,7 +154,7 @@ impl LogManager {
             is_renamed: Cell::new(false),
             logs: Arc::clone(&self.logs),
             statuses: Arc::clone(&self.statuses),
-            source_keeper: self.keeper(&source).cloned(),
+            source_maintenance: self.maintenance(&source).cloned(),
             stopping: Arc::clone(&self.moves.stopping),
             log,
             target,
@@ -180,7 +180,7 @@ struct Relocation {
     is_renamed: Cell<bool>,
     logs: Arc<Logs>,
     statuses: Arc<Statuses>,
-    source_keeper: Option<Arc<Keeper>>,
+    source_maintenance: Option<Arc<MaintenanceWorker>>,
     stopping: Arc<AtomicBool>,
 }
 
@@ -189,7 +189,7 @@ impl Relocation {
         let (partition, to) = (self.log.topic_partition(), self.target.path.display());
         tracing::info!(%partition, %to, "moving a log to another directory");
         let moved = self.copy_and_swap();
-        if matches!(moved, Err(Halt::Stopped)) {
+        if matches!(moved, Err(MoveError::Stopped)) {
             // It stays listed, to be closed with all others.
             return;
         }
@@ -213,7 +213,7 @@ impl Relocation {
         self.target.outdate_checkpoints();
     }
 
-    fn copy_and_swap(&self) -> Result<(), Halt> {
+    fn copy_and_swap(&self) -> Result<(), MoveError> {
         let future = self.create()?;
         let copy = future.place();
         self.copy_until(&self.log.place(), &copy, Until::Near)?;
@@ -223,10 +223,10 @@ impl Relocation {
             self.copy_until(source, &copy, Until::End)?;
             let moved = self.complete(source, &copy)?;
             old = self.retire(source);
-            Ok::<_, Halt>(moved)
+            Ok::<_, MoveError>(moved)
         })?;
-        if let (Some((folder, delay)), Some(keeper)) = (old, &self.source_keeper) {
-            keeper.remove(folder, delay);
+        if let (Some((folder, delay)), Some(maintenance)) = (old, &self.source_maintenance) {
+            maintenance.remove(folder, delay);
         }
         Ok(())
     }
@@ -236,7 +236,7 @@ impl Relocation {
     }
 
     /// A log beside those that serve: an empty one, or the copy that an interrupted move has left.
-    fn create(&self) -> Result<PartitionLog, Halt> {
+    fn create(&self) -> Result<PartitionLog, MoveError> {
         let name = self.log.topic_partition();
         let config =
             self.log.place().log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
@@ -255,7 +255,7 @@ impl Relocation {
         };
         let log = self.target.attempt(Access::Append, create)?;
         if log.topic_id().unwrap_or_default() != topic_id {
-            return Err(Halt::OtherTopic);
+            return Err(MoveError::OtherTopic);
         }
         let future = PartitionLog::new(name.clone(), Arc::clone(&self.target), log, false);
         self.logs.future.write().insert(name.clone(), future.clone());
@@ -263,10 +263,10 @@ impl Relocation {
     }
 
     /// Copies what `copy` does not have yet, and cuts from it what the log does not have any more.
-    fn copy_until(&self, source: &Partition, copy: &Partition, until: Until) -> Result<(), Halt> {
+    fn copy_until(&self, source: &Partition, copy: &Partition, until: Until) -> Result<(), MoveError> {
         loop {
             if self.stopping.load(Ordering::Relaxed) {
-                return Err(Halt::Stopped);
+                return Err(MoveError::Stopped);
             }
             if source.is_closed() {
                 return Err(PartitionError::Closed.into());
@@ -278,7 +278,7 @@ impl Relocation {
             }
             let batches = source.read(|reader| Ok(reader.read(from, CHUNK_BYTES, end)?.read()?))?;
             if batches.is_empty() && source.reader().end_offset() == end {
-                return Err(Halt::NoLastRecord);
+                return Err(MoveError::NoLastRecord);
             }
             copy.with(copy.log().as_mut(), Access::Append, |log| {
                 // The leaders of all epochs have written what is there.
@@ -292,13 +292,13 @@ impl Relocation {
 
     /// Gives the complete copy the log's name, and opens it there. For a moment both directories have the
     /// log; after a crash the longer one serves.
-    fn complete(&self, source: &Partition, copy: &Partition) -> Result<Arc<Partition>, Halt> {
+    fn complete(&self, source: &Partition, copy: &Partition) -> Result<Arc<Partition>, MoveError> {
         let config = source.log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
         let recovery_point = copy.flush()?;
         drop(copy.close());
         let folder = self.final_folder();
         if self.target.attempt(Access::Append, || Content::of(&folder))? != Content::Nothing {
-            return Err(Halt::NameTaken);
+            return Err(MoveError::NameTaken);
         }
         self.target.attempt(Access::Append, || io::rename(&self.folder, &folder))?;
         self.is_renamed.set(true);
@@ -319,7 +319,8 @@ impl Relocation {
         let name = self.log.topic_partition();
         let delay_ms = source.close().map_or(0, |log| log.config().file_delete_delay_ms);
         let directory = &source.directory;
-        let (from, to) = (directory.path.join(name.to_string()), directory.path.join(Folder::deleted(name)));
+        let (from, to) =
+            (directory.path.join(name.to_string()), directory.path.join(DirectoryKind::deleted(name)));
         let renamed = directory.attempt(Access::Administer, || rename_synced(&from, &to));
         directory.outdate_checkpoints();
         let delay = if directory.state() == State::Saturated { 0 } else { delay_ms.try_into().unwrap_or(0) };
@@ -344,7 +345,7 @@ fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError>
     };
     if common < start {
         // Retention was faster, or the log was begun again.
-        cut(|log, to| log.restart_at(to, now_ms()), start)?;
+        cut(|log, to| log.truncate_fully_and_start_at(to, now_ms()), start)?;
     } else if common < end {
         cut(|log, to| log.truncate_to(to, now_ms()).map(drop), common)?;
     }

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use rand::seq::SliceRandom as _;
 
 use super::LogManager;
-use super::keeper::Letters;
 use super::logs::Logs;
+use super::maintenance::Mailbox;
 use crate::PartitionLog;
 use crate::directory::{Access, LogDirectory};
 
@@ -71,13 +71,13 @@ impl Debt {
 pub(super) struct Scrubber {
     pub(super) directory: Arc<LogDirectory>,
     pub(super) logs: Arc<Logs>,
-    pub(super) letters: Arc<Letters>,
+    pub(super) mailbox: Arc<Mailbox>,
 }
 
 impl Scrubber {
     pub(super) fn run(self) {
         let (mut last, mut wait_max) = (Instant::now(), FIRST_PASS);
-        while self.letters.rest(TICK) {
+        while self.mailbox.rest(TICK) {
             if last.elapsed() >= self.settings().interval.min(wait_max) && self.may_run() && self.pass() {
                 self.logs.scrubbing.passes.fetch_add(1, Ordering::Relaxed);
                 (last, wait_max) = (Instant::now(), Duration::MAX);
@@ -138,7 +138,7 @@ impl Scrubber {
             if !debt.take_tick(self.settings().bytes_per_second) {
                 return ControlFlow::Continue(());
             }
-            if !self.letters.rest(TICK) {
+            if !self.mailbox.rest(TICK) {
                 break;
             }
         }

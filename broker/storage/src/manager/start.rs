@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::create::InProgress;
-use super::keeper::Keeper;
 use super::load::{Loaded, Unopened, load};
 use super::logs::Logs;
+use super::maintenance::MaintenanceWorker;
 use super::relocate::Moves;
 use super::{LogManager, parallel};
 use crate::directory::{Access, LogDirectory, OpenDirectoryError, State, Statuses};
@@ -76,26 +76,32 @@ impl LogManager {
         let logs = Arc::new(Logs::default());
         let last_epoch = loaded.first().and_then(|first| first.broker_epoch);
         let last_epoch = last_epoch.filter(|_| loaded.iter().all(|loaded| loaded.broker_epoch == last_epoch));
-        let (mut keepers, mut copies, mut doubles) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut maintenance_workers, mut copies, mut doubles) = (Vec::new(), Vec::new(), Vec::new());
         for (directory, loaded) in directories.iter().zip(loaded) {
             logs.strays.refresh(directory);
             doubles.extend(logs.current.add(loaded.logs));
             logs.unopened().extend(loaded.unopened);
             logs.vanished.lock().extend(loaded.vanished);
             copies.extend(loaded.futures);
-            let keeper = Keeper::start(Arc::clone(directory), Arc::clone(&logs), Arc::clone(config));
-            let keeper = Arc::new(keeper.map_err(StartError::Threads)?);
-            loaded.deleted.into_iter().for_each(|folder| keeper.remove(folder, Duration::ZERO));
-            keepers.push(keeper);
+            let maintenance =
+                MaintenanceWorker::start(Arc::clone(directory), Arc::clone(&logs), Arc::clone(config));
+            let maintenance = Arc::new(maintenance.map_err(StartError::Threads)?);
+            loaded.deleted.into_iter().for_each(|folder| maintenance.remove(folder, Duration::ZERO));
+            maintenance_workers.push(maintenance);
         }
         for double in doubles {
             let index = directories.iter().position(|directory| double.is_in(directory));
-            let keeper = index.and_then(|index| keepers.get(index));
+            let maintenance = index.and_then(|index| maintenance_workers.get(index));
             let used = logs.current.get(double.topic_partition());
-            used.zip(keeper).into_iter().for_each(|(used, keeper)| give_up(&double, &used, keeper, &logs));
+            used.zip(maintenance)
+                .into_iter()
+                .for_each(|(used, maintenance)| give_up(&double, &used, maintenance, &logs));
         }
         let (in_progress, moves) = (InProgress::default(), Moves::default());
-        Ok((Self { statuses, directories, keepers, logs, in_progress, moves, last_epoch }, copies))
+        Ok((
+            Self { statuses, directories, maintenance_workers, logs, in_progress, moves, last_epoch },
+            copies,
+        ))
     }
 
     /// Continues with the move that has left `copy`. A copy that can be of no use is removed.
@@ -114,14 +120,14 @@ impl LogManager {
             let Err(error) = self.resume(copy) else { return };
             tracing::warn!(%path, %error, "cannot resume a log's move to this directory; request it again");
         }
-        if let Some(keeper) = self.keeper(&copy.directory) {
-            keeper.remove(copy.folder.clone(), Duration::ZERO);
+        if let Some(maintenance) = self.maintenance(&copy.directory) {
+            maintenance.remove(copy.folder.clone(), Duration::ZERO);
         }
     }
 }
 
 /// Removes a log that another directory has as well, if nothing is in it that the other does not have.
-fn give_up(double: &PartitionLog, used: &PartitionLog, keeper: &Keeper, logs: &Logs) {
+fn give_up(double: &PartitionLog, used: &PartitionLog, maintenance: &MaintenanceWorker, logs: &Logs) {
     let place = double.place();
     let folder = place.directory.path.join(double.topic_partition().to_string());
     let path = folder.display();
@@ -130,7 +136,7 @@ fn give_up(double: &PartitionLog, used: &PartitionLog, keeper: &Keeper, logs: &L
     {
         tracing::warn!(%path, "deleting a log that has moved to another directory");
         drop(place.close());
-        keeper.remove(folder, Duration::ZERO);
+        maintenance.remove(folder, Duration::ZERO);
     } else {
         tracing::error!(%path, "another directory has a different log of this partition");
         // After an error the log keeps its name, and the next start tries again.

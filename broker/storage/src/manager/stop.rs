@@ -13,20 +13,20 @@ use crate::directory::{Access, LogDirectory, clean_stop};
 use crate::log::Log;
 
 /// A directory that hangs for longer is left as it is, to be recovered at the next start.
-const PATIENCE: Duration = Duration::from_secs(30);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl LogManager {
     /// Ends all work and closes every log. A directory whose logs all closed is marked for a quick start; the
     /// marker keeps the broker's `epoch`.
     pub async fn stop(&self, epoch: Option<BrokerEpoch>) {
-        self.moves.stop(PATIENCE).await;
+        self.moves.stop(CLOSE_TIMEOUT).await;
         let mut closing = Vec::new();
-        for (directory, keeper) in self.directories.iter().zip(&self.keepers) {
-            keeper.stop();
-            let (directory, keeper, logs) =
-                (Arc::clone(directory), Arc::clone(keeper), Arc::clone(&self.logs));
+        for (directory, maintenance) in self.directories.iter().zip(&self.maintenance_workers) {
+            maintenance.stop();
+            let (directory, maintenance, logs) =
+                (Arc::clone(directory), Arc::clone(maintenance), Arc::clone(&self.logs));
             let close = move || {
-                keeper.join();
+                maintenance.join();
                 close(&directory, &logs, epoch);
                 directory.unlock();
             };
@@ -42,7 +42,7 @@ impl LogManager {
                 let _ = closed.await;
             }
         };
-        if tokio::time::timeout(PATIENCE, closed).await.is_err() {
+        if tokio::time::timeout(CLOSE_TIMEOUT, closed).await.is_err() {
             tracing::warn!("timed out closing a log directory; it is recovered at the next start");
         }
     }
@@ -74,9 +74,9 @@ fn close_all(logs: &[PartitionLog]) -> bool {
 /// Closes a directory's logs, and marks it if nothing went wrong and there are no others: a log that was not
 /// opened since a crash is yet to be recovered.
 fn close(directory: &Arc<LogDirectory>, all: &Logs, epoch: Option<BrokerEpoch>) {
-    for lane in [&directory.writes, &directory.reads] {
-        lane.close();
-        lane.join();
+    for io_pool in [&directory.writes, &directory.reads] {
+        io_pool.close();
+        io_pool.join();
     }
     let logs = [&all.current, &all.future].map(|logs| logs.within(directory)).concat();
     let is_clean = close_all(&logs) && all.unopened_in(directory).is_empty();

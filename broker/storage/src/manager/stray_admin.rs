@@ -5,7 +5,7 @@ use std::sync::Arc;
 use wire::ids::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
 use super::delete::remove_folder;
-use super::folder::Content;
+use super::directory_kind::Content;
 use super::load::Unopened;
 use super::relocate::rename_synced;
 use super::{LogManager, Stray, checkpoints};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use wire::ids::{DirectoryId, TopicId, TopicPartition};
 
-use super::folder::{Content, Folder};
+use super::directory_kind::{Content, DirectoryKind};
 use super::load::Unopened;
 use super::relocate::rename_synced;
 use crate::directory::{Access, LogDirectory, checkpoint};
@@ -86,7 +86,7 @@ impl Strays {
         let Ok(names) = directory.attempt(Access::Administer, || io::list(&directory.path)) else { return };
         for path in names.iter().filter(|name| name.ends_with("-stray")).map(|name| directory.path.join(name))
         {
-            if let Folder::Stray(partition) = Folder::of(&path)
+            if let DirectoryKind::Stray(partition) = DirectoryKind::of(&path)
                 && !unseen.remove(&path)
                 && matches!(Content::of(&path), Ok(Content::Log))
             {
@@ -121,7 +121,7 @@ impl Strays {
         partition: &TopicPartition,
         offsets: Offsets,
     ) -> Result<(), FileError> {
-        let path = directory.path.join(Folder::stray(partition));
+        let path = directory.path.join(DirectoryKind::stray(partition));
         rename_synced(from, &path)?;
         tracing::warn!(
             %partition, path = %path.display(),

@@ -44,20 +44,20 @@ impl PartitionError {
 }
 
 /// An error of a log, by who deals with it.
-pub(crate) enum Trouble {
+pub(crate) enum LogError {
     /// The directory.
     Disk(FileError),
     /// The caller.
     Refused(PartitionError),
 }
 
-impl From<FileError> for Trouble {
+impl From<FileError> for LogError {
     fn from(error: FileError) -> Self {
         Self::Disk(error)
     }
 }
 
-impl From<AppendError> for Trouble {
+impl From<AppendError> for LogError {
     fn from(error: AppendError) -> Self {
         match error {
             AppendError::File(error) => Self::Disk(error),
@@ -66,7 +66,7 @@ impl From<AppendError> for Trouble {
     }
 }
 
-impl From<ReadError> for Trouble {
+impl From<ReadError> for LogError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::File(error) => Self::Disk(error),
@@ -75,7 +75,7 @@ impl From<ReadError> for Trouble {
     }
 }
 
-impl From<OpenError> for Trouble {
+impl From<OpenError> for LogError {
     fn from(error: OpenError) -> Self {
         Self::Disk(error.into())
     }

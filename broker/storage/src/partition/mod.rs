@@ -22,8 +22,8 @@ use tokio::sync::{RwLock as Gate, oneshot};
 use wire::ids::{DirectoryId, LeaderEpoch, Offset, ProducerId, TopicId, TopicPartition};
 
 pub(crate) use condition::Condition;
+pub(crate) use error::LogError;
 pub use error::PartitionError;
-pub(crate) use error::Trouble;
 pub(crate) use place::Partition;
 pub use queued::Queued;
 pub use records::{Records, StoredRecords};
@@ -145,7 +145,7 @@ impl PartitionLog {
     ) -> Result<T, PartitionError>
     where
         T: Send + 'static,
-        E: Into<Trouble>,
+        E: Into<LogError>,
     {
         self.queue(access, work, |_| {}).await?.await
     }
@@ -160,7 +160,7 @@ impl PartitionLog {
     ) -> Result<Queued<T>, PartitionError>
     where
         T: Send + 'static,
-        E: Into<Trouble>,
+        E: Into<LogError>,
     {
         let staying = Arc::clone(&self.0.gate).read_owned().await;
         let place = self.place();
@@ -259,7 +259,7 @@ impl PartitionLog {
     pub async fn begin_epoch(&self, epoch: LeaderEpoch) -> Result<(), PartitionError> {
         self.write(Access::Administer, move |log| {
             log.begin_epoch(epoch);
-            Ok::<_, Trouble>(())
+            Ok::<_, LogError>(())
         })
         .await
     }
@@ -311,9 +311,9 @@ impl PartitionLog {
         const READ_MAX: usize = 64 << 10;
         let place = self.place();
         place.admit(Access::Administer)?;
-        let recent = place.reader().read_recent(from, max_bytes, upto, at_least_one);
-        if !recent.is_empty() {
-            return Ok(StoredRecords::Read(recent));
+        let tail_cache = place.reader().read_recent(from, max_bytes, upto, at_least_one);
+        if !tail_cache.is_empty() {
+            return Ok(StoredRecords::Read(tail_cache));
         }
         let log = self.clone();
         self.read_with(move |reader| {
@@ -381,7 +381,7 @@ impl PartitionLog {
     pub async fn active_producers(&self) -> Result<Vec<(ProducerId, Producer)>, PartitionError> {
         let producers =
             |log: &mut Log| log.active_producers().map(|(id, producer)| (id, producer.clone())).collect();
-        self.write(Access::Administer, move |log| Ok::<_, Trouble>(producers(log))).await
+        self.write(Access::Administer, move |log| Ok::<_, LogError>(producers(log))).await
     }
 
     /// Cuts the log so that it ends at `offset`, or at the batch before it.
@@ -398,10 +398,16 @@ impl PartitionLog {
     ///
     /// # Errors
     /// When its directory is offline.
-    pub async fn restart_at(&self, offset: Offset) -> Result<(), PartitionError> {
-        self.write(Access::Administer, move |log| log.restart_at(offset, now_ms())).await?;
+    pub async fn truncate_fully_and_start_at(&self, offset: Offset) -> Result<(), PartitionError> {
+        self.write(Access::Administer, move |log| log.truncate_fully_and_start_at(offset, now_ms())).await?;
         self.at().directory.outdate_checkpoints();
         Ok(())
+    }
+
+    /// The former name of [`truncate_fully_and_start_at`](Self::truncate_fully_and_start_at).
+    #[deprecated(note = "renamed to `truncate_fully_and_start_at`")]
+    pub async fn restart_at(&self, offset: Offset) -> Result<(), PartitionError> {
+        self.truncate_fully_and_start_at(offset).await
     }
 
     /// Moves the log's start, at most to the high watermark; returns where it is now. What lies before it can
@@ -423,7 +429,7 @@ impl PartitionLog {
     pub async fn configure(&self, config: LogConfig) -> Result<(), PartitionError> {
         self.write(Access::Administer, move |log| {
             log.configure(config.clone());
-            Ok::<_, Trouble>(())
+            Ok::<_, LogError>(())
         })
         .await?;
         self.0.is_configured.store(true, Ordering::Relaxed);

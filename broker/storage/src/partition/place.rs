@@ -9,9 +9,9 @@ use wire::ids::Offset;
 
 use super::condition::Kept;
 use super::queue::Queue;
-use super::{PartitionError, Trouble};
+use super::{LogError, PartitionError};
 use crate::clock::now_ms;
-use crate::directory::{Access, Berth, LogDirectory};
+use crate::directory::{Access, LogDirectory, PlacementGuard};
 use crate::log::{Log, LogReader, ReadError};
 
 /// The log where it lies now.
@@ -19,7 +19,7 @@ use crate::log::{Log, LogReader, ReadError};
 pub(crate) struct Partition {
     pub(crate) directory: Arc<LogDirectory>,
     /// Given up with the log, for a handle may outlive it.
-    berth: Mutex<Option<Berth>>,
+    placement_guard: Mutex<Option<PlacementGuard>>,
     pub(super) reader: LogReader,
     /// `None` once it is deleted, moved or closed. Locked by the directory's own threads only.
     log: Mutex<Option<Log>>,
@@ -32,7 +32,7 @@ pub(crate) struct Partition {
 impl Partition {
     pub(crate) fn new(directory: Arc<LogDirectory>, log: Log) -> Arc<Self> {
         Arc::new(Self {
-            berth: Mutex::new(Some(Berth::take(&directory))),
+            placement_guard: Mutex::new(Some(PlacementGuard::take(&directory))),
             directory,
             reader: log.reader(),
             log: Mutex::new(Some(log)),
@@ -59,14 +59,14 @@ impl Partition {
     pub(crate) fn close(&self) -> Option<Log> {
         self.is_closed.store(true, Ordering::Release);
         self.reader.retire();
-        self.berth.lock().take();
+        self.placement_guard.lock().take();
         self.log().take()
     }
 
     /// Uses the log on the current thread, which is one of its directory's. A log whose files are not in
     /// order is opened again first, as after a crash: an error could not be undone, or an internal one left
     /// it half-way.
-    pub(crate) fn with<T, E: Into<Trouble>>(
+    pub(crate) fn with<T, E: Into<LogError>>(
         &self,
         log: Option<&mut Log>,
         access: Access,
@@ -81,7 +81,7 @@ impl Partition {
             let worked = std::panic::catch_unwind(AssertUnwindSafe(|| work(log)));
             worked.map_or_else(
                 |_| {
-                    log.distrust();
+                    log.poison();
                     Ok(Err(PartitionError::Internal))
                 },
                 sort,
@@ -121,10 +121,10 @@ impl Partition {
 }
 
 /// Sorts a log's errors: the outer ones are the directory's.
-fn sort<T, E: Into<Trouble>>(result: Result<T, E>) -> Result<Result<T, PartitionError>, crate::FileError> {
+fn sort<T, E: Into<LogError>>(result: Result<T, E>) -> Result<Result<T, PartitionError>, crate::FileError> {
     match result.map_err(Into::into) {
         Ok(done) => Ok(Ok(done)),
-        Err(Trouble::Refused(error)) => Ok(Err(error)),
-        Err(Trouble::Disk(error)) => Err(error),
+        Err(LogError::Refused(error)) => Ok(Err(error)),
+        Err(LogError::Disk(error)) => Err(error),
     }
 }

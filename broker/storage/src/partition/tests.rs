@@ -23,7 +23,7 @@ async fn an_internal_error_costs_no_more_than_one_operation() {
         log.append_leader(batch.build(), LeaderEpoch(0), Origin::Client)
     };
     append().await.unwrap();
-    let failed = log.write(Access::Append, |_| -> Result<(), Trouble> { panic!("as meant") }).await;
+    let failed = log.write(Access::Append, |_| -> Result<(), LogError> { panic!("as meant") }).await;
     assert!(matches!(failed, Err(PartitionError::Internal)), "{failed:?}");
     assert_eq!(append().await.unwrap().first_offset, Offset(1));
     assert!(log.read(Offset(0), 1000, Offset(2), true).await.unwrap().end_offset() == Offset(2));

@@ -41,12 +41,12 @@ impl Piece {
 #[derive(Clone, Debug)]
 pub struct Transfer {
     pieces: Arc<[Piece]>,
-    reached: Reached,
+    cursor: Cursor,
 }
 
 /// The position of a transfer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Reached {
+struct Cursor {
     /// Pieces that were sent whole.
     pieces: usize,
     /// Of the next one.
@@ -64,13 +64,13 @@ impl Transfer {
     /// Begins to send `pieces`.
     #[must_use]
     pub fn new(pieces: Vec<Piece>) -> Self {
-        Self { pieces: pieces.into(), reached: Reached::default() }
+        Self { pieces: pieces.into(), cursor: Cursor::default() }
     }
 
     /// Whether everything was sent.
     #[must_use]
     pub fn is_over(&self) -> bool {
-        self.reached.pieces == self.pieces.len()
+        self.cursor.pieces == self.pieces.len()
     }
 
     /// Sends until the socket takes no more for now, or the next records are in another directory: all that
@@ -79,7 +79,7 @@ impl Transfer {
     /// # Errors
     /// When a file cannot be read; inside, when the socket is gone or a log has become shorter.
     pub async fn go_on(&mut self, socket: &Arc<OwnedFd>) -> Result<Result<(), SendError>, PartitionError> {
-        let rest = self.pieces.get(self.reached.pieces..).unwrap_or_default();
+        let rest = self.pieces.get(self.cursor.pieces..).unwrap_or_default();
         let Some(log) = rest.iter().find_map(Piece::log).cloned() else {
             let sent = self.send(socket, |_, _, _| Ok(None));
             return sent.map_err(|error| PartitionError::Read(error.into()));
@@ -98,7 +98,7 @@ impl Transfer {
                 let send = || place.read(|_| Ok(slice.send(&socket, sent_bytes)?)).ok();
                 Ok(is_here.then(send).flatten())
             });
-            Ok(sent?.map(|()| transfer.reached))
+            Ok(sent?.map(|()| transfer.cursor))
         });
         let sent = tokio::select! {
             biased;
@@ -107,7 +107,7 @@ impl Transfer {
                 return Err(DirectoryUnavailable::stalled(&log.place().directory.path).into());
             }
         };
-        Ok(sent.map(|reached| self.reached = reached))
+        Ok(sent.map(|cursor| self.cursor = cursor))
     }
 
     /// Sends on the current thread. `send_stored` sends a part of a log from so many bytes on, or leaves it
@@ -121,26 +121,26 @@ impl Transfer {
             usize,
         ) -> Result<Option<Result<usize, SendError>>, FileError>,
     ) -> Result<Result<(), SendError>, FileError> {
-        let before = self.reached;
-        while let Some(piece) = self.pieces.get(self.reached.pieces) {
+        let before = self.cursor;
+        while let Some(piece) = self.pieces.get(self.cursor.pieces) {
             let sent = match piece {
-                Piece::Memory(bytes) => Some(write(socket, bytes, self.reached.sent_bytes)),
-                Piece::Stored(slice, log) => match send_stored(slice, log, self.reached.sent_bytes) {
+                Piece::Memory(bytes) => Some(write(socket, bytes, self.cursor.sent_bytes)),
+                Piece::Stored(slice, log) => match send_stored(slice, log, self.cursor.sent_bytes) {
                     // Report the bytes already sent, or they would be sent twice. The next call gets the
                     // error.
-                    Err(_) if self.reached != before => break,
+                    Err(_) if self.cursor != before => break,
                     sent => sent?,
                 },
             };
             match sent {
                 None => break,
                 Some(Err(error)) => return Ok(Err(error)),
-                Some(Ok(sent_bytes)) => self.reached.sent_bytes += sent_bytes,
+                Some(Ok(sent_bytes)) => self.cursor.sent_bytes += sent_bytes,
             }
-            if self.reached.sent_bytes < piece.size_bytes() {
+            if self.cursor.sent_bytes < piece.size_bytes() {
                 break;
             }
-            self.reached = Reached { pieces: self.reached.pieces + 1, sent_bytes: 0 };
+            self.cursor = Cursor { pieces: self.cursor.pieces + 1, sent_bytes: 0 };
         }
         Ok(Ok(()))
     }

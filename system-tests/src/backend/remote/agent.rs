@@ -15,7 +15,7 @@ use rustix::fs::{CWD, FileType, Mode, OFlags, fcntl_setfl, mknodat, open};
 use rustix::process::Signal;
 use serde_json::{Value, to_value};
 
-use super::{Asked, CommandLine, Done, Request, Said};
+use super::{AgentMessage, Asked, CommandLine, Done, Request};
 use crate::backend::local::{LocalHost, Network};
 use crate::backend::{Host as _, Process, Volume};
 
@@ -125,7 +125,7 @@ impl<W: Write + Send + 'static> Agent<W> {
         let mut buffer = vec![0; 1 << 16];
         while let Ok(length @ 1..) = output.read(&mut buffer) {
             let text = String::from_utf8_lossy(buffer.get(..length).unwrap_or_default()).into_owned();
-            self.say(&Said::Printed { process: key, text });
+            self.say(&AgentMessage::Printed { process: key, text });
         }
         let status = loop {
             if let Some(status) = process.ended() {
@@ -134,7 +134,7 @@ impl<W: Write + Send + 'static> Agent<W> {
             std::thread::sleep(END_INTERVAL);
         };
         held(&self.processes).remove(&key);
-        self.say(&Said::Ended { process: key, status });
+        self.say(&AgentMessage::Ended { process: key, status });
     }
 
     fn disk(&self, path: &Path) -> anyhow::Result<Arc<dyn Volume>> {
@@ -142,10 +142,10 @@ impl<W: Write + Send + 'static> Agent<W> {
     }
 
     fn answer(&self, id: u64, answer: anyhow::Result<Value>) {
-        self.say(&Said::Answer { id, answer: answer.map_err(|error| format!("{error:#}")) });
+        self.say(&AgentMessage::Answer { id, answer: answer.map_err(|error| format!("{error:#}")) });
     }
 
-    fn say(&self, said: &Said) {
+    fn say(&self, said: &AgentMessage) {
         let Ok(mut line) = serde_json::to_vec(said) else { return };
         line.push(b'\n');
         let mut output = held(&self.output);

@@ -14,7 +14,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Asked, Request, Said};
+use super::{AgentMessage, Asked, Request};
 
 /// The exit code of a process on a lost host, as ssh reports it.
 const LOST: i32 = 255 << 8;
@@ -24,12 +24,12 @@ const LOST: i32 = 255 << 8;
 pub(super) struct Connection {
     requests: Mutex<Option<ChildStdin>>,
     next: AtomicU64,
-    heard: Arc<Heard>,
+    inbox: Arc<Inbox>,
     agent: Child,
 }
 
 #[derive(Debug, Default)]
-struct Heard {
+struct Inbox {
     state: Mutex<State>,
     ended: Condvar,
 }
@@ -54,10 +54,10 @@ impl Connection {
         let mut agent =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().context("starting ssh")?;
         let output = agent.stdout.take().context("the agent has no output")?;
-        let heard = Arc::new(Heard::default());
-        let listener = Arc::clone(&heard);
+        let inbox = Arc::new(Inbox::default());
+        let listener = Arc::clone(&inbox);
         std::thread::spawn(move || listener.listen(output));
-        Ok(Self { requests: Mutex::new(agent.stdin.take()), next: AtomicU64::new(0), heard, agent })
+        Ok(Self { requests: Mutex::new(agent.stdin.take()), next: AtomicU64::new(0), inbox, agent })
     }
 
     /// A number that nothing else on this connection has.
@@ -69,7 +69,7 @@ impl Connection {
     pub(super) fn ask<T: DeserializeOwned>(&self, request: Request) -> anyhow::Result<T> {
         let (id, (answer, answered)) = (self.number(), channel());
         {
-            let mut state = self.heard.state();
+            let mut state = self.inbox.state();
             if state.is_lost {
                 return Err(lost());
             }
@@ -86,12 +86,12 @@ impl Connection {
 
     /// Has the output of the server `process` written to `log`.
     pub(super) fn expect_server(&self, process: u64, log: File) {
-        self.heard.state().processes.insert(process, Server { log, status: None });
+        self.inbox.state().processes.insert(process, Server { log, status: None });
     }
 
     /// A server's exit status, if it has exited.
     pub(super) fn ended(&self, process: u64) -> Option<ExitStatus> {
-        let state = self.heard.state();
+        let state = self.inbox.state();
         let ended = state.processes.get(&process).and_then(|server| server.status);
         ended.or_else(|| state.is_lost.then(|| ExitStatus::from_raw(LOST)))
     }
@@ -101,8 +101,8 @@ impl Connection {
         let runs = |state: &mut State| {
             !state.is_lost && state.processes.get(&process).is_some_and(|server| server.status.is_none())
         };
-        let mut state = self.heard.state();
-        self.heard.ended.wait_while(&mut state, runs);
+        let mut state = self.inbox.state();
+        self.inbox.ended.wait_while(&mut state, runs);
         state.processes.remove(&process);
     }
 }
@@ -114,7 +114,7 @@ impl Drop for Connection {
     }
 }
 
-impl Heard {
+impl Inbox {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
@@ -131,22 +131,22 @@ impl Heard {
         self.ended.notify_all();
     }
 
-    fn hear(&self, said: Said) {
+    fn hear(&self, said: AgentMessage) {
         let mut state = self.state();
         match said {
-            Said::Answer { id, answer } => {
+            AgentMessage::Answer { id, answer } => {
                 if let Some(asker) = state.answers.remove(&id) {
                     let _ = asker.send(answer);
                 }
             }
-            Said::Printed { process, text } => {
+            AgentMessage::Printed { process, text } => {
                 if let Some(server) = state.processes.get_mut(&process)
                     && let Err(error) = server.log.write_all(text.as_bytes())
                 {
                     tracing::warn!(%error, "a server's log cannot be written");
                 }
             }
-            Said::Ended { process, status } => {
+            AgentMessage::Ended { process, status } => {
                 if let Some(server) = state.processes.get_mut(&process) {
                     server.status = Some(ExitStatus::from_raw(status));
                 }

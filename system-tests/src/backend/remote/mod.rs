@@ -69,7 +69,7 @@ enum Request {
 
 /// A message from the agent.
 #[derive(Debug, Serialize, Deserialize)]
-enum Said {
+enum AgentMessage {
     Answer {
         id: u64,
         answer: Result<serde_json::Value, String>,

@@ -12,7 +12,7 @@ use crc_fast::checksum_file;
 
 use super::connection::Connection;
 use super::host::RemoteHost;
-use crate::backend::{Backend, Host, Unable};
+use crate::backend::{Backend, Host, Skip};
 
 /// Machines that `ssh` reaches without a password, a node on each.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ impl Ssh {
 impl Backend for Ssh {
     fn hosts(&self, _folder: &Path, nodes: &[u8]) -> anyhow::Result<Vec<Arc<dyn Host>>> {
         if self.destinations.len() < nodes.len() {
-            return Err(Unable("the scenario needs more hosts than were named").into());
+            return Err(Skip("the scenario needs more hosts than were named").into());
         }
         let chosen = self.destinations.iter().take(nodes.len());
         chosen.map(|host| host.connect().with_context(|| format!("reaching {}", host.0))).collect()

@@ -9,7 +9,7 @@ use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::group::{Step, Turn};
+use crate::group::{Context, Step};
 use crate::journal::{Millis, Reply, owned_text};
 
 use super::{ClassicGroup, Client, FirstRebalance, Member, Phase, State};
@@ -42,33 +42,33 @@ enum Admission {
 }
 
 impl ClassicGroup {
-    pub(crate) fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, turn: &mut Turn<'_>) {
-        match self.admit(&join, turn) {
+    pub(crate) fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
+        match self.admit(&join, context) {
             Err(error) => reply.send(refusal(join.request.member_id, error)),
             Ok(Admission::Expect) => {
                 let member_id = new_member_id(&join.client.id);
                 let timeout_ms = Millis::from(join.request.session_timeout_ms);
-                self.expected.insert(member_id.clone(), turn.now + timeout_ms);
+                self.expected.insert(member_id.clone(), context.now + timeout_ms);
                 reply.send(refusal(member_id, ResponseError::MemberIdRequired));
             }
-            Ok(Admission::Enter) => self.enter_member(join, reply, turn),
-            Ok(Admission::Replace(former_id)) => self.replace(&former_id, join, reply, turn),
-            Ok(Admission::Rejoin) => self.rejoin(join, reply, turn),
+            Ok(Admission::Enter) => self.enter_member(join, reply, context),
+            Ok(Admission::Replace(former_id)) => self.replace(&former_id, join, reply, context),
+            Ok(Admission::Rejoin) => self.rejoin(join, reply, context),
             Ok(Admission::Remind) => {
                 let member_id = &join.request.member_id;
                 reply.send(self.generation_for(member_id));
-                self.members.entry(member_id.clone()).and_modify(|member| member.heard_of(turn.now));
+                self.members.entry(member_id.clone()).and_modify(|member| member.heard_of(context.now));
             }
         }
     }
 
-    fn admit(&self, join: &Join, turn: &Turn<'_>) -> Result<Admission, ResponseError> {
+    fn admit(&self, join: &Join, context: &Context<'_>) -> Result<Admission, ResponseError> {
         let request = &join.request;
         if !self.can_agree_with(&request.protocol_type, &request.protocols) {
             return Err(ResponseError::InconsistentGroupProtocol);
         }
         let newcomer = |admission| {
-            let full = self.members.len() >= turn.config.group_size_max;
+            let full = self.members.len() >= context.config.group_size_max;
             if full { Err(ResponseError::GroupMaxSizeReached) } else { Ok(admission) }
         };
         let instance_id = request.group_instance_id.as_ref();
@@ -104,7 +104,7 @@ impl ClassicGroup {
             && protocols.iter().any(|protocol| known_to_all(&protocol.name))
     }
 
-    fn enter_member(&mut self, join: Join, reply: Reply<JoinGroupResponse>, turn: &mut Turn<'_>) {
+    fn enter_member(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         let Join { request, client, .. } = join;
         let member_id = if request.member_id.is_empty() {
             new_member_id(&client.id)
@@ -127,21 +127,21 @@ impl ClassicGroup {
             assignment: Bytes::new(),
             phase: Phase::Idle,
             newcomer: true,
-            expires_at: turn.now,
+            expires_at: context.now,
         };
         member.adopt(&request);
-        member.await_join(reply, turn.now);
+        member.await_join(reply, context.now);
         self.leader.get_or_insert_with(|| member_id.clone());
         self.members.insert(member_id, member);
-        self.rebalance(turn);
+        self.rebalance(context);
     }
 
-    fn rejoin(&mut self, join: Join, reply: Reply<JoinGroupResponse>, turn: &mut Turn<'_>) {
+    fn rejoin(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         if let Some(member) = self.members.get_mut(&join.request.member_id) {
             member.adopt(&join.request);
-            member.heard_of(turn.now);
-            member.await_join(reply, turn.now);
-            self.rebalance(turn);
+            member.heard_of(context.now);
+            member.await_join(reply, context.now);
+            self.rebalance(context);
         }
     }
 
@@ -150,7 +150,7 @@ impl ClassicGroup {
         former_id: &StrBytes,
         join: Join,
         reply: Reply<JoinGroupResponse>,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) {
         let Some(mut member) = self.members.remove(former_id) else { return };
         let member_id = new_member_id(&join.client.id);
@@ -158,15 +158,15 @@ impl ClassicGroup {
         std::mem::take(&mut member.phase).refuse(former_id, ResponseError::FencedInstanceId);
         member.adopt(&join.request);
         member.client = join.client;
-        member.heard_of(turn.now);
+        member.heard_of(context.now);
         let former_leader = self.leader.clone();
         if self.is_leader(former_id) {
             self.leader = Some(member_id.clone());
         }
         self.members.insert(member_id.clone(), member);
         if self.state != State::Stable || self.choose_protocol() != self.protocol {
-            self.members.entry(member_id).and_modify(|member| member.await_join(reply, turn.now));
-            return self.rebalance(turn);
+            self.members.entry(member_id).and_modify(|member| member.await_join(reply, context.now));
+            return self.rebalance(context);
         }
         // Nothing changes for the group, so it need not rebalance: the member's new id is all that the log
         // must have.
@@ -178,59 +178,60 @@ impl ClassicGroup {
             answer.leader = former_leader.unwrap_or_default();
             answer.members = Vec::new();
         }
-        turn.append(vec![self.record()], Step::Replaced { reply, answer });
+        context.append(vec![self.record()], Step::Replaced { reply, answer });
     }
 
     /// Starts a rebalance where none is under way.
-    pub(crate) fn rebalance(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn rebalance(&mut self, context: &mut Context<'_>) {
         match self.state {
             State::PreparingRebalance { .. } => {}
             State::Empty => {
-                let delay_ms = turn.config.initial_rebalance_delay_ms;
+                let delay_ms = context.config.initial_rebalance_delay_ms;
                 let first =
                     FirstRebalance { remaining_ms: self.rebalance_timeout_ms() - delay_ms, joined: false };
                 self.enter(
-                    State::PreparingRebalance { ends_at: turn.now + delay_ms, first: Some(first) },
-                    turn.now,
+                    State::PreparingRebalance { ends_at: context.now + delay_ms, first: Some(first) },
+                    context.now,
                 );
             }
             State::CompletingRebalance | State::Stable => {
-                self.end_sync(Err(ResponseError::RebalanceInProgress), turn.now);
-                let ends_at = turn.now + self.rebalance_timeout_ms();
-                self.enter(State::PreparingRebalance { ends_at, first: None }, turn.now);
+                self.end_sync(Err(ResponseError::RebalanceInProgress), context.now);
+                let ends_at = context.now + self.rebalance_timeout_ms();
+                self.enter(State::PreparingRebalance { ends_at, first: None }, context.now);
             }
         }
-        self.begin_generation_if_ready(turn);
+        self.begin_generation_if_ready(context);
     }
 
     /// Ends the wait for members once nobody is missing; the first rebalance lasts its time all the same.
-    pub(crate) fn begin_generation_if_ready(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn begin_generation_if_ready(&mut self, context: &mut Context<'_>) {
         let State::PreparingRebalance { ends_at, first } = self.state else { return };
         let all_here = self.expected.is_empty() && self.members.values().all(Member::is_joining);
-        if ends_at > turn.now && (first.is_some() || !all_here) {
+        if ends_at > context.now && (first.is_some() || !all_here) {
             return;
         }
         if let Some(first) = first {
-            let delay_ms = turn.config.initial_rebalance_delay_ms.min(first.remaining_ms);
+            let delay_ms = context.config.initial_rebalance_delay_ms.min(first.remaining_ms);
             if first.joined && delay_ms > 0 {
                 let first = FirstRebalance { remaining_ms: first.remaining_ms - delay_ms, joined: false };
-                self.state = State::PreparingRebalance { ends_at: turn.now + delay_ms, first: Some(first) };
+                self.state =
+                    State::PreparingRebalance { ends_at: context.now + delay_ms, first: Some(first) };
                 return;
             }
         }
-        self.begin_generation(turn);
+        self.begin_generation(context);
     }
 
-    fn begin_generation(&mut self, turn: &mut Turn<'_>) {
+    fn begin_generation(&mut self, context: &mut Context<'_>) {
         // A static member may be away for as long as its session lasts.
         self.members.retain(|_, member| member.is_joining() || member.instance_id.is_some());
         if self.members.is_empty() {
-            return self.become_empty(turn);
+            return self.become_empty(context);
         }
         let joined = |id: &StrBytes| self.members.get(id).is_some_and(Member::is_joining);
         if !self.leader.as_ref().is_some_and(joined) {
             let Some(leader) = self.members.keys().find(|id| joined(id)).cloned() else {
-                let ends_at = turn.now + self.rebalance_timeout_ms();
+                let ends_at = context.now + self.rebalance_timeout_ms();
                 self.state = State::PreparingRebalance { ends_at, first: None };
                 return;
             };
@@ -238,8 +239,8 @@ impl ClassicGroup {
         }
         self.generation += 1;
         self.protocol = self.choose_protocol();
-        self.sync_by = turn.now + self.rebalance_timeout_ms();
-        self.enter(State::CompletingRebalance, turn.now);
+        self.sync_by = context.now + self.rebalance_timeout_ms();
+        self.enter(State::CompletingRebalance, context.now);
         tracing::info!(group = %self.id, generation = self.generation, members = self.members.len(), "new generation");
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             let answer = self.generation_for(&member_id);
@@ -247,19 +248,19 @@ impl ClassicGroup {
                 && let Phase::Joining(reply) = std::mem::replace(&mut member.phase, Phase::Joined)
             {
                 member.newcomer = false;
-                member.heard_of(turn.now);
+                member.heard_of(context.now);
                 reply.send(answer);
             }
         }
     }
 
-    fn become_empty(&mut self, turn: &mut Turn<'_>) {
+    fn become_empty(&mut self, context: &mut Context<'_>) {
         self.generation += 1;
         self.protocol = None;
         self.leader = None;
-        self.enter(State::Empty, turn.now);
+        self.enter(State::Empty, context.now);
         tracing::info!(group = %self.id, generation = self.generation, "group is empty");
-        turn.append(vec![self.record()], Step::Nothing);
+        context.append(vec![self.record()], Step::Nothing);
     }
 
     /// Every member votes for the first of its assignors that all of them know.

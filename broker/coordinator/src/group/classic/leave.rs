@@ -4,7 +4,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::group::Turn;
+use crate::group::Context;
 
 use super::{ClassicGroup, Phase, State};
 
@@ -12,7 +12,7 @@ impl ClassicGroup {
     pub(crate) fn leave(
         &mut self,
         leaving: &MemberIdentity,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), ResponseError> {
         let instance_id = leaving.group_instance_id.as_ref();
         // An administrator removes static members without knowing their ids.
@@ -23,31 +23,31 @@ impl ClassicGroup {
             _ => leaving.member_id.clone(),
         };
         if instance_id.is_none() && self.expected.remove(&member_id).is_some() {
-            self.begin_generation_if_ready(turn);
+            self.begin_generation_if_ready(context);
             return Ok(());
         }
         self.member(&member_id, instance_id)?;
         let reason = leaving.reason.as_deref().unwrap_or("none given");
         tracing::info!(group = %self.id, member = %member_id, reason, "member leaves");
-        self.remove(&member_id, turn);
+        self.remove(&member_id, context);
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, member_id: &StrBytes, turn: &mut Turn<'_>) {
+    pub(super) fn remove(&mut self, member_id: &StrBytes, context: &mut Context<'_>) {
         let Some(member) = self.members.remove(member_id) else { return };
         member.phase.refuse(member_id, ResponseError::UnknownMemberId);
         if self.is_leader(member_id) {
             self.leader = self.members.keys().next().cloned();
         }
-        self.rebalance(turn);
+        self.rebalance(context);
     }
 
     /// Removes who has joined this generation and never asked for its assignment.
-    pub(super) fn remove_unsynced(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn remove_unsynced(&mut self, context: &mut Context<'_>) {
         let unsynced = self.members.iter().filter(|(_, member)| matches!(member.phase, Phase::Joined));
         for member_id in unsynced.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
             tracing::info!(group = %self.id, member = %member_id, "member removed: no SyncGroup within the rebalance timeout");
-            self.remove(&member_id, turn);
+            self.remove(&member_id, context);
         }
     }
 

@@ -21,7 +21,7 @@ pub(crate) use sync::Assignments;
 
 use crate::journal::Millis;
 
-use super::{Commit, Turn};
+use super::{Commit, Context};
 
 /// Where a classic group stands.
 ///
@@ -138,17 +138,17 @@ impl ClassicGroup {
     }
 
     /// Removes members whose sessions have expired, and completes phases that are due.
-    pub(crate) fn tick(&mut self, turn: &mut Turn<'_>) {
-        self.expected.retain(|_, expires_at| *expires_at > turn.now);
-        let is_due = |member: &Member| member.deadline().is_some_and(|deadline| deadline <= turn.now);
+    pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
+        self.expected.retain(|_, expires_at| *expires_at > context.now);
+        let is_due = |member: &Member| member.deadline().is_some_and(|deadline| deadline <= context.now);
         let due = self.members.iter().filter(|(_, member)| is_due(member)).map(|(id, _)| id.clone());
         for member_id in due.collect::<Vec<_>>() {
             tracing::info!(group = %self.id, member = %member_id, "member removed: session expired");
-            self.remove(&member_id, turn);
+            self.remove(&member_id, context);
         }
-        if self.awaits_sync() && self.sync_by <= turn.now {
-            self.remove_unsynced(turn);
+        if self.awaits_sync() && self.sync_by <= context.now {
+            self.remove_unsynced(context);
         }
-        self.begin_generation_if_ready(turn);
+        self.begin_generation_if_ready(context);
     }
 }

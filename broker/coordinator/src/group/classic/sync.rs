@@ -7,7 +7,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{HeartbeatRequest, SyncGroupRequest, SyncGroupResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::group::{Step, Turn};
+use crate::group::{Context, Step};
 use crate::journal::{Appended, Millis, Reply};
 
 use super::{ClassicGroup, Member, Phase, State};
@@ -42,14 +42,14 @@ impl ClassicGroup {
         &mut self,
         request: SyncGroupRequest,
         reply: Reply<SyncGroupResponse>,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) {
         if let Err(error) = self.may_sync(&request) {
             return reply.send(SyncGroupResponse::default().with_error_code(error.code()));
         }
         let answer = self.assignment_for(&request.member_id);
         let Some(member) = self.members.get_mut(&request.member_id) else { return };
-        member.heard_of(turn.now);
+        member.heard_of(context.now);
         if self.state == State::Stable {
             member.phase = Phase::Idle;
             return reply.send(answer);
@@ -61,7 +61,7 @@ impl ClassicGroup {
             let assignments: Assignments = given.filter(|(id, _)| self.members.contains_key(id)).collect();
             let record = self.record_with(&assignments);
             let then = Step::Assigned { group_id: self.id.clone(), generation: self.generation, assignments };
-            turn.append(vec![record], then);
+            context.append(vec![record], then);
         }
     }
 
@@ -90,7 +90,7 @@ impl ClassicGroup {
         generation: i32,
         mut assignments: Assignments,
         appended: Appended,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) {
         if self.state != State::CompletingRebalance || self.generation != generation {
             return;
@@ -100,13 +100,13 @@ impl ClassicGroup {
                 for (member_id, member) in &mut self.members {
                     member.assignment = assignments.remove(member_id).unwrap_or_default();
                 }
-                self.enter(State::Stable, turn.now);
-                self.end_sync(Ok(()), turn.now);
+                self.enter(State::Stable, context.now);
+                self.end_sync(Ok(()), context.now);
             }
             Err(error) => {
                 tracing::warn!(group = %self.id, generation, %error, "the assignment could not be written");
-                self.end_sync(Err(error.into()), turn.now);
-                self.rebalance(turn);
+                self.end_sync(Err(error.into()), context.now);
+                self.rebalance(context);
             }
         }
     }

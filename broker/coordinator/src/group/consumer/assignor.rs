@@ -24,7 +24,7 @@ pub(crate) enum Assignor {
 
 /// The input of an assignor: the members and their subscribed partitions.
 #[derive(Debug, Default)]
-pub(crate) struct Demand {
+pub(crate) struct GroupSpec {
     /// The number of partitions of each topic.
     pub(crate) topics: BTreeMap<TopicId, i32>,
     /// The topics that each member reads.
@@ -43,15 +43,15 @@ impl Assignor {
         }
     }
 
-    pub(crate) fn assign(self, demand: &Demand, present: &Assignment) -> Assignment {
+    pub(crate) fn assign(self, spec: &GroupSpec, present: &Assignment) -> Assignment {
         match self {
-            Self::Uniform => uniform(demand, present),
-            Self::Range => range(demand),
+            Self::Uniform => uniform(spec, present),
+            Self::Range => range(spec),
         }
     }
 }
 
-impl Demand {
+impl GroupSpec {
     fn partitions(&self) -> impl Iterator<Item = (TopicId, i32)> {
         self.topics.iter().flat_map(|(topic, count)| (0..*count).map(|partition| (*topic, partition)))
     }
@@ -61,11 +61,11 @@ impl Demand {
     }
 }
 
-fn range(demand: &Demand) -> Assignment {
+fn range(spec: &GroupSpec) -> Assignment {
     let mut assignment: Assignment =
-        demand.members.keys().map(|member| (member.clone(), Partitions::new())).collect();
-    for (topic, count) in &demand.topics {
-        let readers: Vec<_> = demand.members.keys().filter(|member| demand.wants(member, topic)).collect();
+        spec.members.keys().map(|member| (member.clone(), Partitions::new())).collect();
+    for (topic, count) in &spec.topics {
+        let readers: Vec<_> = spec.members.keys().filter(|member| spec.wants(member, topic)).collect();
         let readers_count = i32::try_from(readers.len()).unwrap_or(i32::MAX);
         let mut next = 0;
         for (at, reader) in (0..).zip(readers) {
@@ -78,17 +78,17 @@ fn range(demand: &Demand) -> Assignment {
     assignment
 }
 
-fn uniform(demand: &Demand, present: &Assignment) -> Assignment {
-    let mut shares = Shares::new(demand);
-    for (member, partitions) in present.iter().filter(|(member, _)| demand.members.contains_key(*member)) {
+fn uniform(spec: &GroupSpec, present: &Assignment) -> Assignment {
+    let mut shares = Shares::new(spec);
+    for (member, partitions) in present.iter().filter(|(member, _)| spec.members.contains_key(*member)) {
         for (topic, partition) in partitions {
-            let exists = demand.topics.get(topic).is_some_and(|count| partition < count);
-            if exists && demand.wants(member, topic) {
+            let exists = spec.topics.get(topic).is_some_and(|count| partition < count);
+            if exists && spec.wants(member, topic) {
                 shares.give((*topic, *partition), member);
             }
         }
     }
-    for partition in demand.partitions() {
+    for partition in spec.partitions() {
         if !shares.owners.contains_key(&partition)
             && let Some((_, member)) = shares.least_loaded(&partition.0)
         {
@@ -101,8 +101,8 @@ fn uniform(demand: &Demand, present: &Assignment) -> Assignment {
 
 /// Members of a share group can read the same partition: every partition has a reader, and every reader a
 /// partition.
-pub(crate) fn shared(demand: &Demand, present: &Assignment) -> Assignment {
-    let mut assignment = uniform(demand, present);
+pub(crate) fn shared(spec: &GroupSpec, present: &Assignment) -> Assignment {
+    let mut assignment = uniform(spec, present);
     let mut readers: BTreeMap<(TopicId, i32), usize> =
         assignment.values().flatten().map(|partition| (*partition, 1)).collect();
     let idle = assignment.iter_mut().filter(|(_, partitions)| partitions.is_empty());
@@ -111,7 +111,7 @@ pub(crate) fn shared(demand: &Demand, present: &Assignment) -> Assignment {
         let rank = |(partition, count): &(&(TopicId, i32), &mut usize)| {
             (**count, !had.is_some_and(|had| had.contains(*partition)))
         };
-        let wanted = readers.iter_mut().filter(|(partition, _)| demand.wants(member, &partition.0));
+        let wanted = readers.iter_mut().filter(|(partition, _)| spec.wants(member, &partition.0));
         if let Some((partition, count)) = wanted.min_by_key(rank) {
             *count += 1;
             partitions.insert(*partition);
@@ -122,7 +122,7 @@ pub(crate) fn shared(demand: &Demand, present: &Assignment) -> Assignment {
 
 /// The assignment under construction.
 struct Shares<'a> {
-    demand: &'a Demand,
+    spec: &'a GroupSpec,
     owners: BTreeMap<(TopicId, i32), StrBytes>,
     loads: BTreeMap<StrBytes, usize>,
     /// The members by their load, the least loaded first.
@@ -130,10 +130,10 @@ struct Shares<'a> {
 }
 
 impl<'a> Shares<'a> {
-    fn new(demand: &'a Demand) -> Self {
-        let loads: BTreeMap<_, _> = demand.members.keys().map(|member| (member.clone(), 0)).collect();
+    fn new(spec: &'a GroupSpec) -> Self {
+        let loads: BTreeMap<_, _> = spec.members.keys().map(|member| (member.clone(), 0)).collect();
         let by_load = loads.iter().map(|(member, load)| (*load, member.clone())).collect();
-        Self { demand, owners: BTreeMap::new(), loads, by_load }
+        Self { spec, owners: BTreeMap::new(), loads, by_load }
     }
 
     fn give(&mut self, partition: (TopicId, i32), member: &StrBytes) {
@@ -152,14 +152,14 @@ impl<'a> Shares<'a> {
     }
 
     fn least_loaded(&self, topic: &TopicId) -> Option<(usize, StrBytes)> {
-        self.by_load.iter().find(|(_, member)| self.demand.wants(member, topic)).cloned()
+        self.by_load.iter().find(|(_, member)| self.spec.wants(member, topic)).cloned()
     }
 
     /// Moves partitions to members that have at least two fewer. Ends, as every move lowers the sum of
     /// squared loads.
     fn balance(&mut self) -> bool {
         let mut moved = false;
-        for partition in self.demand.partitions() {
+        for partition in self.spec.partitions() {
             let Some(owner) = self.owners.get(&partition) else { continue };
             let load = self.loads.get(owner).copied().unwrap_or(0);
             if let Some((least, member)) = self.least_loaded(&partition.0)
@@ -198,15 +198,15 @@ mod tests {
     }
 
     prop_compose! {
-        fn demand()(
+        fn spec()(
             topics in prop::collection::vec(0..9i32, 1..5),
             members in prop::collection::vec(prop::collection::btree_set(0..5u128, 0..5), 0..7),
-        ) -> Demand {
+        ) -> GroupSpec {
             let count = topics.len() as u128;
             let wanted = |topics: std::collections::BTreeSet<u128>| {
                 topics.into_iter().filter(|number| *number < count).map(topic).collect()
             };
-            Demand {
+            GroupSpec {
                 topics: (0..).map(topic).zip(topics).collect(),
                 members: (0..).map(member).zip(members.into_iter().map(wanted)).collect(),
             }
@@ -214,24 +214,24 @@ mod tests {
     }
 
     /// Every partition that someone wants has one reader, who wants it.
-    fn check(demand: &Demand, assignment: &Assignment) {
-        assert!(assignment.keys().eq(demand.members.keys()));
+    fn check(spec: &GroupSpec, assignment: &Assignment) {
+        assert!(assignment.keys().eq(spec.members.keys()));
         let mut readers = BTreeMap::new();
         for (member, partitions) in assignment {
             for partition in partitions {
-                assert!(demand.wants(member, &partition.0));
+                assert!(spec.wants(member, &partition.0));
                 assert_eq!(readers.insert(*partition, member), None, "{partition:?} has two readers");
             }
         }
-        for partition in demand.partitions() {
-            let wanted = demand.members.keys().any(|member| demand.wants(member, &partition.0));
+        for partition in spec.partitions() {
+            let wanted = spec.members.keys().any(|member| spec.wants(member, &partition.0));
             assert_eq!(readers.contains_key(&partition), wanted, "{partition:?}");
         }
     }
 
     proptest! {
         #[test]
-        fn uniform_is_complete_balanced_and_settled(before in demand(), after in demand()) {
+        fn uniform_is_complete_balanced_and_settled(before in spec(), after in spec()) {
             let present = Assignor::Uniform.assign(&before, &Assignment::new());
             let assignment = Assignor::Uniform.assign(&after, &present);
             check(&after, &assignment);
@@ -245,39 +245,39 @@ mod tests {
         }
 
         #[test]
-        fn range_is_complete(demand in demand()) {
-            check(&demand, &Assignor::Range.assign(&demand, &Assignment::new()));
+        fn range_is_complete(spec in spec()) {
+            check(&spec, &Assignor::Range.assign(&spec, &Assignment::new()));
         }
     }
 
     #[test]
     fn sharing_leaves_nobody_idle_and_no_partition_unread() {
         let wanted: BTreeSet<_> = [topic(1)].into();
-        let demand = |members: usize| Demand {
+        let spec = |members: usize| GroupSpec {
             topics: [(topic(1), 3)].into(),
             members: (0..members).map(|number| (member(number), wanted.clone())).collect(),
         };
         for members in 1..8 {
-            let assignment = shared(&demand(members), &Assignment::new());
+            let assignment = shared(&spec(members), &Assignment::new());
             assert!(assignment.values().all(|partitions| !partitions.is_empty()));
             let read: BTreeSet<_> = assignment.values().flatten().collect();
             assert_eq!(read.len(), 3);
             let total: usize = assignment.values().map(BTreeSet::len).sum();
             assert_eq!(total, members.max(3));
-            assert_eq!(shared(&demand(members), &assignment), assignment, "it is settled");
+            assert_eq!(shared(&spec(members), &assignment), assignment, "it is settled");
         }
     }
 
     #[test]
     fn uniform_moves_no_more_than_it_must() {
         let wanted: BTreeSet<_> = [topic(1)].into();
-        let two = Demand {
+        let two = GroupSpec {
             topics: [(topic(1), 9)].into(),
             members: [(member(1), wanted.clone()), (member(2), wanted.clone())].into(),
         };
         let before = Assignor::Uniform.assign(&two, &Assignment::new());
         let three =
-            Demand { members: (1..4).map(|number| (member(number), wanted.clone())).collect(), ..two };
+            GroupSpec { members: (1..4).map(|number| (member(number), wanted.clone())).collect(), ..two };
         let after = Assignor::Uniform.assign(&three, &before);
         let kept: usize = before.iter().map(|(id, had)| had.intersection(&after[id]).count()).sum();
         assert_eq!(kept, 6);
@@ -286,11 +286,11 @@ mod tests {
     #[test]
     fn range_keeps_partitions_of_the_same_number_together() {
         let wanted: BTreeSet<_> = [topic(1), topic(2)].into();
-        let demand = Demand {
+        let spec = GroupSpec {
             topics: [(topic(1), 5), (topic(2), 5)].into(),
             members: (1..4).map(|number| (member(number), wanted.clone())).collect(),
         };
-        for partitions in Assignor::Range.assign(&demand, &Assignment::new()).values() {
+        for partitions in Assignor::Range.assign(&spec, &Assignment::new()).values() {
             let numbers =
                 |wanted| partitions.iter().filter(move |(id, _)| *id == wanted).map(|(_, number)| *number);
             assert!(numbers(topic(1)).eq(numbers(topic(2))));

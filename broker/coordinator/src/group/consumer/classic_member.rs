@@ -14,15 +14,15 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::state::{Member, MemberState};
-use super::{ConsumerGroup, Listener, Said, Topics};
-use crate::group::Turn;
+use super::{ConsumerGroup, HeartbeatData, Listener, Topics};
+use crate::group::Context;
 use crate::group::classic::{Join, new_member_id, owned_protocols, refusal};
 use crate::group::subscription::{CONSUMER, Subscription, write_assignment};
 use crate::journal::{Millis, Reply};
 
 /// The metadata that only classic-protocol members have.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct ClassicTerms {
+pub(crate) struct ClassicMetadata {
     /// They bring their own session timeout.
     pub(crate) session_timeout_ms: i32,
     /// The assignors that they would use, best first, each with its subscription.
@@ -31,7 +31,7 @@ pub(crate) struct ClassicTerms {
 
 impl ConsumerGroup {
     /// JoinGroup. The member need not wait for the others.
-    pub(crate) fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, turn: &mut Turn<'_>) {
+    pub(crate) fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         let request = &join.request;
         let preferred = request.protocols.first();
         let subscription = preferred.and_then(|protocol| Subscription::read(protocol.metadata.clone()));
@@ -49,11 +49,11 @@ impl ConsumerGroup {
         }
         let known = self.state.members.get(&member_id);
         let owned = subscription.owned.into_iter().filter_map(|(name, partitions)| {
-            let topic = turn.topics.by_name(&name)?;
+            let topic = context.topics.by_name(&name)?;
             Some(TopicPartitions::default().with_topic_id(topic.id.0).with_partitions(partitions))
         });
         let names = subscription.topics.into_iter().map(|name| StrBytes::from_string(name).into());
-        let said = ConsumerGroupHeartbeatRequest::default()
+        let data = ConsumerGroupHeartbeatRequest::default()
             .with_group_id(request.group_id.clone())
             .with_member_id(member_id)
             .with_member_epoch(known.map_or(0, |member| member.epoch))
@@ -61,37 +61,40 @@ impl ConsumerGroup {
             .with_rebalance_timeout_ms(request.rebalance_timeout_ms.max(0))
             .with_subscribed_topic_names(Some(names.collect()))
             .with_topic_partitions(Some(owned.collect()));
-        let terms = ClassicTerms {
+        let terms = ClassicMetadata {
             session_timeout_ms: request.session_timeout_ms,
             protocols: owned_protocols(&request.protocols),
         };
         let listener = Listener::Classic { reply, protocol: preferred.name.clone() };
-        self.hear(Said { request: said, client: join.client, terms: Some(terms), listener }, turn);
+        self.apply_heartbeat(
+            HeartbeatData { request: data, client: join.client, terms: Some(terms), listener },
+            context,
+        );
     }
 
     /// SyncGroup: the assignment that came with the member's last JoinGroup.
     pub(crate) fn sync(
         &mut self,
         request: &SyncGroupRequest,
-        turn: &Turn<'_>,
+        context: &Context<'_>,
     ) -> Result<SyncGroupResponse, ResponseError> {
-        self.alive(&request.member_id, turn);
+        self.alive(&request.member_id, context);
         let instance_id = request.group_instance_id.as_ref();
         let member = self.classic_member(&request.member_id, instance_id, request.generation_id)?;
         let protocol = member.terms.as_ref().and_then(|terms| terms.protocols.first());
         Ok(SyncGroupResponse::default()
             .with_protocol_type(Some(CONSUMER.into()))
             .with_protocol_name(protocol.map(|protocol| protocol.name.clone()))
-            .with_assignment(member.classic_assignment(turn.topics)))
+            .with_assignment(member.classic_assignment(context.topics)))
     }
 
     /// Heartbeat: the member is sent to join again when it is to have other partitions.
     pub(crate) fn classic_heartbeat(
         &mut self,
         request: &HeartbeatRequest,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), ResponseError> {
-        self.advance(turn);
+        self.advance(context);
         let instance_id = request.group_instance_id.as_ref();
         let member = self.classic_member(&request.member_id, instance_id, request.generation_id)?;
         let must_join = member.epoch != self.state.target_epoch
@@ -100,7 +103,7 @@ impl ConsumerGroup {
                 MemberState::Revoking => true,
                 MemberState::Waiting => self.state.can_take_more(&request.member_id),
             };
-        self.alive(&request.member_id, turn);
+        self.alive(&request.member_id, context);
         if must_join { Err(ResponseError::RebalanceInProgress) } else { Ok(()) }
     }
 
@@ -108,7 +111,7 @@ impl ConsumerGroup {
     pub(crate) fn leave(
         &mut self,
         leaving: &MemberIdentity,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), ResponseError> {
         let by_instance = leaving.group_instance_id.as_ref().and_then(|id| self.state.static_member(id));
         let member_id = if leaving.member_id.is_empty() { by_instance } else { Some(&leaving.member_id) };
@@ -116,9 +119,9 @@ impl ConsumerGroup {
         let request = ConsumerGroupHeartbeatRequest::default()
             .with_member_id(known.ok_or(ResponseError::UnknownMemberId)?.clone())
             .with_member_epoch(-1);
-        self.hear(
-            Said { request, client: Default::default(), terms: None, listener: Listener::Nobody },
-            turn,
+        self.apply_heartbeat(
+            HeartbeatData { request, client: Default::default(), terms: None, listener: Listener::Nobody },
+            context,
         );
         Ok(())
     }

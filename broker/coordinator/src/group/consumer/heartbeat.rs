@@ -13,7 +13,7 @@ use crate::group::classic::Client;
 use crate::journal::{Millis, owned_text};
 
 use super::assignor::{Assignor, Partitions};
-use super::classic_member::ClassicTerms;
+use super::classic_member::ClassicMetadata;
 use super::state::{AWAY, GroupState, Matches, Member};
 use super::topics::Topics;
 
@@ -26,13 +26,13 @@ const PATTERN_SIZE_MAX: usize = 1 << 20;
 
 /// Why a heartbeat is refused, and in words.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal(pub(crate) ResponseError, pub(crate) &'static str);
+pub(crate) struct ApiError(pub(crate) ResponseError, pub(crate) &'static str);
 
-type Outcome<T> = Result<T, Refusal>;
+type Outcome<T> = Result<T, ApiError>;
 
 /// The effect of a heartbeat on its member.
 #[derive(Debug)]
-pub(super) enum Heard {
+pub(super) enum HeartbeatResult {
     /// It is part of the group.
     Present(StrBytes),
     /// It has left, with this epoch.
@@ -41,22 +41,22 @@ pub(super) enum Heard {
 
 impl GroupState {
     /// Takes in what a member says. Nothing has changed where it is refused.
-    pub(super) fn hear(
+    pub(super) fn apply_heartbeat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
-        terms: Option<ClassicTerms>,
+        terms: Option<ClassicMetadata>,
         topics: &dyn Topics,
         now: Millis,
-    ) -> Outcome<Heard> {
+    ) -> Outcome<HeartbeatResult> {
         match request.member_epoch {
-            JOINS => self.join(request, client, terms, topics, now).map(Heard::Present),
-            LEAVES | AWAY => self.leave(request).map(|()| Heard::Left(request.member_epoch)),
+            JOINS => self.join(request, client, terms, topics, now).map(HeartbeatResult::Present),
+            LEAVES | AWAY => self.leave(request).map(|()| HeartbeatResult::Left(request.member_epoch)),
             _ => {
                 let member = self.current_member(request)?;
                 let updated = self.updated(member.clone(), request, client, terms)?;
                 self.adopt(owned_text(&request.member_id), updated, topics, now)?;
-                Ok(Heard::Present(request.member_id.clone()))
+                Ok(HeartbeatResult::Present(request.member_id.clone()))
             }
         }
     }
@@ -65,7 +65,7 @@ impl GroupState {
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
-        terms: Option<ClassicTerms>,
+        terms: Option<ClassicMetadata>,
         topics: &dyn Topics,
         now: Millis,
     ) -> Outcome<StrBytes> {
@@ -80,7 +80,7 @@ impl GroupState {
         // Members of the classic protocol do not say that they go for a while.
         let is_held = |former: &Member| former.epoch != AWAY && terms.is_none();
         if former_id.is_some() && former.is_some_and(is_held) {
-            return Err(Refusal(
+            return Err(ApiError(
                 ResponseError::UnreleasedInstanceId,
                 "another member has this group.instance.id",
             ));
@@ -117,9 +117,9 @@ impl GroupState {
 
     fn identify<'a>(&'a self, request: &'a ConsumerGroupHeartbeatRequest) -> Outcome<&'a StrBytes> {
         if let Some(instance_id) = &request.instance_id {
-            let unknown = Refusal(ResponseError::UnknownMemberId, "no member has this group.instance.id");
+            let unknown = ApiError(ResponseError::UnknownMemberId, "no member has this group.instance.id");
             if *self.static_member(instance_id).ok_or(unknown)? != request.member_id {
-                return Err(Refusal(
+                return Err(ApiError(
                     ResponseError::FencedInstanceId,
                     "another member has this group.instance.id",
                 ));
@@ -128,13 +128,13 @@ impl GroupState {
         if self.members.contains_key(&request.member_id) {
             Ok(&request.member_id)
         } else {
-            Err(Refusal(ResponseError::UnknownMemberId, "the group has no such member"))
+            Err(ApiError(ResponseError::UnknownMemberId, "the group has no such member"))
         }
     }
 
     fn current_member(&self, request: &ConsumerGroupHeartbeatRequest) -> Outcome<&Member> {
         let member_id = self.identify(request)?;
-        let unknown = Refusal(ResponseError::UnknownMemberId, "the group has no such member");
+        let unknown = ApiError(ResponseError::UnknownMemberId, "the group has no such member");
         let member = self.members.get(member_id).ok_or(unknown)?;
         // A response that was lost leaves the member one epoch behind, with no more than it had.
         let owned = owned_partitions(request);
@@ -143,7 +143,7 @@ impl GroupState {
         if request.member_epoch == member.epoch || is_behind {
             Ok(member)
         } else {
-            Err(Refusal(
+            Err(ApiError(
                 ResponseError::FencedMemberEpoch,
                 "the member is fenced: it must revoke its partitions and rejoin",
             ))
@@ -156,7 +156,7 @@ impl GroupState {
         mut member: Member,
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
-        terms: Option<ClassicTerms>,
+        terms: Option<ClassicMetadata>,
     ) -> Outcome<Member> {
         member.terms = terms;
         if let Some(names) = &request.subscribed_topic_names {
@@ -167,7 +167,7 @@ impl GroupState {
         }
         if let Some(name) = &request.server_assignor {
             let unknown =
-                Refusal(ResponseError::UnsupportedAssignor, "only `uniform` and `range` are supported");
+                ApiError(ResponseError::UnsupportedAssignor, "only `uniform` and `range` are supported");
             member.assignor = Some(Assignor::from_name(name).ok_or(unknown)?);
         }
         if request.rebalance_timeout_ms >= 0 {
@@ -191,7 +191,7 @@ impl GroupState {
         if let Some(pattern) = &member.pattern
             && !self.patterns.contains_key(pattern)
         {
-            let matches = Matches::find(pattern, topics, now).ok_or(Refusal(
+            let matches = Matches::find(pattern, topics, now).ok_or(ApiError(
                 ResponseError::InvalidRegularExpression,
                 "the expression is not a valid RE2 pattern",
             ))?;
@@ -220,14 +220,14 @@ impl GroupState {
     pub(super) fn assign(&mut self, topics: &dyn Topics, now: Millis) {
         let used: BTreeSet<_> = self.members.values().filter_map(|member| member.pattern.clone()).collect();
         self.patterns.retain(|pattern, _| used.contains(pattern));
-        let demand = self.demand(topics);
-        let topics_hash = demand.topics_hash();
+        let spec = self.spec(topics);
+        let topics_hash = spec.topics_hash();
         if self.topics_hash != topics_hash {
             self.topics_hash = topics_hash;
             self.epoch += 1;
         }
         if self.epoch > self.target_epoch {
-            self.target = self.assignor().assign(&demand, &self.target);
+            self.target = self.assignor().assign(&spec, &self.target);
             self.target_epoch = self.epoch;
             self.target_at = now;
         }

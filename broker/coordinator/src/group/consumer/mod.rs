@@ -22,18 +22,18 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::group::classic::{self, Client};
 use crate::group::subscription::CONSUMER;
-use crate::group::{Step, Turn};
+use crate::group::{Context, Step};
 use crate::journal::{Appended, Millis, Reply};
 
 pub use topics::{Topic, Topics};
 
-pub(crate) use assignor::{Assignment, Demand, Partitions, shared};
-pub(crate) use classic_member::ClassicTerms;
-pub(crate) use heartbeat::Refusal;
+pub(crate) use assignor::{Assignment, GroupSpec, Partitions, shared};
+pub(crate) use classic_member::ClassicMetadata;
+pub(crate) use heartbeat::ApiError;
 pub(crate) use record::{by_topic, changes, differences, from_target, tombstones};
 pub(crate) use state::{GroupState, Member};
 
-use heartbeat::{Heard, assignment, is_complete, owned_partitions};
+use heartbeat::{HeartbeatResult, assignment, is_complete, owned_partitions};
 use state::MemberState;
 
 /// The backoff before a failed member removal is written again.
@@ -52,10 +52,10 @@ pub struct Heartbeat {
 
 /// A member's heartbeat data, from either protocol.
 #[derive(Debug)]
-struct Said {
+struct HeartbeatData {
     request: ConsumerGroupHeartbeatRequest,
     client: Client,
-    terms: Option<ClassicTerms>,
+    terms: Option<ClassicMetadata>,
     listener: Listener,
 }
 
@@ -87,7 +87,7 @@ impl Listener {
 impl Heartbeat {
     /// Answers that the member cannot be part of the group.
     pub(crate) fn refuse(self, error: ResponseError, message: &'static str) {
-        self.reply.send(refused(&Refusal(error, message)));
+        self.reply.send(refused(&ApiError(error, message)));
     }
 }
 
@@ -121,7 +121,7 @@ pub(crate) struct ConsumerGroup {
     pub(crate) state: GroupState,
     sessions: BTreeMap<StrBytes, Session>,
     /// Heartbeats that wait for the pending change.
-    waiting: Vec<Said>,
+    waiting: Vec<HeartbeatData>,
     /// Whether a change is on its way to the log.
     writing: bool,
     /// The members that the pending change removes. They must not get a successful response, because others
@@ -148,24 +148,25 @@ impl ConsumerGroup {
     }
 
     /// Converts a classic group when a member joins with the consumer protocol.
-    pub(crate) fn upgraded(id: StrBytes, state: GroupState, turn: &Turn<'_>) -> Self {
+    pub(crate) fn upgraded(id: StrBytes, state: GroupState, context: &Context<'_>) -> Self {
         let mut group = Self { was_classic: true, ..Self::new(id, state) };
-        group.begin_sessions(turn);
+        group.begin_sessions(context);
         group
     }
 
     /// Gives every member a full session timeout.
-    pub(crate) fn begin_sessions(&mut self, turn: &Turn<'_>) {
+    pub(crate) fn begin_sessions(&mut self, context: &Context<'_>) {
         for member_id in self.state.members.keys().cloned().collect::<Vec<_>>() {
-            self.sessions.insert(member_id.clone(), Session { expires_at: turn.now, revoked_by: None });
-            self.alive(&member_id, turn);
+            self.sessions.insert(member_id.clone(), Session { expires_at: context.now, revoked_by: None });
+            self.alive(&member_id, context);
         }
     }
 
-    fn alive(&mut self, member_id: &StrBytes, turn: &Turn<'_>) {
+    fn alive(&mut self, member_id: &StrBytes, context: &Context<'_>) {
         let own_timeout_ms = self.state.members.get(member_id).and_then(Member::session_timeout_ms);
         if let Some(session) = self.sessions.get_mut(member_id) {
-            session.expires_at = turn.now + own_timeout_ms.unwrap_or(turn.config.consumer_session_timeout_ms);
+            session.expires_at =
+                context.now + own_timeout_ms.unwrap_or(context.config.consumer_session_timeout_ms);
         }
     }
 
@@ -178,31 +179,34 @@ impl ConsumerGroup {
         names.map(str::to_owned).collect()
     }
 
-    pub(crate) fn heartbeat(&mut self, heartbeat: Heartbeat, turn: &mut Turn<'_>) {
+    pub(crate) fn heartbeat(&mut self, heartbeat: Heartbeat, context: &mut Context<'_>) {
         let Heartbeat { request, client, reply } = heartbeat;
-        if self.is_news(&request, turn.topics) {
-            self.hear(Said { request, client, terms: None, listener: Listener::Consumer(reply) }, turn);
+        if self.is_dirty(&request, context.topics) {
+            self.apply_heartbeat(
+                HeartbeatData { request, client, terms: None, listener: Listener::Consumer(reply) },
+                context,
+            );
         } else {
-            self.alive(&request.member_id, turn);
-            reply.send(self.answer(&self.state, &request.member_id, false, turn));
+            self.alive(&request.member_id, context);
+            reply.send(self.answer(&self.state, &request.member_id, false, context));
         }
     }
 
-    fn hear(&mut self, said: Said, turn: &mut Turn<'_>) {
+    fn apply_heartbeat(&mut self, data: HeartbeatData, context: &mut Context<'_>) {
         let is_new =
-            said.request.member_epoch == 0 && !self.state.members.contains_key(&said.request.member_id);
-        if is_new && self.state.members.len() >= turn.config.consumer_group_size_max {
+            data.request.member_epoch == 0 && !self.state.members.contains_key(&data.request.member_id);
+        if is_new && self.state.members.len() >= context.config.consumer_group_size_max {
             let refusal =
-                Refusal(ResponseError::GroupMaxSizeReached, "the group has reached its maximum size");
-            return said.listener.send(refused(&refusal));
+                ApiError(ResponseError::GroupMaxSizeReached, "the group has reached its maximum size");
+            return data.listener.send(refused(&refusal));
         }
-        self.alive(&said.request.member_id, turn);
-        self.waiting.push(said);
-        self.advance(turn);
+        self.alive(&data.request.member_id, context);
+        self.waiting.push(data);
+        self.advance(context);
     }
 
     /// Whether there is more to a heartbeat than that its member is alive.
-    fn is_news(&self, request: &ConsumerGroupHeartbeatRequest, topics: &dyn Topics) -> bool {
+    fn is_dirty(&self, request: &ConsumerGroupHeartbeatRequest, topics: &dyn Topics) -> bool {
         let says_more = request.subscribed_topic_names.is_some()
             || request.subscribed_topic_regex.is_some()
             || request.server_assignor.is_some()
@@ -217,9 +221,9 @@ impl ConsumerGroup {
     }
 
     /// Takes in what has been said, unless the last change is still on its way.
-    pub(crate) fn advance(&mut self, turn: &mut Turn<'_>) {
-        let topics = turn.topics;
-        let expired = self.expired(turn.now);
+    pub(crate) fn advance(&mut self, context: &mut Context<'_>) {
+        let topics = context.topics;
+        let expired = self.expired(context.now);
         let is_settled =
             self.waiting.is_empty() && expired.is_empty() && self.topics_version == topics.version();
         if self.writing || is_settled {
@@ -232,23 +236,23 @@ impl ConsumerGroup {
         }
         if self.topics_version != topics.version() {
             self.topics_version = topics.version();
-            next.match_again(topics, turn.now);
+            next.match_again(topics, context.now);
         }
-        let mut heard = Vec::new();
-        for said in std::mem::take(&mut self.waiting) {
-            match next.hear(&said.request, &said.client, said.terms, topics, turn.now) {
-                Ok(outcome) => heard.push((said.request, said.listener, outcome)),
-                Err(refusal) => said.listener.send(refused(&refusal)),
+        let mut result = Vec::new();
+        for data in std::mem::take(&mut self.waiting) {
+            match next.apply_heartbeat(&data.request, &data.client, data.terms, topics, context.now) {
+                Ok(outcome) => result.push((data.request, data.listener, outcome)),
+                Err(refusal) => data.listener.send(refused(&refusal)),
             }
         }
-        next.assign(topics, turn.now);
-        let answers = heard.into_iter().map(|(request, listener, heard)| {
-            let answer = match heard {
-                Heard::Left(epoch) => left(&request.member_id, epoch),
-                Heard::Present(member_id) => {
+        next.assign(topics, context.now);
+        let answers = result.into_iter().map(|(request, listener, result)| {
+            let answer = match result {
+                HeartbeatResult::Left(epoch) => left(&request.member_id, epoch),
+                HeartbeatResult::Present(member_id) => {
                     next.reconcile(&member_id, owned_partitions(&request).as_ref());
                     let complete = request.member_epoch == 0 || is_complete(&request);
-                    self.answer(&next, &member_id, complete, turn)
+                    self.answer(&next, &member_id, complete, context)
                 }
             };
             (listener, answer)
@@ -266,43 +270,44 @@ impl ConsumerGroup {
         let leaving = leaving.cloned().collect();
         let change = Change { next: Box::new(next), answers };
         if records.is_empty() {
-            return self.settle(change, turn);
+            return self.settle(change, context);
         }
         (self.writing, self.leaving) = (true, leaving);
-        turn.append(records, Step::Changed { group_id: self.id.clone(), change });
+        context.append(records, Step::Changed { group_id: self.id.clone(), change });
     }
 
     /// The log has a change, or has refused it: then nothing was said.
-    pub(crate) fn changed(&mut self, change: Change, appended: Appended, turn: &mut Turn<'_>) {
+    pub(crate) fn changed(&mut self, change: Change, appended: Appended, context: &mut Context<'_>) {
         self.writing = false;
         self.leaving.clear();
         match appended {
             Ok(_) => {
                 self.was_classic = false;
-                self.settle(change, turn);
+                self.settle(change, context);
             }
             Err(error) => {
-                let refusal = Refusal(error.into(), "the group's state could not be written");
+                let refusal = ApiError(error.into(), "the group's state could not be written");
                 change.answers.into_iter().for_each(|(listener, _)| listener.send(refused(&refusal)));
-                self.sessions.values_mut().for_each(|session| session.extend(turn.now + RETRY_MS));
+                self.sessions.values_mut().for_each(|session| session.extend(context.now + RETRY_MS));
                 // Topic changes that were not written are checked again at the next heartbeat.
                 self.topics_version = -1;
             }
         }
         if !self.waiting.is_empty() {
-            self.advance(turn);
+            self.advance(context);
         }
     }
 
-    fn settle(&mut self, change: Change, turn: &Turn<'_>) {
+    fn settle(&mut self, change: Change, context: &Context<'_>) {
         self.state = *change.next;
         self.sessions.retain(|member_id, _| self.state.members.contains_key(member_id));
         for (member_id, member) in &self.state.members {
-            let timeout_ms = member.session_timeout_ms().unwrap_or(turn.config.consumer_session_timeout_ms);
-            let expires_at = turn.now + timeout_ms;
+            let timeout_ms =
+                member.session_timeout_ms().unwrap_or(context.config.consumer_session_timeout_ms);
+            let expires_at = context.now + timeout_ms;
             let session = self.sessions.entry(member_id.clone());
             let session = session.or_insert(Session { expires_at, revoked_by: None });
-            let revoked_by = turn.now + Millis::from(member.rebalance_timeout_ms);
+            let revoked_by = context.now + Millis::from(member.rebalance_timeout_ms);
             session.revoked_by =
                 (member.state == MemberState::Revoking).then(|| session.revoked_by.unwrap_or(revoked_by));
         }
@@ -330,17 +335,17 @@ impl ConsumerGroup {
         next: &GroupState,
         member_id: &StrBytes,
         complete: bool,
-        turn: &Turn<'_>,
+        context: &Context<'_>,
     ) -> ConsumerGroupHeartbeatResponse {
         let had = self.state.members.get(member_id).map(|member| &member.assigned);
         let Some(member) = next.members.get(member_id) else {
-            return refused(&Refusal(ResponseError::UnknownMemberId, "the group has no such member"));
+            return refused(&ApiError(ResponseError::UnknownMemberId, "the group has no such member"));
         };
         let news = complete || had != Some(&member.assigned);
         ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(member_id.clone()))
             .with_member_epoch(member.epoch)
-            .with_heartbeat_interval_ms(turn.config.consumer_heartbeat_interval_ms)
+            .with_heartbeat_interval_ms(context.config.consumer_heartbeat_interval_ms)
             .with_assignment(news.then(|| assignment(&member.assigned)))
     }
 
@@ -359,8 +364,8 @@ fn left(member_id: &StrBytes, epoch: i32) -> ConsumerGroupHeartbeatResponse {
     ConsumerGroupHeartbeatResponse::default().with_member_id(Some(member_id.clone())).with_member_epoch(epoch)
 }
 
-fn refused(refusal: &Refusal) -> ConsumerGroupHeartbeatResponse {
-    let Refusal(error, message) = refusal;
+fn refused(refusal: &ApiError) -> ConsumerGroupHeartbeatResponse {
+    let ApiError(error, message) = refusal;
     ConsumerGroupHeartbeatResponse::default()
         .with_error_code(error.code())
         .with_error_message(Some(StrBytes::from_static_str(message)))

@@ -18,7 +18,7 @@ use wire::records::group::{
 use crate::group::classic::{Client, protocol};
 
 use super::assignor::{Assignor, Partitions};
-use super::classic_member::ClassicTerms;
+use super::classic_member::ClassicMetadata;
 use super::state::{GroupState, Matches, Member, MemberState};
 
 /// The records that lead from `former` to `next`.
@@ -153,8 +153,8 @@ impl From<&Member> for ConsumerGroupCurrentMemberAssignmentValue {
     }
 }
 
-impl From<&ClassicTerms> for ClassicMemberMetadata {
-    fn from(terms: &ClassicTerms) -> Self {
+impl From<&ClassicMetadata> for ClassicMemberMetadata {
+    fn from(terms: &ClassicMetadata) -> Self {
         let protocol = |protocol: &JoinGroupRequestProtocol| ClassicProtocol {
             name: protocol.name.clone(),
             metadata: protocol.metadata.clone(),
@@ -164,7 +164,7 @@ impl From<&ClassicTerms> for ClassicMemberMetadata {
     }
 }
 
-impl From<ClassicMemberMetadata> for ClassicTerms {
+impl From<ClassicMemberMetadata> for ClassicMetadata {
     fn from(recorded: ClassicMemberMetadata) -> Self {
         let protocols = recorded.supported_protocols.into_iter();
         let protocols = protocols.map(|known| protocol(known.name, known.metadata)).collect();

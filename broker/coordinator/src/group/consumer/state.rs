@@ -9,8 +9,8 @@ use wire::ids::TopicId;
 use crate::group::classic::Client;
 use crate::journal::Millis;
 
-use super::assignor::{Assignment, Assignor, Demand, Partitions};
-use super::classic_member::ClassicTerms;
+use super::assignor::{Assignment, Assignor, GroupSpec, Partitions};
+use super::classic_member::ClassicMetadata;
 use super::topics::Topics;
 
 /// Everything that outlives this coordinator. What changes from one of these to the next is what the log
@@ -69,7 +69,7 @@ pub(crate) struct Member {
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) assignor: Option<Assignor>,
     /// Where it speaks the classic protocol.
-    pub(crate) terms: Option<ClassicTerms>,
+    pub(crate) terms: Option<ClassicMetadata>,
     /// The group epoch that the member has caught up with, or [`AWAY`].
     pub(crate) epoch: i32,
     /// The one before: the response that told the member of `epoch` may have been lost.
@@ -100,14 +100,14 @@ impl GroupState {
         member.topics.iter().map(|topic| topic.as_str()).chain(matched)
     }
 
-    pub(crate) fn demand(&self, topics: &dyn Topics) -> Demand {
-        let mut demand = Demand::default();
+    pub(crate) fn spec(&self, topics: &dyn Topics) -> GroupSpec {
+        let mut spec = GroupSpec::default();
         for (id, member) in &self.members {
             let known: Vec<_> = self.subscription(member).filter_map(|name| topics.by_name(name)).collect();
-            demand.members.insert(id.clone(), known.iter().map(|topic| topic.id).collect());
-            demand.topics.extend(known.iter().map(|topic| (topic.id, topic.partitions)));
+            spec.members.insert(id.clone(), known.iter().map(|topic| topic.id).collect());
+            spec.topics.extend(known.iter().map(|topic| (topic.id, topic.partitions)));
         }
-        demand
+        spec
     }
 
     /// The owner of a partition, including one that is revoking it.
@@ -144,7 +144,7 @@ impl GroupState {
     }
 }
 
-impl Demand {
+impl GroupSpec {
     /// Differs, but for the rarest chance, once a topic or its number of partitions does.
     pub(crate) fn topics_hash(&self) -> i64 {
         if self.topics.is_empty() {

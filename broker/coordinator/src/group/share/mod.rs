@@ -3,9 +3,9 @@
 //!
 //! Heartbeats that arrive while a change is being written are batched into the next change.
 
+mod admin_operation;
 mod describe;
-mod errand;
-mod order;
+mod persister_request;
 mod record;
 mod state;
 
@@ -18,14 +18,14 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, TopicId, TopicPartition};
 
 use crate::group::classic::Client;
-use crate::group::consumer::{Refusal, Topics, by_topic};
-use crate::group::{Step, Turn};
+use crate::group::consumer::{ApiError, Topics, by_topic};
+use crate::group::{Context, Step};
 use crate::journal::{Appended, Millis, Reply};
 
-pub use errand::{Errand, ErrandKind};
+pub use persister_request::{PersisterOperation, PersisterRequest};
 pub(crate) use state::ShareGroupState;
 
-use order::Order;
+use admin_operation::AdminOperation;
 
 /// The backoff before a failed operation is retried.
 const RETRY_MS: Millis = 1_000;
@@ -48,7 +48,7 @@ pub struct Heartbeat {
 
 impl Heartbeat {
     /// Answers that the member cannot be part of the group.
-    pub(crate) fn refuse(self, refusal: &Refusal) {
+    pub(crate) fn refuse(self, refusal: &ApiError) {
         self.reply.send(refused(refusal));
     }
 }
@@ -67,7 +67,7 @@ enum Stage {
     Idle,
     /// A change is on its way to the log.
     Writing,
-    /// An [`Errand`] is in flight, with the reply to an admin request if one waits.
+    /// An [`PersisterRequest`] is in flight, with the reply to an admin request if one waits.
     Away(Option<Answer>),
 }
 
@@ -79,7 +79,7 @@ pub(crate) struct ShareGroup {
     /// When each member is taken for dead.
     sessions: BTreeMap<StrBytes, Millis>,
     waiting: Vec<Heartbeat>,
-    orders: VecDeque<(Order, Answer)>,
+    admin_operations: VecDeque<(AdminOperation, Answer)>,
     /// The group is to be gone once its deliveries are forgotten.
     farewell: Option<Answer>,
     stage: Stage,
@@ -98,7 +98,7 @@ impl ShareGroup {
             state,
             sessions: BTreeMap::new(),
             waiting: Vec::new(),
-            orders: VecDeque::new(),
+            admin_operations: VecDeque::new(),
             farewell: None,
             stage: Stage::Idle,
             quiet_until: 0,
@@ -112,10 +112,10 @@ impl ShareGroup {
     }
 
     /// Gives every member a full session timeout.
-    pub(crate) fn begin_sessions(&mut self, turn: &mut Turn<'_>) {
-        let until = turn.now + turn.config.share_session_timeout_ms;
+    pub(crate) fn begin_sessions(&mut self, context: &mut Context<'_>) {
+        let until = context.now + context.config.share_session_timeout_ms;
         self.sessions = self.state.members.keys().map(|id| (id.clone(), until)).collect();
-        self.advance(turn);
+        self.advance(context);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -124,7 +124,7 @@ impl ShareGroup {
 
     /// Whether neither the log nor anybody else knows of it.
     pub(crate) fn is_gone(&self) -> bool {
-        self.is_empty() && self.orders.is_empty() && self.state == ShareGroupState::default()
+        self.is_empty() && self.admin_operations.is_empty() && self.state == ShareGroupState::default()
     }
 
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
@@ -142,14 +142,14 @@ impl ShareGroup {
         topics.flat_map(of_topic).collect()
     }
 
-    pub(crate) fn heartbeat(&mut self, heartbeat: Heartbeat, turn: &mut Turn<'_>) {
+    pub(crate) fn heartbeat(&mut self, heartbeat: Heartbeat, context: &mut Context<'_>) {
         let request = &heartbeat.request;
         let member = self.state.members.get(&request.member_id);
         if member.is_none()
             && request.member_epoch == 0
-            && self.state.members.len() + self.waiting.len() >= turn.config.share_group_size_max
+            && self.state.members.len() + self.waiting.len() >= context.config.share_group_size_max
         {
-            return heartbeat.refuse(&Refusal(
+            return heartbeat.refuse(&ApiError(
                 ResponseError::GroupMaxSizeReached,
                 "the group has reached its maximum size",
             ));
@@ -158,123 +158,127 @@ impl ShareGroup {
             member.epoch == request.member_epoch && member.epoch == self.state.target_epoch
         });
         let says_more = request.subscribed_topic_names.is_some() || request.rack_id.is_some();
-        let has_news = self.topics_version != turn.topics.version() || self.is_due(turn);
-        let until = turn.now + turn.config.share_session_timeout_ms;
+        let has_news = self.topics_version != context.topics.version() || self.is_due(context);
+        let until = context.now + context.config.share_session_timeout_ms;
         self.sessions.entry(request.member_id.clone()).and_modify(|expires_at| *expires_at = until);
         if is_settled && !says_more && !has_news {
-            let answer = self.answer(&self.state, request, turn);
+            let answer = self.answer(&self.state, request, context);
             return heartbeat.reply.send(answer);
         }
         self.waiting.push(heartbeat);
-        self.advance(turn);
+        self.advance(context);
     }
 
     /// Whether a failed persister request is due for a retry.
-    fn is_due(&self, turn: &Turn<'_>) -> bool {
-        self.quiet_until != 0 && self.quiet_until <= turn.now
+    fn is_due(&self, context: &Context<'_>) -> bool {
+        self.quiet_until != 0 && self.quiet_until <= context.now
     }
 
     /// Does the next thing that is to be done, unless the last is still on its way.
-    pub(crate) fn advance(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn advance(&mut self, context: &mut Context<'_>) {
         while matches!(self.stage, Stage::Idle) {
-            let may_ask = self.quiet_until <= turn.now;
+            let may_ask = self.quiet_until <= context.now;
             if may_ask && !self.state.forgetting.is_empty() {
-                return self.ask(ErrandKind::Forget { partitions: self.forgotten(turn.topics) }, None, turn);
+                return self.ask(
+                    PersisterOperation::Forget { partitions: self.forgotten(context.topics) },
+                    None,
+                    context,
+                );
             }
             if let Some(reply) = self.farewell.take_if(|_| self.state.forgetting.is_empty()) {
-                self.write(ShareGroupState::default(), Vec::new(), Some(reply), turn);
+                self.write(ShareGroupState::default(), Vec::new(), Some(reply), context);
                 continue;
             }
             if self.farewell.is_some() {
                 return;
             }
-            if let Some((order, reply)) = self.orders.pop_front() {
-                self.carry_out(order, reply, turn);
+            if let Some((admin_operation, reply)) = self.admin_operations.pop_front() {
+                self.carry_out(admin_operation, reply, context);
                 continue;
             }
-            let expired = self.expired(turn.now);
+            let expired = self.expired(context.now);
             let is_settled = self.waiting.is_empty()
                 && expired.is_empty()
                 && self.fresh.1.is_empty()
-                && self.topics_version == turn.topics.version()
-                && !self.is_due(turn);
+                && self.topics_version == context.topics.version()
+                && !self.is_due(context);
             if is_settled {
                 return;
             }
-            let new = self.new_partitions(turn.topics);
+            let new = self.new_partitions(context.topics);
             if !new.is_empty() && may_ask {
                 let partitions = new.into_iter().map(|(topic, partition)| (topic, partition, UNDECIDED));
                 let state_epoch = self.state.epoch + 1;
-                let kind = ErrandKind::Initialize { state_epoch, partitions: partitions.collect() };
-                return self.ask(kind, None, turn);
+                let kind = PersisterOperation::Initialize { state_epoch, partitions: partitions.collect() };
+                return self.ask(kind, None, context);
             }
             self.quiet_until = if new.is_empty() { 0 } else { self.quiet_until };
-            self.take_in(&expired, turn);
+            self.take_in(&expired, context);
         }
     }
 
     /// Applies the queued heartbeats and the expired sessions.
-    fn take_in(&mut self, expired: &[StrBytes], turn: &mut Turn<'_>) {
+    fn take_in(&mut self, expired: &[StrBytes], context: &mut Context<'_>) {
         let mut next = self.state.clone();
         for member_id in expired {
             tracing::info!(group = %self.id, member = %member_id, "member removed: session or rebalance timeout expired");
             next.remove(member_id);
         }
         let (epoch, fresh) = std::mem::take(&mut self.fresh);
-        next.keep(epoch, &fresh, turn.topics);
-        self.topics_version = turn.topics.version();
-        let mut heard = Vec::new();
+        next.keep(epoch, &fresh, context.topics);
+        self.topics_version = context.topics.version();
+        let mut result = Vec::new();
         for heartbeat in std::mem::take(&mut self.waiting) {
-            match next.hear(&heartbeat.request, &heartbeat.client) {
-                Ok(()) => heard.push(heartbeat),
+            match next.apply_heartbeat(&heartbeat.request, &heartbeat.client) {
+                Ok(()) => result.push(heartbeat),
                 Err(refusal) => heartbeat.refuse(&refusal),
             }
         }
-        next.assign(turn.topics, turn.now);
-        heard.iter().for_each(|heartbeat| next.catch_up(&heartbeat.request.member_id));
-        let answers = heard.into_iter().map(|heartbeat| {
-            let answer = self.answer(&next, &heartbeat.request, turn);
+        next.assign(context.topics, context.now);
+        result.iter().for_each(|heartbeat| next.catch_up(&heartbeat.request.member_id));
+        let answers = result.into_iter().map(|heartbeat| {
+            let answer = self.answer(&next, &heartbeat.request, context);
             (heartbeat.reply, answer)
         });
         let answers = answers.collect();
-        self.write(next, answers, None, turn);
+        self.write(next, answers, None, context);
     }
 
-    fn ask(&mut self, kind: ErrandKind, reply: Option<Answer>, turn: &mut Turn<'_>) {
+    fn ask(&mut self, kind: PersisterOperation, reply: Option<Answer>, context: &mut Context<'_>) {
         self.stage = Stage::Away(reply);
-        turn.send(Errand { group_id: self.id.clone(), kind });
+        context.send(PersisterRequest { group_id: self.id.clone(), kind });
     }
 
     /// Handles the result of a persister request.
     pub(crate) fn returned(
         &mut self,
-        kind: ErrandKind,
+        kind: PersisterOperation,
         outcome: Result<(), ResponseError>,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) {
         let Stage::Away(reply) = std::mem::replace(&mut self.stage, Stage::Idle) else { return };
         match (outcome, kind, reply) {
             (Err(error), _, Some(reply)) => reply.send(Err(error)),
             (Err(error), ..) => {
                 tracing::debug!(group = %self.id, %error, "the share coordinator is not available");
-                self.quiet_until = turn.now + RETRY_MS;
+                self.quiet_until = context.now + RETRY_MS;
             }
-            (Ok(()), ErrandKind::Forget { .. }, _) => {
+            (Ok(()), PersisterOperation::Forget { .. }, _) => {
                 let next = ShareGroupState { forgetting: BTreeMap::new(), ..self.state.clone() };
-                self.write(next, Vec::new(), None, turn);
+                self.write(next, Vec::new(), None, context);
             }
-            (Ok(()), ErrandKind::Initialize { state_epoch, partitions }, reply) => {
+            (Ok(()), PersisterOperation::Initialize { state_epoch, partitions }, reply) => {
                 let partitions: Vec<_> = partitions.iter().map(|(topic, at, _)| (*topic, *at)).collect();
                 if reply.is_some() {
                     let mut next = self.state.clone();
-                    next.keep(state_epoch, &partitions, turn.topics);
-                    self.write(next, Vec::new(), reply, turn);
+                    next.keep(state_epoch, &partitions, context.topics);
+                    self.write(next, Vec::new(), reply, context);
                 } else {
                     self.fresh = (state_epoch, partitions);
                 }
             }
         }
-        self.advance(turn);
+        self.advance(context);
     }
 
     fn write(
@@ -282,43 +286,43 @@ impl ShareGroup {
         next: ShareGroupState,
         answers: Vec<(Reply<ShareGroupHeartbeatResponse>, ShareGroupHeartbeatResponse)>,
         done: Option<Answer>,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) {
         let records = record::changes(&self.id, &self.state, &next);
         let change = Change { next: Box::new(next), answers, done };
         if records.is_empty() {
-            return self.settle(change, turn);
+            return self.settle(change, context);
         }
         self.stage = Stage::Writing;
-        turn.append(records, Step::Shared { group_id: self.id.clone(), change });
+        context.append(records, Step::Shared { group_id: self.id.clone(), change });
     }
 
     /// The log has a change, or has refused it: then nothing was said.
-    pub(crate) fn changed(&mut self, change: Change, appended: Appended, turn: &mut Turn<'_>) {
+    pub(crate) fn changed(&mut self, change: Change, appended: Appended, context: &mut Context<'_>) {
         self.stage = Stage::Idle;
         match appended {
-            Ok(_) => self.settle(change, turn),
+            Ok(_) => self.settle(change, context),
             Err(error) => {
                 let error = ResponseError::from(error);
-                let refusal = Refusal(error, "the group's state could not be written");
+                let refusal = ApiError(error, "the group's state could not be written");
                 change.answers.into_iter().for_each(|(reply, _)| reply.send(refused(&refusal)));
                 change.done.into_iter().for_each(|reply| reply.send(Err(error)));
                 self.farewell.take().into_iter().for_each(|reply| reply.send(Err(error)));
-                self.sessions.values_mut().for_each(|at| *at = (*at).max(turn.now + RETRY_MS));
-                self.quiet_until = turn.now + RETRY_MS;
+                self.sessions.values_mut().for_each(|at| *at = (*at).max(context.now + RETRY_MS));
+                self.quiet_until = context.now + RETRY_MS;
                 self.topics_version = -1;
                 // Otherwise it is tried again by then, not before.
-                if self.waiting.is_empty() && self.orders.is_empty() {
+                if self.waiting.is_empty() && self.admin_operations.is_empty() {
                     return;
                 }
             }
         }
-        self.advance(turn);
+        self.advance(context);
     }
 
-    fn settle(&mut self, change: Change, turn: &Turn<'_>) {
+    fn settle(&mut self, change: Change, context: &Context<'_>) {
         self.state = *change.next;
-        let until = turn.now + turn.config.share_session_timeout_ms;
+        let until = context.now + context.config.share_session_timeout_ms;
         self.sessions.retain(|member_id, _| self.state.members.contains_key(member_id));
         for member_id in self.state.members.keys() {
             self.sessions.entry(member_id.clone()).or_insert(until);
@@ -341,9 +345,9 @@ impl ShareGroup {
     /// The partitions that members read or are about to, and whose deliveries are not kept.
     fn new_partitions(&self, topics: &dyn Topics) -> Vec<(TopicId, i32)> {
         let known = self.state.members.values().flat_map(|member| &member.topics);
-        let said = self.waiting.iter().filter_map(|waiting| waiting.request.subscribed_topic_names.as_ref());
+        let data = self.waiting.iter().filter_map(|waiting| waiting.request.subscribed_topic_names.as_ref());
         let names: BTreeSet<&str> =
-            known.map(|name| name.as_str()).chain(said.flatten().map(|name| name.0.as_str())).collect();
+            known.map(|name| name.as_str()).chain(data.flatten().map(|name| name.0.as_str())).collect();
         let is_kept = |topic: TopicId, partition: i32| {
             self.fresh.1.contains(&(topic, partition))
                 || self.state.kept.get(&topic).is_some_and(|kept| kept.partitions.contains(&partition))
@@ -365,16 +369,16 @@ impl ShareGroup {
         &self,
         next: &ShareGroupState,
         request: &ShareGroupHeartbeatRequest,
-        turn: &Turn<'_>,
+        context: &Context<'_>,
     ) -> ShareGroupHeartbeatResponse {
         let told = ShareGroupHeartbeatResponse::default().with_member_id(Some(request.member_id.clone()));
         let Some(member) = next.members.get(&request.member_id) else {
             return told.with_member_epoch(request.member_epoch);
         };
-        let is_news = request.member_epoch != member.epoch;
+        let is_dirty = request.member_epoch != member.epoch;
         told.with_member_epoch(member.epoch)
-            .with_heartbeat_interval_ms(turn.config.share_heartbeat_interval_ms)
-            .with_assignment(is_news.then(|| {
+            .with_heartbeat_interval_ms(context.config.share_heartbeat_interval_ms)
+            .with_assignment(is_dirty.then(|| {
                 let of_topic = |topic: TopicId, partitions| {
                     response::TopicPartitions::default().with_topic_id(topic.0).with_partitions(partitions)
                 };
@@ -383,7 +387,7 @@ impl ShareGroup {
     }
 }
 
-fn refused(Refusal(error, message): &Refusal) -> ShareGroupHeartbeatResponse {
+fn refused(ApiError(error, message): &ApiError) -> ShareGroupHeartbeatResponse {
     ShareGroupHeartbeatResponse::default()
         .with_error_code(error.code())
         .with_error_message(Some(StrBytes::from_static_str(message)))

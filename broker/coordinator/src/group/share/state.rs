@@ -8,7 +8,7 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
 
 use crate::group::classic::Client;
-use crate::group::consumer::{Assignment, Demand, Partitions, Refusal, Topics, shared};
+use crate::group::consumer::{ApiError, Assignment, GroupSpec, Partitions, Topics, shared};
 use crate::journal::{Millis, owned_text};
 
 /// A member's epoch when it joins, and when it leaves.
@@ -56,12 +56,12 @@ pub(super) struct Member {
 
 impl ShareGroupState {
     /// Takes in what a member says. Nothing has changed where it is refused.
-    pub(super) fn hear(
+    pub(super) fn apply_heartbeat(
         &mut self,
         request: &ShareGroupHeartbeatRequest,
         client: &Client,
-    ) -> Result<(), Refusal> {
-        let unknown = Refusal(ResponseError::UnknownMemberId, "the group has no such member");
+    ) -> Result<(), ApiError> {
+        let unknown = ApiError(ResponseError::UnknownMemberId, "the group has no such member");
         let known = self.members.get(&request.member_id);
         let mut member = match (known, request.member_epoch) {
             (known, JOINS) => {
@@ -73,7 +73,7 @@ impl ShareGroupState {
                 return Ok(());
             }
             (Some(known), epoch) if epoch == known.epoch || epoch == known.former_epoch => known.clone(),
-            _ => return Err(Refusal(ResponseError::FencedMemberEpoch, "the member must join again")),
+            _ => return Err(ApiError(ResponseError::FencedMemberEpoch, "the member must join again")),
         };
         member.client = Client { id: owned_text(&client.id), host: owned_text(&client.host) };
         if let Some(rack_id) = &request.rack_id {
@@ -98,25 +98,25 @@ impl ShareGroupState {
 
     /// Makes a new target where members, subscriptions or topics have changed.
     pub(super) fn assign(&mut self, topics: &dyn Topics, now: Millis) {
-        let mut demand = Demand::default();
+        let mut spec = GroupSpec::default();
         for (id, member) in &self.members {
             let known: Vec<_> = member.topics.iter().filter_map(|name| topics.by_name(name)).collect();
             let known = known.iter().filter(|topic| self.kept.contains_key(&topic.id));
-            demand.topics.extend(known.clone().map(|topic| (topic.id, topic.partitions)));
-            demand.members.insert(id.clone(), known.map(|topic| topic.id).collect());
+            spec.topics.extend(known.clone().map(|topic| (topic.id, topic.partitions)));
+            spec.members.insert(id.clone(), known.map(|topic| topic.id).collect());
         }
         // Partitions whose deliveries are not kept yet come last, as they are the newest.
-        for (topic, count) in &mut demand.topics {
+        for (topic, count) in &mut spec.topics {
             let kept = self.kept.get(topic).map_or(0, |kept| kept.partitions.len());
             *count = i32::try_from(kept).unwrap_or(i32::MAX).min(*count);
         }
-        let topics_hash = demand.topics_hash();
+        let topics_hash = spec.topics_hash();
         if self.topics_hash != topics_hash {
             self.topics_hash = topics_hash;
             self.epoch += 1;
         }
         if self.epoch > self.target_epoch {
-            self.target = shared(&demand, &self.target);
+            self.target = shared(&spec, &self.target);
             self.target_epoch = self.epoch;
             self.target_at = now;
         }

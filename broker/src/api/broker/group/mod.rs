@@ -105,7 +105,7 @@ impl<'a, T> Committing<'a, T> {
     }
 
     /// Each topic with the error codes of its partitions, once it is known what came of the commit.
-    pub(super) fn answers(
+    pub(super) fn responses(
         self,
         committed: Result<(), ResponseError>,
     ) -> impl Iterator<Item = (T, Vec<(i32, i16)>)> {

@@ -52,7 +52,7 @@ pub(in crate::api::broker) async fn handle(
         .ask_groups(&group_id, |groups, reply, now| groups.commit(commit, reply, now))
         .await
         .flatten();
-    let topics = committing.answers(committed).map(|((name, id), partitions)| {
+    let topics = committing.responses(committed).map(|((name, id), partitions)| {
         let partitions = partitions.into_iter().map(|(index, error_code)| {
             OffsetCommitResponsePartition::default().with_partition_index(index).with_error_code(error_code)
         });

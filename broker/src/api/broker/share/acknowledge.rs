@@ -15,7 +15,7 @@ use wire::share::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use super::{Asked, Given, GivenBatch, abandon, by_topic, member};
 use crate::api::broker::Broker;
 use crate::network::{Answer, RequestContext};
-use crate::share::Turn;
+use crate::share::SessionAction;
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
@@ -63,7 +63,7 @@ async fn acknowledge(broker: &Broker, peer: SocketAddr, request: ShareAcknowledg
         Err(error) => return Response::default().with_error_code(error.code()),
     };
     let outcomes = asked.acknowledge(broker).await;
-    if let Turn::End(partitions) = turn {
+    if let SessionAction::End(partitions) = turn {
         abandon(broker, &asked.member, &partitions).await;
     }
     let topic = |topic: TopicId| ShareAcknowledgeTopicResponse::default().with_topic_id(topic.0);

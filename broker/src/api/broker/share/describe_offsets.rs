@@ -48,7 +48,7 @@ async fn describe(
     let described = partitions.into_iter().map(async |(topic_id, TopicPartition { topic, partition })| {
         let key = SharePartitionKey { group_id: id.0.clone(), topic_id, partition };
         let described = DescribeShareGroupOffsetsResponsePartition::default().with_partition_index(partition);
-        let described = match broker.coordinators.share_keeper().summary(&key).await {
+        let described = match broker.coordinators.persister().summary(&key).await {
             Ok(summary) => {
                 described.with_start_offset(summary.start.0).with_leader_epoch(summary.leader_epoch.0)
             }

@@ -19,7 +19,7 @@ use wire::share::{ShareFetchRequest, ShareFetchResponse};
 use super::{Asked, Given, GivenBatch, abandon, by_topic, member};
 use crate::api::broker::Broker;
 use crate::network::{Answer, RequestContext};
-use crate::share::{Portion, Shared, Turn, Wanted};
+use crate::share::{AcquiredBatches, SessionAction, Shared, Wanted};
 
 /// A member that names no limit gets so many records.
 const RECORDS_MAX: i32 = 500;
@@ -37,7 +37,7 @@ pub(in crate::api::broker) async fn handle(
 #[derive(Default)]
 struct Outcome {
     acknowledged: Option<Result<(), ResponseError>>,
-    fetched: Option<Result<Portion, ResponseError>>,
+    fetched: Option<Result<AcquiredBatches, ResponseError>>,
 }
 
 async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) -> Response {
@@ -60,8 +60,8 @@ async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) ->
         outcomes.push((partition, Outcome { acknowledged: Some(acknowledged), fetched: None }));
     }
     match turn {
-        Turn::End(partitions) => abandon(broker, &asked.member, &partitions).await,
-        Turn::Read(partitions) => {
+        SessionAction::End(partitions) => abandon(broker, &asked.member, &partitions).await,
+        SessionAction::Read(partitions) => {
             if asked.epoch == 0 {
                 check(broker, &asked, &partitions).await;
             }
@@ -129,15 +129,15 @@ async fn read(
     partitions: &[Shared],
     wanted: Wanted,
     deadline: Instant,
-) -> Vec<(Shared, Result<Portion, ResponseError>)> {
-    let (bell, mut over) = (Arc::new(Notify::new()), false);
+) -> Vec<(Shared, Result<AcquiredBatches, ResponseError>)> {
+    let (notify, mut over) = (Arc::new(Notify::new()), false);
     loop {
-        let (mut told, mut seats, mut left) = (Vec::new(), Vec::new(), wanted);
+        let (mut told, mut watchers, mut left) = (Vec::new(), Vec::new(), wanted);
         let mut opening = broker.shares.open_all(&asked.member.group_id, partitions);
         while left.bytes_max > 0 && left.records_max > 0 {
             // A response that has content does not wait for further share partitions to initialize.
             let next = if told.is_empty() {
-                next_open(&mut opening, &bell, deadline).await
+                next_open(&mut opening, &notify, deadline).await
             } else {
                 opening.next().now_or_never().flatten()
             };
@@ -145,7 +145,7 @@ async fn read(
             let fetched = match open {
                 Ok(open) => {
                     // Register the watcher before reading, so a concurrent append is not missed.
-                    seats.push(open.wait(&bell));
+                    watchers.push(open.wait(&notify));
                     open.fetch(&broker.shares, &asked.member.member_id, left).await
                 }
                 Err(error) => Err(error),
@@ -160,22 +160,22 @@ async fn read(
         if over || !told.is_empty() {
             return told;
         }
-        over = tokio::time::timeout_at(deadline, bell.notified()).await.is_err();
+        over = tokio::time::timeout_at(deadline, notify.notified()).await.is_err();
     }
 }
 
 /// The next partition to read, unless an earlier one gets records first or the deadline passes.
 async fn next_open<T>(
     opening: &mut (impl Stream<Item = T> + Unpin),
-    bell: &Notify,
+    notify: &Notify,
     deadline: Instant,
 ) -> Option<T> {
     tokio::select! {
         biased;
         next = opening.next() => next,
-        () = bell.notified() => {
+        () = notify.notified() => {
             // Keep the notification for the next waiter.
-            bell.notify_one();
+            notify.notify_one();
             None
         }
         () = tokio::time::sleep_until(deadline) => None,
@@ -193,7 +193,7 @@ fn answer(index: i32, Outcome { acknowledged, fetched }: Outcome) -> PartitionDa
     match fetched {
         None => answer,
         Some(Err(error)) => answer.with_error_code(error.code()),
-        Some(Ok(Portion { acquired, records })) => {
+        Some(Ok(AcquiredBatches { acquired, records })) => {
             let acquired = acquired.iter().map(|acquired| {
                 AcquiredRecords::default()
                     .with_first_offset(acquired.first.0)

@@ -1,13 +1,13 @@
 //! The requests of share groups (KIP-932).
 
 pub(super) mod acknowledge;
+mod acknowledgements;
 pub(super) mod alter_offsets;
 pub(super) mod delete_offsets;
 pub(super) mod describe;
 pub(super) mod describe_offsets;
 pub(super) mod fetch;
 pub(super) mod heartbeat;
-mod verdicts;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use tokio::time::Instant;
 use wire::ids::TopicId;
 
 use crate::api::broker::Broker;
-use crate::share::{Member, Shared, Turn};
+use crate::share::{Member, SessionAction, Shared};
 
-use verdicts::{GivenBatch, verdicts};
+use acknowledgements::{GivenBatch, acknowledgements};
 
 /// A member's acknowledgements for one partition.
 struct Given {
@@ -41,7 +41,7 @@ struct Asked {
 impl Asked {
     /// Takes the request for the next of its session, which begins to read what the request names where
     /// `reads` is true.
-    async fn begin(&self, broker: &Broker, reads: bool) -> Result<Turn, ResponseError> {
+    async fn begin(&self, broker: &Broker, reads: bool) -> Result<SessionAction, ResponseError> {
         if self.member.group_id.is_empty() || self.member.member_id.is_empty() {
             return Err(ResponseError::InvalidRequest);
         }
@@ -62,9 +62,9 @@ impl Asked {
         let given = self.given.iter().filter(|given| !given.batches.is_empty());
         let outcomes = given.map(async |Given { partition, batches }| {
             let outcome = async {
-                let verdicts = verdicts(batches)?;
+                let acknowledgements = acknowledgements(batches)?;
                 let open = broker.shares.open(&self.member.group_id, *partition).await?;
-                open.acknowledge(&self.member.member_id, &verdicts, broker.shares.now()).await
+                open.acknowledge(&self.member.member_id, &acknowledgements, broker.shares.now()).await
             };
             (*partition, outcome.await)
         });

@@ -2,12 +2,12 @@
 
 pub(super) mod add_offsets;
 pub(super) mod add_partitions;
-pub(super) mod admission;
 pub(super) mod describe;
 pub(super) mod end;
 pub(super) mod init_producer_id;
 pub(super) mod list;
 pub(super) mod offset_commit;
+pub(super) mod verification;
 pub(super) mod write_markers;
 
 use coordinator::journal::Producer;

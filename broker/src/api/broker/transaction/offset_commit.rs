@@ -14,7 +14,7 @@ use wire::ids::{LeaderEpoch, Offset, TopicName};
 use super::producer;
 use crate::api::broker::Broker;
 use crate::api::broker::group::{Committing, GivenOffset};
-use crate::coordinators::Applicant;
+use crate::coordinators::VerificationRequest;
 use crate::network::RequestContext;
 
 /// Since this version the producer leaves it to the brokers to tell its coordinator of the group.
@@ -44,13 +44,13 @@ pub(in crate::api::broker) async fn handle(
         producer: Some(producer(request.producer_id, request.producer_epoch)),
         offsets: committing.take_offsets(),
     };
-    let applicant = Applicant {
+    let verification = VerificationRequest {
         transactional_id: request.transactional_id.0,
         producer: producer(request.producer_id, request.producer_epoch),
         adds_itself: context.api_version >= ADDS_ITSELF,
     };
-    let committed = commit_as(broker, &applicant, commit).await;
-    let topics = committing.answers(committed).map(|(name, partitions)| {
+    let committed = commit_as(broker, &verification, commit).await;
+    let topics = committing.responses(committed).map(|(name, partitions)| {
         let partitions = partitions.into_iter().map(|(index, error_code)| {
             TxnOffsetCommitResponsePartition::default()
                 .with_partition_index(index)
@@ -61,11 +61,15 @@ pub(in crate::api::broker) async fn handle(
     TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-async fn commit_as(broker: &Broker, applicant: &Applicant, commit: Commit) -> Result<(), ResponseError> {
+async fn commit_as(
+    broker: &Broker,
+    verification: &VerificationRequest,
+    commit: Commit,
+) -> Result<(), ResponseError> {
     let group_id = commit.group_id.clone();
     let partition =
         broker.coordinators.partition_of_group(&group_id).ok_or(ResponseError::CoordinatorNotAvailable)?;
-    let admission = broker.coordinators.admit(applicant, vec![partition]).await.into_values().next();
+    let admission = broker.coordinators.admit(verification, vec![partition]).await.into_values().next();
     let pass = match admission {
         // The end of the producer's last transaction is on its way still.
         Some(Err(ResponseError::ConcurrentTransactions)) => {

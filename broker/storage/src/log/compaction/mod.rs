@@ -178,7 +178,7 @@ impl Log {
         }
         self.allow_gaps_until(compacted.end_offset)?;
         for group in &compacted.groups {
-            self.replace(group, now_ms).inspect_err(|error| self.poison(error))?;
+            self.replace(group, now_ms).inspect_err(|error| self.poison_after(error))?;
         }
         self.shared.write().first_dirty = compacted.end_offset;
         Ok(true)

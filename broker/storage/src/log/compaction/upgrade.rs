@@ -63,8 +63,10 @@ fn for_each_batch(
                 work(&batch)?;
                 continue;
             }
-            Err(Trouble::Incomplete(needed_bytes)) => needed_bytes,
-            Err(Trouble::Damaged(reason)) => return Err(OpenError::damaged(file.path(), position, reason)),
+            Err(UpgradeError::Incomplete(needed_bytes)) => needed_bytes,
+            Err(UpgradeError::Damaged(reason)) => {
+                return Err(OpenError::damaged(file.path(), position, reason));
+            }
         };
         let available_bytes = (size_bytes - position) as usize;
         let is_cut_off = needed_bytes > available_bytes && before_bytes >= HEADER_BYTES;
@@ -75,20 +77,20 @@ fn for_each_batch(
     }
 }
 
-enum Trouble {
+enum UpgradeError {
     Incomplete(usize),
     Damaged(String),
 }
 
-fn take_batch(chunk: &mut Bytes) -> Result<Bytes, Trouble> {
+fn take_batch(chunk: &mut Bytes) -> Result<Bytes, UpgradeError> {
     if legacy::is_legacy(chunk) {
         return legacy::take_batch(chunk, INFLATED_BYTES_MAX).map_err(|error| match error {
-            LegacyError::Incomplete { needed_bytes } => Trouble::Incomplete(needed_bytes),
-            error => Trouble::Damaged(error.to_string()),
+            LegacyError::Incomplete { needed_bytes } => UpgradeError::Incomplete(needed_bytes),
+            error => UpgradeError::Damaged(error.to_string()),
         });
     }
     Batch::split_from(chunk).map(|batch| batch.bytes).map_err(|error| match error {
-        BatchError::Incomplete { needed_bytes, .. } => Trouble::Incomplete(needed_bytes),
-        error => Trouble::Damaged(error.to_string()),
+        BatchError::Incomplete { needed_bytes, .. } => UpgradeError::Incomplete(needed_bytes),
+        error => UpgradeError::Damaged(error.to_string()),
     })
 }

@@ -74,7 +74,7 @@ fn what_was_found_is_not_taken_for_what_came_after_a_cut() {
     let cuts: [fn(&mut Log); 2] = [
         |log| assert_eq!(log.truncate_to(Offset(1), NOW_MS).unwrap(), Offset(1)),
         // The files are used again.
-        |log| log.restart_at(Offset(0), NOW_MS).unwrap(),
+        |log| log.truncate_fully_and_start_at(Offset(0), NOW_MS).unwrap(),
     ];
     for cut in cuts {
         ["a", "b", "c"].into_iter().for_each(|value| {
@@ -106,7 +106,7 @@ fn a_follower_begins_inside_of_a_batch() {
 
     let folder = tempfile::tempdir().unwrap();
     let mut follower = create(&folder, LogConfig::default());
-    follower.restart_at(Offset(2), NOW_MS).unwrap();
+    follower.truncate_fully_and_start_at(Offset(2), NOW_MS).unwrap();
     follower.append_follower(batches, EPOCH, NOW_MS).unwrap();
     let follower = reopen(follower, false);
     assert_eq!((follower.reader().start_offset(), follower.reader().end_offset()), (Offset(2), Offset(3)));

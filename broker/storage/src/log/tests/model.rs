@@ -204,7 +204,7 @@ impl Model {
             }
             Step::Restart { ahead } => {
                 self.uncertain = Offset(0);
-                self.log().restart_at(end.plus(ahead), NOW_MS)?;
+                self.log().truncate_fully_and_start_at(end.plus(ahead), NOW_MS)?;
                 self.cut(Offset(0));
                 self.producers.clear();
                 (self.start, self.end) = (end.plus(ahead), end.plus(ahead));

@@ -68,7 +68,7 @@ fn a_producer_that_did_not_hear_of_its_records_may_repeat_them_after_a_restorati
         std::fs::remove_file(log.folder().join(name)).unwrap();
     }
     let missing = log.missing().unwrap();
-    log.mend(&missing).unwrap();
+    log.repair_files(&missing).unwrap();
     std::fs::remove_dir_all(log.folder()).unwrap();
     log.restore(NOW_MS).unwrap();
     for sequence in 15..22 {
@@ -157,7 +157,7 @@ fn deleted_indexes_and_checkpoints_are_made_anew_beside_readers() {
     }
     let missing = log.missing().unwrap();
     assert!(missing.records.is_empty() && missing.others.len() > 6, "{missing:?}");
-    log.mend(&missing).unwrap();
+    log.repair_files(&missing).unwrap();
     check(log, expected);
 }
 

@@ -8,7 +8,7 @@ use crate::volume::Attributes;
 /// Attributes that a file does not have; those that are not given are true.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Pretence {
+pub struct AttributeOverride {
     /// Length.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
@@ -41,7 +41,7 @@ pub struct Pretence {
 /// The bits of a mode that are not the type.
 const PERMISSIONS: u32 = 0o7777;
 
-impl Pretence {
+impl AttributeOverride {
     pub(super) fn apply(&self, attributes: &mut Attributes) {
         let Stat { st_mode, st_uid, st_gid, st_size, st_nlink, st_atime, st_mtime, st_ctime, .. } =
             &mut attributes.stat;

@@ -12,7 +12,7 @@ use super::ControllerNode;
 use crate::network::connector;
 
 /// A running broker fetches the metadata log at least every half second.
-const SILENCE_MAX: Duration = Duration::from_millis(750);
+const FETCH_GAP_MAX: Duration = Duration::from_millis(750);
 /// The interval between checks.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// A broker that takes longer to refuse a connection may be alive.
@@ -36,7 +36,7 @@ async fn look(node: &ControllerNode, since: Instant) {
     let image = Arc::clone(&node.member.log().committed().borrow().image);
     let is_silent = |broker: &&BrokerImage| {
         let heard = node.heard_of(broker.id).map_or(since, |heard| heard.max(since));
-        (!broker.fenced || broker.is_full()) && heard.elapsed() > SILENCE_MAX
+        (!broker.fenced || broker.is_full()) && heard.elapsed() > FETCH_GAP_MAX
     };
     join_all(image.brokers().filter(is_silent).map(|broker| async {
         if is_dead(broker).await {

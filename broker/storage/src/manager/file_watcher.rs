@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use rustix::process::{Resource, getrlimit};
 use wire::ids::TopicPartition;
 
-use super::keeper::Letters;
+use super::changed_paths::{ChangedPaths, Watches};
 use super::logs::Logs;
-use super::touched::{Touched, Watches};
+use super::maintenance::Mailbox;
 use crate::PartitionLog;
 use crate::directory::{Access, LogDirectory, State, checkpoint};
 use crate::log::Log;
@@ -27,16 +27,16 @@ const SHARE: u32 = 50;
 const NAMED: usize = 5;
 
 /// Watches over the files of one directory, on a thread of its own.
-pub(super) struct Guard {
+pub(super) struct FileWatcher {
     pub(super) directory: Arc<LogDirectory>,
     pub(super) logs: Arc<Logs>,
-    pub(super) letters: Arc<Letters>,
+    pub(super) mailbox: Arc<Mailbox>,
     /// Among how many directories the files are divided that may be kept open.
     pub(super) directories: usize,
 }
 
 /// The watcher's state between checks.
-struct Memory {
+struct WatchState {
     watches: Watches,
     /// Files that could not be rebuilt and are not retried.
     given_up: HashMap<TopicPartition, Vec<PathBuf>>,
@@ -45,20 +45,20 @@ struct Memory {
     files_left: usize,
 }
 
-impl Guard {
+impl FileWatcher {
     pub(super) fn run(self) {
-        let mut memory = Memory {
+        let mut state = WatchState {
             watches: Watches::new(),
             given_up: HashMap::new(),
             has_checkpoints: false,
             files_left: 0,
         };
         let mut due = Instant::now();
-        while self.letters.rest(TICK) {
-            let mut touched = memory.watches.touched();
+        while self.mailbox.rest(TICK) {
+            let mut changed_paths = state.watches.changed_paths();
             let now = Instant::now();
-            touched.all |= now >= due;
-            if !touched.all && touched.logs.is_empty() {
+            changed_paths.all |= now >= due;
+            if !changed_paths.all && changed_paths.logs.is_empty() {
                 continue;
             }
             // A restore in progress leaves the files consistent.
@@ -66,28 +66,31 @@ impl Guard {
             if self.directory.state() == State::Offline || restoring.is_none() {
                 continue;
             }
-            self.look(&touched, &mut memory);
-            if touched.all {
+            self.look(&changed_paths, &mut state);
+            if changed_paths.all {
                 due = Instant::now() + ROUND.max(now.elapsed() * SHARE);
             }
         }
     }
 
-    fn look(&self, touched: &Touched, memory: &mut Memory) {
+    fn look(&self, changed_paths: &ChangedPaths, state: &mut WatchState) {
         match self.directory.displacement() {
             // The disk is failing. The next operation on it changes the directory's state.
             Err(error) => return tracing::debug!(%error, "cannot check the files of a log directory"),
             Ok(Some(reason)) => return self.directory.note_path(Some(&reason)),
             Ok(None) => self.directory.note_path(None),
         }
-        if touched.all {
-            self.look_after_belongings(memory);
-            memory.files_left = self.files_max();
+        if changed_paths.all {
+            self.check_metadata_files(state);
+            state.files_left = self.files_max();
         }
         let current = self.logs.current.within(&self.directory);
         let mut lost = Vec::new();
-        for log in current.iter().filter(|log| touched.all || touched.logs.contains(log.topic_partition())) {
-            if let Some(file) = self.look_at(log, memory) {
+        for log in current
+            .iter()
+            .filter(|log| changed_paths.all || changed_paths.logs.contains(log.topic_partition()))
+        {
+            if let Some(file) = self.look_at(log, state) {
                 lost.push(format!("{}: {}", log.topic_partition(), file.display()));
             }
         }
@@ -110,32 +113,32 @@ impl Guard {
         usize::try_from(limit / 2).unwrap_or(usize::MAX) / self.directories.max(1)
     }
 
-    fn look_after_belongings(&self, memory: &mut Memory) {
-        memory.watches.add(None, &self.directory.path);
+    fn check_metadata_files(&self, state: &mut WatchState) {
+        state.watches.add(None, &self.directory.path);
         let path = self.directory.path.display();
-        match self.directory.mend() {
-            Ok(mended) if !mended.is_empty() => {
-                let files = mended.join(", ");
+        match self.directory.repair_files() {
+            Ok(repaired) if !repaired.is_empty() => {
+                let files = repaired.join(", ");
                 tracing::warn!(%path, files, "rewrote deleted files of the log directory");
             }
             Ok(_) => {}
             Err(error) => tracing::error!(%path, %error, "files of the log directory were deleted"),
         }
         let has_checkpoints = checkpoint::exist(&self.directory.path);
-        if memory.has_checkpoints && !has_checkpoints {
+        if state.has_checkpoints && !has_checkpoints {
             tracing::warn!(%path, "rewriting deleted checkpoints");
             self.directory.outdate_checkpoints();
         }
-        memory.has_checkpoints = has_checkpoints;
+        state.has_checkpoints = has_checkpoints;
     }
 
     /// Compares one log with its files. Returns a newly missing one.
-    fn look_at(&self, log: &PartitionLog, memory: &mut Memory) -> Option<PathBuf> {
+    fn look_at(&self, log: &PartitionLog, state: &mut WatchState) -> Option<PathBuf> {
         let place = log.place();
         let mut writer = place.log();
         // It is being deleted, moved or restored.
         let writer = writer.as_mut()?;
-        memory.watches.add(Some(log.topic_partition()), writer.folder());
+        state.watches.add(Some(log.topic_partition()), writer.folder());
         let missing = self.directory.stall.activity.track(|| writer.missing()).ok()?;
         let was_detached = matches!(place.condition(), Condition::Detached(_));
         if let Some(first) = missing.records.first() {
@@ -148,24 +151,24 @@ impl Guard {
             place.set_condition(Condition::Whole);
         }
         if missing.others.is_empty() {
-            memory.given_up.remove(log.topic_partition());
-        } else if memory.given_up.get(log.topic_partition()) != Some(&missing.others) {
+            state.given_up.remove(log.topic_partition());
+        } else if state.given_up.get(log.topic_partition()) != Some(&missing.others) {
             let files = missing.others.len();
             tracing::warn!(partition = %log.topic_partition(), files, "rebuilding a log's deleted indexes or checkpoints");
-            let mended = self.directory.attempt(Access::Administer, || writer.mend(&missing));
-            if mended.is_err() || writer.missing().is_ok_and(|left| !left.others.is_empty()) {
-                memory.given_up.insert(log.topic_partition().clone(), missing.others);
+            let repaired = self.directory.attempt(Access::Administer, || writer.repair_files(&missing));
+            if repaired.is_err() || writer.missing().is_ok_and(|left| !left.others.is_empty()) {
+                state.given_up.insert(log.topic_partition().clone(), missing.others);
             }
         }
-        self.hold(writer, memory);
+        self.hold(writer, state);
         None
     }
 
     /// Keeps the files with records open, as far as the limit of open files goes.
-    fn hold(&self, log: &Log, memory: &mut Memory) {
+    fn hold(&self, log: &Log, state: &mut WatchState) {
         // One that cannot be opened is missed at the next look.
         let held =
-            self.directory.stall.activity.track(|| log.hold_records(memory.files_left)).unwrap_or_default();
-        memory.files_left = memory.files_left.saturating_sub(held);
+            self.directory.stall.activity.track(|| log.hold_records(state.files_left)).unwrap_or_default();
+        state.files_left = state.files_left.saturating_sub(held);
     }
 }

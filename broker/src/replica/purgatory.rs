@@ -10,7 +10,7 @@ use wire::ids::Offset;
 
 /// The maximum number of watchers per partition. Beyond it the oldest is woken early, and responds or waits
 /// again.
-const SEATS: usize = 4096;
+const WATCHERS_MAX: usize = 4096;
 
 /// The condition that a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub(crate) enum Awaited {
 
 /// A snapshot of a partition's offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Reached {
+pub(crate) struct OffsetSnapshot {
     /// Where the log ends.
     pub(crate) end: Offset,
     /// Up to where it is committed.
@@ -36,7 +36,7 @@ pub(crate) struct Reached {
 
 impl Awaited {
     /// Whether the wait is over.
-    pub(crate) fn is_reached(self, reached: Reached) -> bool {
+    pub(crate) fn is_reached(self, reached: OffsetSnapshot) -> bool {
         match self {
             Self::End(offset) => reached.end > offset,
             Self::HighWatermark(offset) => reached.high_watermark > offset,
@@ -47,7 +47,7 @@ impl Awaited {
 
 /// The waiting requests of one partition.
 #[derive(Debug, Default)]
-pub(crate) struct WaitingRoom {
+pub(crate) struct Purgatory {
     waiting: Mutex<Waiting>,
     /// Spares the lock when nobody waits, as on most appends.
     occupied: AtomicUsize,
@@ -56,30 +56,30 @@ pub(crate) struct WaitingRoom {
 #[derive(Debug, Default)]
 struct Waiting {
     /// By watcher id, so that the oldest comes first.
-    seats: BTreeMap<u64, (Awaited, Arc<Notify>)>,
-    next_seat: u64,
+    watchers: BTreeMap<u64, (Awaited, Arc<Notify>)>,
+    next_watcher: u64,
 }
 
-impl WaitingRoom {
-    /// Notifies `bell` once `awaited` is true. The caller must check the partition after this call, or it may
+impl Purgatory {
+    /// Notifies `notify` once `awaited` is true. The caller must check the partition after this call, or it may
     /// miss the change.
-    pub(crate) fn enter(self: &Arc<Self>, awaited: Awaited, bell: &Arc<Notify>) -> Seat {
+    pub(crate) fn enter(self: &Arc<Self>, awaited: Awaited, notify: &Arc<Notify>) -> Watcher {
         let number = self.change(|waiting| {
-            if waiting.seats.len() >= SEATS
-                && let Some((_, (_, longest))) = waiting.seats.pop_first()
+            if waiting.watchers.len() >= WATCHERS_MAX
+                && let Some((_, (_, longest))) = waiting.watchers.pop_first()
             {
                 longest.notify_one();
             }
-            let number = waiting.next_seat;
-            waiting.next_seat += 1;
-            waiting.seats.insert(number, (awaited, Arc::clone(bell)));
+            let number = waiting.next_watcher;
+            waiting.next_watcher += 1;
+            waiting.watchers.insert(number, (awaited, Arc::clone(notify)));
             number
         });
-        Seat { room: Arc::clone(self), number }
+        Watcher { purgatory: Arc::clone(self), number }
     }
 
     /// Wakes those whose wait is over.
-    pub(crate) fn reached(&self, reached: Reached) {
+    pub(crate) fn reached(&self, reached: OffsetSnapshot) {
         self.wake(|awaited| awaited.is_reached(reached));
     }
 
@@ -93,10 +93,10 @@ impl WaitingRoom {
             return;
         }
         self.change(|waiting| {
-            waiting.seats.retain(|_, (awaited, bell)| {
+            waiting.watchers.retain(|_, (awaited, notify)| {
                 let over = over(*awaited);
                 if over {
-                    bell.notify_one();
+                    notify.notify_one();
                 }
                 !over
             });
@@ -106,22 +106,22 @@ impl WaitingRoom {
     fn change<T>(&self, change: impl FnOnce(&mut Waiting) -> T) -> T {
         let mut waiting = self.waiting.lock();
         let changed = change(&mut waiting);
-        self.occupied.store(waiting.seats.len(), Ordering::SeqCst);
+        self.occupied.store(waiting.watchers.len(), Ordering::SeqCst);
         changed
     }
 }
 
 /// A place in the waiting room, given up when dropped.
 #[derive(Debug)]
-pub(crate) struct Seat {
-    room: Arc<WaitingRoom>,
+pub(crate) struct Watcher {
+    purgatory: Arc<Purgatory>,
     number: u64,
 }
 
-impl Drop for Seat {
+impl Drop for Watcher {
     fn drop(&mut self) {
-        if self.room.occupied.load(Ordering::SeqCst) > 0 {
-            self.room.change(|waiting| waiting.seats.remove(&self.number));
+        if self.purgatory.occupied.load(Ordering::SeqCst) > 0 {
+            self.purgatory.change(|waiting| waiting.watchers.remove(&self.number));
         }
     }
 }
@@ -132,34 +132,35 @@ mod tests {
 
     use super::*;
 
-    fn rung(bell: &Notify) -> bool {
-        bell.notified().now_or_never().is_some()
+    fn rung(notify: &Notify) -> bool {
+        notify.notified().now_or_never().is_some()
     }
 
     #[test]
     fn each_is_woken_by_what_it_waits_for() {
-        let room = Arc::new(WaitingRoom::default());
+        let purgatory = Arc::new(Purgatory::default());
         let [end, committed] = [(); 2].map(|()| Arc::new(Notify::new()));
-        let _seats = [
-            room.enter(Awaited::End(Offset(5)), &end),
-            room.enter(Awaited::HighWatermark(Offset(5)), &committed),
+        let _watchers = [
+            purgatory.enter(Awaited::End(Offset(5)), &end),
+            purgatory.enter(Awaited::HighWatermark(Offset(5)), &committed),
         ];
-        room.reached(Reached { end: Offset(5), ..Reached::default() });
+        purgatory.reached(OffsetSnapshot { end: Offset(5), ..OffsetSnapshot::default() });
         assert!(!rung(&end));
-        room.reached(Reached { end: Offset(6), ..Reached::default() });
+        purgatory.reached(OffsetSnapshot { end: Offset(6), ..OffsetSnapshot::default() });
         assert!(rung(&end) && !rung(&committed));
-        room.wake_all();
+        purgatory.wake_all();
         assert!(rung(&committed) && !rung(&end));
     }
 
     #[test]
     fn a_seat_is_given_up_and_a_full_room_wakes_the_longest_waiting() {
-        let room = Arc::new(WaitingRoom::default());
-        let bells: Vec<_> = (0..=SEATS).map(|_| Arc::new(Notify::new())).collect();
-        let seats: Vec<_> = bells.iter().map(|bell| room.enter(Awaited::End(Offset(0)), bell)).collect();
+        let purgatory = Arc::new(Purgatory::default());
+        let bells: Vec<_> = (0..=WATCHERS_MAX).map(|_| Arc::new(Notify::new())).collect();
+        let watchers: Vec<_> =
+            bells.iter().map(|notify| purgatory.enter(Awaited::End(Offset(0)), notify)).collect();
         assert!(rung(&bells[0]) && !rung(&bells[1]));
-        assert_eq!(room.occupied.load(Ordering::SeqCst), SEATS);
-        drop(seats);
-        assert_eq!(room.occupied.load(Ordering::SeqCst), 0);
+        assert_eq!(purgatory.occupied.load(Ordering::SeqCst), WATCHERS_MAX);
+        drop(watchers);
+        assert_eq!(purgatory.occupied.load(Ordering::SeqCst), 0);
     }
 }

@@ -30,13 +30,13 @@ pub enum RestoreError {
 
 /// The state needed to recognize or recreate a directory's own files.
 #[derive(Debug, Default)]
-pub(super) struct Belongings {
+pub(super) struct MetadataFiles {
     /// As long as it is open, no other directory can be taken for it.
     folder: Option<OwnedFd>,
     identity: Option<MetaProperties>,
 }
 
-impl Belongings {
+impl MetadataFiles {
     pub(super) fn of(directory: &Path) -> Self {
         let identity = MetaProperties::read(directory).ok().flatten();
         Self { folder: open_folder(directory).ok(), identity }
@@ -51,8 +51,8 @@ fn open_folder(path: &Path) -> Result<OwnedFd, FileError> {
 impl LogDirectory {
     /// Why the path does not lead to the directory that the directory's files are in, if it does not.
     pub(crate) fn displacement(&self) -> Result<Option<String>, FileError> {
-        let belongings = self.belongings.lock();
-        let Some(folder) = &belongings.folder else { return Ok(None) };
+        let metadata_files = self.metadata_files.lock();
+        let Some(folder) = &metadata_files.folder else { return Ok(None) };
         let folder = Identity::of(folder, &self.path)?;
         Ok(match Identity::named(&self.path)? {
             Some(named) if named == folder => None,
@@ -64,8 +64,8 @@ impl LogDirectory {
 
     /// Gives the directory a directory at its path again.
     pub(crate) fn restore_folder(&self) -> Result<(), RestoreError> {
-        let mut belongings = self.belongings.lock();
-        let old = belongings.folder.as_ref().ok_or(RestoreError::Offline)?;
+        let mut metadata_files = self.metadata_files.lock();
+        let old = metadata_files.folder.as_ref().ok_or(RestoreError::Offline)?;
         let device = Identity::of(old, &self.path)?.device;
         let above = self.path.ancestors().chain([Path::new(".")]);
         let nearest = above.into_iter().find_map(|path| Identity::named(path).transpose());
@@ -77,39 +77,39 @@ impl LogDirectory {
         let folder = open_folder(&self.path)?;
         let is_another = Identity::of(&folder, &self.path)? != Identity::of(old, &self.path)?;
         // Another broker's identity keeps this one from its directory at the next start.
-        if is_another && MetaProperties::read(&self.path).ok().flatten() != belongings.identity {
+        if is_another && MetaProperties::read(&self.path).ok().flatten() != metadata_files.identity {
             MetaProperties::put_aside(&self.path)?;
         }
-        belongings.folder = Some(folder);
+        metadata_files.folder = Some(folder);
         Ok(())
     }
 
     /// Makes those of the directory's own files again that are missing, and names them.
-    pub(crate) fn mend(&self) -> Result<Vec<&'static str>, RestoreError> {
-        let mut mended = Vec::new();
+    pub(crate) fn repair_files(&self) -> Result<Vec<&'static str>, RestoreError> {
+        let mut repaired = Vec::new();
         let mut lock = self.lock.lock();
         if let Some(held) = &*lock
             && !held.is_in_place(&self.path)?
         {
             let taken = DirectoryLock::acquire(&self.path)?;
             *lock = Some(taken.ok_or_else(|| RestoreError::InUse(self.path.clone()))?);
-            mended.push(".lock");
+            repaired.push(".lock");
         }
         drop(lock);
-        let belongings = self.belongings.lock();
-        if let Some(identity) = &belongings.identity
+        let metadata_files = self.metadata_files.lock();
+        if let Some(identity) = &metadata_files.identity
             && !MetaProperties::exists(&self.path)?
         {
             identity.write(&self.path)?;
-            mended.push("meta.properties");
+            repaired.push("meta.properties");
         }
-        drop(belongings);
+        drop(metadata_files);
         // A directory that is becoming saturated has released its ballast.
         let _changing = self.changing();
         if self.state() == State::Online && self.ballast.is_missing()? {
             // Without room for it the directory is full, which the next write finds out.
-            mended.extend(self.ballast.hold().is_ok().then_some("the ballast"));
+            repaired.extend(self.ballast.hold().is_ok().then_some("the ballast"));
         }
-        Ok(mended)
+        Ok(repaired)
     }
 }

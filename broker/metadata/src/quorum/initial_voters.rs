@@ -23,9 +23,9 @@ pub(super) const FILE: &str = "00000000000000000000-0000000000.checkpoint";
 ///
 /// # Errors
 /// When the directory cannot be made or written.
-pub fn record_founders(folder: &Path, founders: &BTreeMap<BrokerId, Voter>) -> io::Result<()> {
+pub fn record_initial_voters(folder: &Path, initial_voters: &BTreeMap<BrokerId, Voter>) -> io::Result<()> {
     Folder::create(folder.to_owned())?;
-    let voters = control_records(founders.iter().map(|(id, voter)| (*id, voter)));
+    let voters = control_records(initial_voters.iter().map(|(id, voter)| (*id, voter)));
     let snapshot = Snapshot::new(SnapshotId::default(), &MetadataImage::default(), &voters, 0);
     let written = folder.join(FILE).with_extension("checkpoint.part");
     let mut file = File::create(&written)?;
@@ -39,7 +39,7 @@ pub fn record_founders(folder: &Path, founders: &BTreeMap<BrokerId, Voter>) -> i
 ///
 /// # Errors
 /// When the file cannot be read, or is damaged.
-pub fn recorded_founders(folder: &Path) -> io::Result<Option<BTreeMap<BrokerId, Voter>>> {
+pub fn recorded_initial_voters(folder: &Path) -> io::Result<Option<BTreeMap<BrokerId, Voter>>> {
     let path = folder.join(FILE);
     let bytes = match fs::read(&path) {
         Ok(bytes) => bytes,
@@ -48,13 +48,13 @@ pub fn recorded_founders(folder: &Path) -> io::Result<Option<BTreeMap<BrokerId, 
     };
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("{} is damaged", path.display()));
     let record = voters_record(bytes).ok_or_else(damaged)?;
-    let founders = record.voters.into_iter().map(|voter| {
+    let initial_voters = record.voters.into_iter().map(|voter| {
         let endpoint = voter.endpoints.into_iter().next()?;
         let directory = voter.voter_directory_id.0;
         let (listener, host, port) = (endpoint.name, endpoint.host, endpoint.port);
         Some((voter.voter_id, Voter { directory, listener, host, port }))
     });
-    founders.collect::<Option<_>>().ok_or_else(damaged).map(Some)
+    initial_voters.collect::<Option<_>>().ok_or_else(damaged).map(Some)
 }
 
 fn voters_record(bytes: Vec<u8>) -> Option<VotersRecord> {
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn what_kafkas_own_tool_recorded_is_read() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(recorded_founders(folder.path()).unwrap(), None);
+        assert_eq!(recorded_initial_voters(folder.path()).unwrap(), None);
         let bytes =
             (0..KAFKAS.len()).step_by(2).map(|at| u8::from_str_radix(&KAFKAS[at..at + 2], 16).unwrap());
         let mut bytes: Vec<u8> = bytes.collect();
@@ -126,14 +126,14 @@ mod tests {
             (BrokerId(2), voter(0x1fa, "localhost", 19194)),
         ]
         .into();
-        assert_eq!(recorded_founders(folder.path()).unwrap(), Some(expected.clone()));
+        assert_eq!(recorded_initial_voters(folder.path()).unwrap(), Some(expected.clone()));
 
-        record_founders(folder.path(), &expected).unwrap();
-        assert_eq!(recorded_founders(folder.path()).unwrap(), Some(expected));
+        record_initial_voters(folder.path(), &expected).unwrap();
+        assert_eq!(recorded_initial_voters(folder.path()).unwrap(), Some(expected));
 
         bytes[150] ^= 1;
         fs::write(folder.path().join(FILE), &bytes).unwrap();
-        let error = recorded_founders(folder.path()).unwrap_err().to_string();
+        let error = recorded_initial_voters(folder.path()).unwrap_err().to_string();
         assert!(error.contains("checkpoint is damaged"), "{error}");
     }
 }

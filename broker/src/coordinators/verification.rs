@@ -27,7 +27,7 @@ use crate::coordinators::internal_topics::TRANSACTIONS_TOPIC;
 
 /// The end of the producer's last transaction may be on its way to the partitions still: that is worth a
 /// short wait.
-const PATIENCE: Duration = Duration::from_millis(500);
+const WAIT_TIMEOUT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// More are not remembered: their coordinators are asked again.
@@ -35,7 +35,7 @@ const KNOWN_MAX: usize = 1 << 16;
 
 /// A transaction that wants to write.
 #[derive(Clone, Debug)]
-pub struct Applicant {
+pub struct VerificationRequest {
     /// `transactional.id`
     pub transactional_id: StrBytes,
     /// The producer.
@@ -47,7 +47,7 @@ pub struct Applicant {
 
 /// Where a transaction stands with one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum VerificationState {
     /// Its coordinator is being asked.
     Asking,
     /// It may write.
@@ -58,70 +58,77 @@ pub enum Standing {
 
 /// One transaction in one partition.
 #[derive(Debug)]
-struct Visit {
+struct Verification {
     epoch: ProducerEpoch,
-    standing: Arc<RwLock<Standing>>,
+    state: Arc<RwLock<VerificationState>>,
 }
 
 /// The right to write to a partition in a transaction: its end does not overtake who has one. To be given up
 /// as soon as what is written has its place in the log.
-pub type Pass = OwnedRwLockReadGuard<Standing>;
+pub type VerificationGuard = OwnedRwLockReadGuard<VerificationState>;
 
 /// The transactions that write here, and have not ended.
 #[derive(Debug, Default)]
-pub(super) struct Admitted(Mutex<HashMap<(TopicPartition, ProducerId), Visit>>);
+pub(super) struct Admitted(Mutex<HashMap<(TopicPartition, ProducerId), Verification>>);
 
 impl Admitted {
-    fn lock(&self) -> MutexGuard<'_, HashMap<(TopicPartition, ProducerId), Visit>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<(TopicPartition, ProducerId), Verification>> {
         self.0.lock()
     }
 
     /// Notes that a transaction wants to write. It must be known from before its coordinator is asked, or the
     /// transaction could end between the response and the write.
-    fn visit(&self, partition: &TopicPartition, producer: Producer) -> Arc<RwLock<Standing>> {
-        let mut visits = self.lock();
-        if visits.len() >= KNOWN_MAX {
-            visits.retain(|_, visit| Arc::strong_count(&visit.standing) > 1);
+    fn entry(&self, partition: &TopicPartition, producer: Producer) -> Arc<RwLock<VerificationState>> {
+        let mut entries = self.lock();
+        if entries.len() >= KNOWN_MAX {
+            entries.retain(|_, entry| Arc::strong_count(&entry.state) > 1);
         }
-        let new = || Visit { epoch: producer.epoch, standing: Arc::new(RwLock::new(Standing::Asking)) };
-        let visit = visits.entry((partition.clone(), producer.id)).or_insert_with(new);
-        if visit.epoch != producer.epoch {
-            *visit = new();
+        let new = || Verification {
+            epoch: producer.epoch,
+            state: Arc::new(RwLock::new(VerificationState::Asking)),
+        };
+        let entry = entries.entry((partition.clone(), producer.id)).or_insert_with(new);
+        if entry.epoch != producer.epoch {
+            *entry = new();
         }
-        Arc::clone(&visit.standing)
+        Arc::clone(&entry.state)
     }
 
     /// Ends a producer's transaction in a partition, once all that may still write have their place in the
     /// log.
     async fn end(&self, partition: &TopicPartition, producer: ProducerId) {
-        let visit = self.lock().remove(&(partition.clone(), producer));
-        if let Some(visit) = visit {
-            *visit.standing.write().await = Standing::Over;
+        let entry = self.lock().remove(&(partition.clone(), producer));
+        if let Some(entry) = entry {
+            *entry.state.write().await = VerificationState::Over;
         }
     }
 }
 
 /// The results of verification: a guard, or the coordinator's error.
-pub type Admissions = BTreeMap<TopicPartition, Result<Pass, ResponseError>>;
+pub type VerificationResults = BTreeMap<TopicPartition, Result<VerificationGuard, ResponseError>>;
 
 impl Coordinators {
     /// Asks a transaction's coordinator about partitions, unless it has answered before.
-    pub async fn admit(&self, applicant: &Applicant, partitions: Vec<TopicPartition>) -> Admissions {
-        let visits = partitions.into_iter().map(|partition| {
-            let standing = self.admitted.visit(&partition, applicant.producer);
-            (partition, standing)
+    pub async fn admit(
+        &self,
+        verification: &VerificationRequest,
+        partitions: Vec<TopicPartition>,
+    ) -> VerificationResults {
+        let entries = partitions.into_iter().map(|partition| {
+            let state = self.admitted.entry(&partition, verification.producer);
+            (partition, state)
         });
-        let visits: BTreeMap<_, _> = visits.collect();
+        let entries: BTreeMap<_, _> = entries.collect();
         let mut unknown = Vec::new();
-        for (partition, standing) in &visits {
-            if *standing.read().await != Standing::Admitted {
+        for (partition, state) in &entries {
+            if *state.read().await != VerificationState::Admitted {
                 unknown.push(partition.clone());
             }
         }
         let mut refused = BTreeMap::new();
-        for (partition, outcome) in self.ask_until_settled(applicant, &unknown).await {
-            match (outcome, visits.get(&partition)) {
-                (Ok(()), Some(standing)) => note_admitted(standing).await,
+        for (partition, outcome) in self.ask_until_settled(verification, &unknown).await {
+            match (outcome, entries.get(&partition)) {
+                (Ok(()), Some(state)) => note_admitted(state).await,
                 (Ok(()), None) => {}
                 (Err(error), _) => {
                     refused.insert(partition, error);
@@ -130,26 +137,26 @@ impl Coordinators {
         }
         // Taken in the partitions' order, and with nothing else awaited: else two requests could wait for
         // each other.
-        let mut admissions = Admissions::new();
-        for (partition, standing) in visits {
+        let mut verifications = VerificationResults::new();
+        for (partition, state) in entries {
             let admission = match refused.remove(&partition) {
                 Some(error) => Err(error),
-                None => enter(standing).await,
+                None => enter(state).await,
             };
-            admissions.insert(partition, admission);
+            verifications.insert(partition, admission);
         }
-        admissions
+        verifications
     }
 
     /// Waits a moment where the producer's last transaction is still ending.
     async fn ask_until_settled(
         &self,
-        applicant: &Applicant,
+        verification: &VerificationRequest,
         partitions: &[TopicPartition],
     ) -> BTreeMap<TopicPartition, Result<(), ResponseError>> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + WAIT_TIMEOUT;
         while !partitions.is_empty() {
-            let outcomes = self.ask_for_admission(applicant, partitions).await;
+            let outcomes = self.ask_for_admission(verification, partitions).await;
             let is_ending =
                 outcomes.values().any(|outcome| *outcome == Err(ResponseError::ConcurrentTransactions));
             if !is_ending || Instant::now() >= until {
@@ -167,12 +174,12 @@ impl Coordinators {
 
     async fn ask_for_admission(
         &self,
-        applicant: &Applicant,
+        verification: &VerificationRequest,
         partitions: &[TopicPartition],
     ) -> BTreeMap<TopicPartition, Result<(), ResponseError>> {
         let all =
             |outcome: ResponseError| partitions.iter().map(|name| (name.clone(), Err(outcome))).collect();
-        let coordinator = self.leader_of(TRANSACTIONS_TOPIC, &applicant.transactional_id);
+        let coordinator = self.leader_of(TRANSACTIONS_TOPIC, &verification.transactional_id);
         let Some(coordinator) = coordinator else { return all(ResponseError::CoordinatorNotAvailable) };
         let mut topics = BTreeMap::<&str, Vec<i32>>::new();
         for name in partitions {
@@ -183,10 +190,10 @@ impl Coordinators {
             AddPartitionsToTxnTopic::default().with_name(name.into()).with_partitions(partitions)
         };
         let transaction = AddPartitionsToTxnTransaction::default()
-            .with_transactional_id(applicant.transactional_id.clone().into())
-            .with_producer_id(applicant.producer.id.0.into())
-            .with_producer_epoch(applicant.producer.epoch.0)
-            .with_verify_only(!applicant.adds_itself)
+            .with_transactional_id(verification.transactional_id.clone().into())
+            .with_producer_id(verification.producer.id.0.into())
+            .with_producer_epoch(verification.producer.epoch.0)
+            .with_verify_only(!verification.adds_itself)
             .with_topics(topics.into_iter().map(topic).collect());
         let request = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
         match self.peers.call(coordinator, request).await {
@@ -200,17 +207,17 @@ impl Coordinators {
 }
 
 /// Notes the coordinator's word, unless the transaction has ended while it was asked.
-async fn note_admitted(standing: &RwLock<Standing>) {
-    let mut standing = standing.write().await;
-    if *standing == Standing::Asking {
-        *standing = Standing::Admitted;
+async fn note_admitted(state: &RwLock<VerificationState>) {
+    let mut state = state.write().await;
+    if *state == VerificationState::Asking {
+        *state = VerificationState::Admitted;
     }
 }
 
 /// Lets a transaction write that was admitted and has not ended since.
-async fn enter(standing: Arc<RwLock<Standing>>) -> Result<Pass, ResponseError> {
-    let pass = standing.read_owned().await;
-    if *pass == Standing::Admitted { Ok(pass) } else { Err(ResponseError::ConcurrentTransactions) }
+async fn enter(state: Arc<RwLock<VerificationState>>) -> Result<VerificationGuard, ResponseError> {
+    let guard = state.read_owned().await;
+    if *guard == VerificationState::Admitted { Ok(guard) } else { Err(ResponseError::ConcurrentTransactions) }
 }
 
 fn outcomes(response: &AddPartitionsToTxnResponse) -> BTreeMap<TopicPartition, Result<(), ResponseError>> {
@@ -235,21 +242,21 @@ mod tests {
     #[tokio::test]
     async fn the_end_of_a_transaction_waits_for_who_may_write() {
         let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
-        let standing = admitted.visit(&partition, PRODUCER);
-        note_admitted(&standing).await;
-        let pass = enter(standing).await.unwrap();
+        let state = admitted.entry(&partition, PRODUCER);
+        note_admitted(&state).await;
+        let guard = enter(state).await.unwrap();
         let mut end = Box::pin(admitted.end(&partition, PRODUCER.id));
         assert!((&mut end).now_or_never().is_none());
-        drop(pass);
+        drop(guard);
         end.await;
-        let standing = admitted.visit(&partition, PRODUCER);
-        assert_eq!(*standing.read().await, Standing::Asking, "the next write must be admitted anew");
+        let state = admitted.entry(&partition, PRODUCER);
+        assert_eq!(*state.read().await, VerificationState::Asking, "the next write must be admitted anew");
     }
 
     #[tokio::test]
     async fn who_was_admitted_while_the_transaction_ended_cannot_write() {
         let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
-        let asking = admitted.visit(&partition, PRODUCER);
+        let asking = admitted.entry(&partition, PRODUCER);
         admitted.end(&partition, PRODUCER.id).await;
         note_admitted(&asking).await;
         assert_eq!(enter(asking).await.unwrap_err(), ResponseError::ConcurrentTransactions);

@@ -17,7 +17,7 @@ const EVENTS: WatchFlags = WatchFlags::DELETE
 
 /// The paths changed since the last check.
 #[derive(Debug, Default)]
-pub(super) struct Touched {
+pub(super) struct ChangedPaths {
     pub(super) logs: HashSet<TopicPartition>,
     /// Anything may have been.
     pub(super) all: bool,
@@ -51,17 +51,17 @@ impl Watches {
     }
 
     /// The changes since the last call.
-    pub(super) fn touched(&mut self) -> Touched {
-        let mut touched = Touched::default();
+    pub(super) fn changed_paths(&mut self) -> ChangedPaths {
+        let mut changed_paths = ChangedPaths::default();
         let mut gone = Vec::new();
-        let Some(inotify) = &self.inotify else { return touched };
+        let Some(inotify) = &self.inotify else { return changed_paths };
         let mut buffer = [MaybeUninit::uninit(); 16 << 10];
         let mut events = Reader::new(inotify, &mut buffer);
         // It ends with an error when there are no more.
         while let Ok(event) = events.next() {
             match self.by_number.get(&event.wd()) {
-                Some(Some(log)) => drop(touched.logs.insert(log.clone())),
-                _ => touched.all = true,
+                Some(Some(log)) => drop(changed_paths.logs.insert(log.clone())),
+                _ => changed_paths.all = true,
             }
             // A directory that has moved is another log's, or none's.
             if event.events().intersects(ReadFlags::IGNORED | ReadFlags::MOVE_SELF | ReadFlags::DELETE_SELF) {
@@ -75,6 +75,6 @@ impl Watches {
                 self.by_log.remove(&log);
             }
         }
-        touched
+        changed_paths
     }
 }

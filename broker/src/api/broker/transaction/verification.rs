@@ -7,7 +7,7 @@ use wire::batch::BatchHeader;
 use wire::ids::{TopicId, TopicPartition};
 
 use crate::api::broker::Broker;
-use crate::coordinators::{Admissions, Applicant};
+use crate::coordinators::{VerificationRequest, VerificationResults};
 
 /// Since this version a producer can be told to abort and continue.
 const ABORTABLE: i16 = 11;
@@ -16,12 +16,12 @@ const ADDS_ITSELF: i16 = 12;
 
 /// The partitions that the request writes to in a transaction: each with the right to do so, or with what the
 /// producer is told.
-pub(in crate::api::broker) async fn admissions(
+pub(in crate::api::broker) async fn verifications(
     broker: &Broker,
     version: i16,
     request: &ProduceRequest,
-) -> Admissions {
-    let Some(transactional_id) = &request.transactional_id else { return Admissions::new() };
+) -> VerificationResults {
+    let Some(transactional_id) = &request.transactional_id else { return VerificationResults::new() };
     let mut producer = None;
     let mut partitions = Vec::new();
     for topic in &request.topic_data {
@@ -40,12 +40,13 @@ pub(in crate::api::broker) async fn admissions(
             }
         }
     }
-    let Some(producer) = producer else { return Admissions::new() };
+    let Some(producer) = producer else { return VerificationResults::new() };
     let transactional_id = transactional_id.0.clone();
-    let applicant = Applicant { transactional_id, producer, adds_itself: version >= ADDS_ITSELF };
-    let admissions = broker.coordinators.admit(&applicant, partitions).await;
+    let verification =
+        VerificationRequest { transactional_id, producer, adds_itself: version >= ADDS_ITSELF };
+    let verifications = broker.coordinators.admit(&verification, partitions).await;
     let told = |admission: Result<_, _>| admission.map_err(|error| told(error, version));
-    admissions.into_iter().map(|(partition, admission)| (partition, told(admission))).collect()
+    verifications.into_iter().map(|(partition, admission)| (partition, told(admission))).collect()
 }
 
 /// Maps an error for producers. Every version retries after NOT_ENOUGH_REPLICAS.

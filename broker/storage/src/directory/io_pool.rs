@@ -19,7 +19,7 @@ pub(crate) type Slot = OwnedSemaphorePermit;
 
 /// A FIFO queue and its threads. It is bounded by slots, of which each submitter holds one.
 #[derive(Debug)]
-pub(crate) struct Lane {
+pub(crate) struct IoPool {
     queue: Arc<Queue>,
     slots: Arc<Semaphore>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -38,7 +38,7 @@ struct Jobs {
     closed: bool,
 }
 
-impl Lane {
+impl IoPool {
     pub(crate) fn start(name: &str, threads: usize, slots: usize) -> io::Result<Self> {
         let queue = Arc::new(Queue::default());
         let start = |_| {
@@ -89,7 +89,7 @@ impl Lane {
     }
 }
 
-impl Drop for Lane {
+impl Drop for IoPool {
     fn drop(&mut self) {
         self.close();
     }
@@ -138,12 +138,12 @@ mod tests {
 
     #[test]
     fn a_job_that_panics_takes_no_thread_with_it() {
-        let lane = Lane::start("test", 1, 1).unwrap();
-        assert!(lane.push(Box::new(|| panic!("as meant"))));
+        let io_pool = IoPool::start("test", 1, 1).unwrap();
+        assert!(io_pool.push(Box::new(|| panic!("as meant"))));
         let (done, wait) = mpsc::channel();
-        assert!(lane.push(Box::new(move || done.send(()).unwrap())));
+        assert!(io_pool.push(Box::new(move || done.send(()).unwrap())));
         wait.recv().unwrap();
-        lane.close();
-        lane.join();
+        io_pool.close();
+        io_pool.join();
     }
 }

@@ -20,7 +20,7 @@ static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
 /// Appends that a follower may ask for next. There are some only while somebody does: the first who reads
 /// above the high watermark begins it, and what nobody has read ends it.
 #[derive(Debug, Default)]
-pub(super) struct Recent {
+pub(super) struct TailCache {
     appends: VecDeque<Append>,
     is_followed: AtomicBool,
 }
@@ -84,7 +84,7 @@ fn copy(batches: &[Batch], size_bytes: usize) -> Option<Bytes> {
     Some(copy.freeze())
 }
 
-impl Recent {
+impl TailCache {
     /// Whether somebody will ask for what is appended next.
     pub(super) fn is_followed(&self) -> bool {
         self.is_followed.load(Ordering::Relaxed)
@@ -160,15 +160,16 @@ mod tests {
 
     #[test]
     fn what_follows_without_a_gap_is_read_together() {
-        let mut recent = Recent::default();
-        [0, 2, 6].map(append).into_iter().for_each(|append| recent.push(append));
-        let count = |from, max_bytes, upto| recent.read(Offset(from), max_bytes, Offset(upto), false).len();
+        let mut tail_cache = TailCache::default();
+        [0, 2, 6].map(append).into_iter().for_each(|append| tail_cache.push(append));
+        let count =
+            |from, max_bytes, upto| tail_cache.read(Offset(from), max_bytes, Offset(upto), false).len();
         assert_eq!([count(0, 1 << 20, 8), count(2, 1 << 20, 8), count(6, 1 << 20, 8)], [2, 1, 1]);
         assert_eq!(
             [count(1, 1 << 20, 8), count(4, 1 << 20, 8), count(0, 10, 8), count(0, 1 << 20, 3)],
             [0, 0, 0, 1]
         );
-        assert_eq!(recent.read(Offset(0), 10, Offset(8), true).len(), 1);
+        assert_eq!(tail_cache.read(Offset(0), 10, Offset(8), true).len(), 1);
     }
 
     #[test]
@@ -193,14 +194,14 @@ mod tests {
 
     #[test]
     fn nothing_is_kept_that_nobody_reads() {
-        let mut recent = Recent::default();
-        assert!(!recent.is_followed());
-        recent.follow();
-        [0, 2].map(append).into_iter().for_each(|append| recent.push(append));
-        assert_eq!(recent.read(Offset(0), 1 << 20, Offset(2), false).len(), 1);
-        recent.release(Offset(2));
-        assert!(recent.is_followed());
-        recent.release(Offset(4));
-        assert!(!recent.is_followed() && recent.appends.is_empty());
+        let mut tail_cache = TailCache::default();
+        assert!(!tail_cache.is_followed());
+        tail_cache.follow();
+        [0, 2].map(append).into_iter().for_each(|append| tail_cache.push(append));
+        assert_eq!(tail_cache.read(Offset(0), 1 << 20, Offset(2), false).len(), 1);
+        tail_cache.release(Offset(2));
+        assert!(tail_cache.is_followed());
+        tail_cache.release(Offset(4));
+        assert!(!tail_cache.is_followed() && tail_cache.appends.is_empty());
     }
 }

@@ -22,14 +22,14 @@ use crate::network::Backoff;
 /// The interval at which a throttled partition checks its quota again.
 const RATE_CHECK: Duration = Duration::from_secs(1);
 /// A leader that has not said by then where its log begins is asked again later.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where a log begins and ends, and the epoch of its last record.
 type Position = (Offset, Offset, LeaderEpoch);
 
 /// A replica that follows.
 #[derive(Debug)]
-pub(super) struct Copy {
+pub(super) struct PartitionFetchState {
     pub(super) partition: Arc<Partition>,
     following: Following,
     /// The position in the last fetch request.
@@ -39,7 +39,7 @@ pub(super) struct Copy {
     pub(super) backoff: Backoff,
 }
 
-impl Copy {
+impl PartitionFetchState {
     /// `None` where the replica does not follow that leader.
     pub(super) fn begin(partition: Arc<Partition>, leader: BrokerId, backoff: Backoff) -> Option<Self> {
         let following = partition.following().filter(|following| following.leader == leader)?;
@@ -67,11 +67,11 @@ impl Copy {
 
     /// Until when the partition has to wait, where copying it is held back. One that has caught up never
     /// waits: its producers would.
-    pub(super) fn held_back(&self, throttle: &Throttle, now: Instant) -> Option<Instant> {
-        let is_held_back = self.lags && self.partition.throttled().as_follower();
+    pub(super) fn throttled_until(&self, throttle: &Throttle, now: Instant) -> Option<Instant> {
+        let is_throttled = self.lags && self.partition.throttled().as_follower();
         // The rate may change meanwhile.
         let until = throttle.closed_until(now).map(|until| until.min(now + RATE_CHECK));
-        until.filter(|_| is_held_back)
+        until.filter(|_| is_throttled)
     }
 
     /// The next fetch of this partition.
@@ -144,7 +144,7 @@ impl Copy {
             .with_name(TopicName(StrBytes::from_string(name.topic.as_str().to_owned())))
             .with_partitions(vec![partition]);
         let request = ListOffsetsRequest::default().with_topics(vec![topic]);
-        let mut response = tokio::time::timeout(ANSWER_MAX, leader.call(request)).await.ok()?.ok()?;
+        let mut response = tokio::time::timeout(RESPONSE_TIMEOUT, leader.call(request)).await.ok()?.ok()?;
         let answer = response.topics.pop()?.partitions.pop()?;
         (answer.error_code == 0).then_some(Offset(answer.offset))
     }

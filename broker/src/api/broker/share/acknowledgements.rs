@@ -1,6 +1,6 @@
 //! Parses the acknowledgement batches of requests.
 
-use coordinator::share::{Acknowledgement, Verdict};
+use coordinator::share::{AcknowledgeType, Acknowledgement};
 use kafka_protocol::ResponseError;
 use wire::ids::Offset;
 
@@ -13,15 +13,15 @@ pub(super) struct GivenBatch {
 }
 
 /// The acknowledgements in batches that are ascending and do not overlap.
-pub(super) fn verdicts(batches: &[GivenBatch]) -> Result<Vec<Acknowledgement>, ResponseError> {
-    let (mut verdicts, mut next) = (Vec::<Acknowledgement>::new(), 0);
+pub(super) fn acknowledgements(batches: &[GivenBatch]) -> Result<Vec<Acknowledgement>, ResponseError> {
+    let (mut acknowledgements, mut next) = (Vec::<Acknowledgement>::new(), 0);
     for GivenBatch { first, last, types } in batches {
         let count = last.checked_sub(*first).filter(|_| *first >= next && first <= last);
         let count = count.ok_or(ResponseError::InvalidRequest)?.saturating_add(1);
         next = last.saturating_add(1);
         if let [one] = types.as_slice() {
             let (first, last) = (Offset(*first), Offset(*last));
-            verdicts.push(Acknowledgement { first, last, verdict: verdict(*one)? });
+            acknowledgements.push(Acknowledgement { first, last, verdict: verdict(*one)? });
             continue;
         }
         if i64::try_from(types.len()) != Ok(count) {
@@ -29,23 +29,23 @@ pub(super) fn verdicts(batches: &[GivenBatch]) -> Result<Vec<Acknowledgement>, R
         }
         for (at, each) in (*first..).map(Offset).zip(types) {
             let verdict = verdict(*each)?;
-            match verdicts.last_mut() {
+            match acknowledgements.last_mut() {
                 Some(last) if last.verdict == verdict && last.last.plus(1) == at => last.last = at,
-                _ => verdicts.push(Acknowledgement { first: at, last: at, verdict }),
+                _ => acknowledgements.push(Acknowledgement { first: at, last: at, verdict }),
             }
         }
     }
-    Ok(verdicts)
+    Ok(acknowledgements)
 }
 
-fn verdict(number: i8) -> Result<Verdict, ResponseError> {
+fn verdict(number: i8) -> Result<AcknowledgeType, ResponseError> {
     match number {
         // There is no such record: compaction has taken it.
-        0 => Ok(Verdict::Reject),
-        1 => Ok(Verdict::Accept),
-        2 => Ok(Verdict::Release),
-        3 => Ok(Verdict::Reject),
-        4 => Ok(Verdict::Renew),
+        0 => Ok(AcknowledgeType::Reject),
+        1 => Ok(AcknowledgeType::Accept),
+        2 => Ok(AcknowledgeType::Release),
+        3 => Ok(AcknowledgeType::Reject),
+        4 => Ok(AcknowledgeType::Renew),
         _ => Err(ResponseError::InvalidRequest),
     }
 }
@@ -54,19 +54,19 @@ fn verdict(number: i8) -> Result<Verdict, ResponseError> {
 mod tests {
     use super::*;
 
-    fn read(batches: &[(i64, i64, &[i8])]) -> Result<Vec<(i64, i64, Verdict)>, ResponseError> {
+    fn read(batches: &[(i64, i64, &[i8])]) -> Result<Vec<(i64, i64, AcknowledgeType)>, ResponseError> {
         let batch = |(first, last, types): &(i64, i64, &[i8])| GivenBatch {
             first: *first,
             last: *last,
             types: types.to_vec(),
         };
-        let read = verdicts(&batches.iter().map(batch).collect::<Vec<_>>())?;
+        let read = acknowledgements(&batches.iter().map(batch).collect::<Vec<_>>())?;
         Ok(read.iter().map(|given| (given.first.0, given.last.0, given.verdict)).collect())
     }
 
     #[test]
     fn one_type_stands_for_all_and_many_for_each() {
-        use Verdict::{Accept, Reject, Release};
+        use AcknowledgeType::{Accept, Reject, Release};
         assert_eq!(read(&[(3, 9, &[1])]), Ok(vec![(3, 9, Accept)]));
         let mixed = read(&[(3, 6, &[1, 1, 2, 0]), (7, 7, &[3])]);
         assert_eq!(mixed, Ok(vec![(3, 4, Accept), (5, 5, Release), (6, 6, Reject), (7, 7, Reject)]));

@@ -25,7 +25,7 @@ use crate::lifecycle::Metadata;
 use crate::network::Backoff;
 
 /// A coordinator that moves is waited for so long, with these pauses.
-const PATIENCE: Duration = Duration::from_secs(10);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// FindCoordinator's number for a share partition.
 const SHARE_PARTITION: i8 = 2;
@@ -71,13 +71,13 @@ outcomes! {
 
 /// Asks the share coordinators.
 #[derive(Debug)]
-pub(crate) struct ShareKeeper {
+pub(crate) struct Persister {
     me: BrokerId,
     peers: Arc<Peers>,
     metadata: watch::Receiver<Metadata>,
 }
 
-impl ShareKeeper {
+impl Persister {
     pub(super) fn new(me: BrokerId, peers: Arc<Peers>, metadata: watch::Receiver<Metadata>) -> Self {
         Self { me, peers, metadata }
     }
@@ -202,7 +202,7 @@ impl ShareKeeper {
         key: &SharePartitionKey,
         request: R,
     ) -> Result<R::Response, ResponseError> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + WAIT_TIMEOUT;
         let mut backoff = Backoff::default();
         loop {
             let answer = match self.locate(key).await {

@@ -7,18 +7,18 @@ use crate::journal::Millis;
 /// One alarm for each key. A deadline that moves back need not be told: the alarm rings early, and is set
 /// again.
 #[derive(Debug)]
-pub(crate) struct Alarms<K> {
+pub(crate) struct Timers<K> {
     by_time: BTreeSet<(Millis, K)>,
     by_key: BTreeMap<K, Millis>,
 }
 
-impl<K: Ord> Default for Alarms<K> {
+impl<K: Ord> Default for Timers<K> {
     fn default() -> Self {
         Self { by_time: BTreeSet::new(), by_key: BTreeMap::new() }
     }
 }
 
-impl<K: Ord + Clone> Alarms<K> {
+impl<K: Ord + Clone> Timers<K> {
     /// Rings for `key` at `at`, or before.
     pub(crate) fn set(&mut self, key: &K, at: Millis) {
         if self.by_key.get(key).is_some_and(|present| *present <= at) {

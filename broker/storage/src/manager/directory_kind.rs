@@ -9,7 +9,7 @@ use crate::log::{io, is_log_file, with_unique_suffix};
 
 /// The kind of a subdirectory of a log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Folder {
+pub(super) enum DirectoryKind {
     /// A partition's log: `topic-0`.
     Log(TopicPartition),
     /// A copy that will take a log's place: `topic-0.ID-future`.
@@ -25,7 +25,7 @@ pub(super) enum Folder {
 /// Apache Kafka's controllers keep their log beside the partitions'; it is none of the broker's.
 const METADATA_LOG: &str = "__cluster_metadata-0";
 
-impl Folder {
+impl DirectoryKind {
     pub(super) fn of(path: &Path) -> Self {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         if let Some(partition) = parse_partition(name) {
@@ -105,23 +105,26 @@ mod tests {
     fn kafkas_names_are_understood() {
         let partition = TopicPartition::new("a.b-c", 7);
         for (name, folder) in [
-            ("a.b-c-7", Folder::Log(partition.clone())),
-            ("a.b-c-7.0123456789abcdef0123456789abcdef-future", Folder::Future(partition.clone())),
-            ("a.b-c-7.0123456789abcdef0123456789abcdef-delete", Folder::Deleted),
-            ("a.b-c-7.0123456789abcdef0123456789abcdef-stray", Folder::Stray(partition.clone())),
-            ("do-not-delete", Folder::Other),
-            ("orders-0.old-delete", Folder::Other),
-            ("backup-2024-01", Folder::Other),
-            ("Copy of orders-0", Folder::Other),
-            ("__cluster_metadata-0", Folder::Other),
-            ("lost+found", Folder::Other),
-            ("-1", Folder::Other),
+            ("a.b-c-7", DirectoryKind::Log(partition.clone())),
+            ("a.b-c-7.0123456789abcdef0123456789abcdef-future", DirectoryKind::Future(partition.clone())),
+            ("a.b-c-7.0123456789abcdef0123456789abcdef-delete", DirectoryKind::Deleted),
+            ("a.b-c-7.0123456789abcdef0123456789abcdef-stray", DirectoryKind::Stray(partition.clone())),
+            ("do-not-delete", DirectoryKind::Other),
+            ("orders-0.old-delete", DirectoryKind::Other),
+            ("backup-2024-01", DirectoryKind::Other),
+            ("Copy of orders-0", DirectoryKind::Other),
+            ("__cluster_metadata-0", DirectoryKind::Other),
+            ("lost+found", DirectoryKind::Other),
+            ("-1", DirectoryKind::Other),
         ] {
-            assert_eq!(Folder::of(Path::new(name)), folder, "{name}");
+            assert_eq!(DirectoryKind::of(Path::new(name)), folder, "{name}");
         }
-        assert_eq!(Folder::of(Path::new(&Folder::deleted(&partition))), Folder::Deleted);
-        assert_eq!(Folder::of(Path::new(&Folder::future(&partition))), Folder::Future(partition));
+        assert_eq!(DirectoryKind::of(Path::new(&DirectoryKind::deleted(&partition))), DirectoryKind::Deleted);
+        assert_eq!(
+            DirectoryKind::of(Path::new(&DirectoryKind::future(&partition))),
+            DirectoryKind::Future(partition)
+        );
         let longest = TopicPartition::new("t".repeat(249), 0);
-        assert!(Folder::deleted(&longest).len() <= 255);
+        assert!(DirectoryKind::deleted(&longest).len() <= 255);
     }
 }

@@ -6,16 +6,16 @@ use wire::ids::{Offset, TopicId};
 
 /// Something to be done for a share group, which waits for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Errand {
+pub struct PersisterRequest {
     /// The group.
     pub group_id: StrBytes,
     /// The operation.
-    pub kind: ErrandKind,
+    pub kind: PersisterOperation,
 }
 
 /// The operation of a persister request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ErrandKind {
+pub enum PersisterOperation {
     /// Its deliveries of these partitions are to be kept, from these offsets on; -1 leaves it to the
     /// partition's leader.
     Initialize {

@@ -22,86 +22,88 @@ use crate::replica::role::Event;
 const AGAIN: Duration = Duration::from_secs(1);
 
 impl ReplicaManager {
-    pub(super) fn settle_all(self: &Arc<Self>, image: &MetadataImage) {
-        self.logs.names().into_iter().for_each(|name| self.settle(name));
-        self.settle_changed(&MetadataImage::default(), image);
+    pub(super) fn reconcile_all(self: &Arc<Self>, image: &MetadataImage) {
+        self.logs.names().into_iter().for_each(|name| self.reconcile(name));
+        self.reconcile_changed(&MetadataImage::default(), image);
     }
 
     /// Reconciles the partitions whose state or config differs between two images.
-    pub(super) fn settle_changed(self: &Arc<Self>, old: &MetadataImage, new: &MetadataImage) {
+    pub(super) fn reconcile_changed(self: &Arc<Self>, old: &MetadataImage, new: &MetadataImage) {
         for name in new.changed_topics(old) {
             match (old.topic(name.as_str()), new.topic(name.as_str())) {
                 (Some(before), Some(topic)) if before.id == topic.id => {
                     let changed = topic.changed_partitions(before);
-                    changed.for_each(|index| self.settle_if_here([before, topic], index));
+                    changed.for_each(|index| self.reconcile_if_here([before, topic], index));
                 }
-                (before, topic) => before.into_iter().chain(topic).for_each(|topic| self.settle_topic(topic)),
+                (before, topic) => {
+                    before.into_iter().chain(topic).for_each(|topic| self.reconcile_topic(topic))
+                }
             }
         }
         for resource in new.changed_configs(old) {
             match resource {
                 ConfigResource::Topic(name) => {
-                    new.topic(name.as_str()).into_iter().for_each(|topic| self.settle_topic(topic));
+                    new.topic(name.as_str()).into_iter().for_each(|topic| self.reconcile_topic(topic));
                 }
                 ConfigResource::Broker(broker) if broker.is_none_or(|id| id == self.config.node_id) => {
                     self.throttles.configure(new, self.config.node_id);
-                    new.topics().for_each(|topic| self.settle_topic(topic));
+                    new.topics().for_each(|topic| self.reconcile_topic(topic));
                 }
                 _ => {}
             }
         }
     }
 
-    fn settle_topic(self: &Arc<Self>, topic: &TopicImage) {
-        topic.partitions.keys().for_each(|index| self.settle_if_here([topic], *index));
+    fn reconcile_topic(self: &Arc<Self>, topic: &TopicImage) {
+        topic.partitions.keys().for_each(|index| self.reconcile_if_here([topic], *index));
     }
 
     /// Reconciles a partition that has, or had, a replica here.
-    fn settle_if_here<const N: usize>(self: &Arc<Self>, images: [&TopicImage; N], index: i32) {
+    fn reconcile_if_here<const N: usize>(self: &Arc<Self>, images: [&TopicImage; N], index: i32) {
         let is_here = |topic: &&TopicImage| {
             let partition = topic.partitions.get(&index);
             partition.is_some_and(|partition| partition.replicas.contains(&self.config.node_id))
         };
         if let Some(topic) = images.into_iter().find(is_here) {
-            self.settle(TopicPartition { topic: topic.name.clone(), partition: index });
+            self.reconcile(TopicPartition { topic: topic.name.clone(), partition: index });
         }
     }
 
-    pub(super) fn settling(&self) -> MutexGuard<'_, HashMap<TopicPartition, bool>> {
-        self.settling.lock()
+    pub(super) fn reconciling(&self) -> MutexGuard<'_, HashMap<TopicPartition, bool>> {
+        self.reconciling.lock()
     }
 
     /// Has a partition made what the metadata says, in a task of its own, so that one in a directory that
     /// hangs blocks no other.
-    pub(super) fn settle(self: &Arc<Self>, partition: TopicPartition) {
-        match self.settling().entry(partition.clone()) {
+    pub(super) fn reconcile(self: &Arc<Self>, partition: TopicPartition) {
+        match self.reconciling().entry(partition.clone()) {
             Entry::Occupied(mut again) => {
                 again.insert(true);
             }
             Entry::Vacant(entry) => {
                 entry.insert(false);
                 let manager = Arc::clone(self);
-                self.spawn(async move { manager.settle_until_done(partition).await });
+                self.spawn(async move { manager.reconcile_until_done(partition).await });
             }
         }
     }
 
-    async fn settle_until_done(self: Arc<Self>, partition: TopicPartition) {
+    async fn reconcile_until_done(self: Arc<Self>, partition: TopicPartition) {
         loop {
-            self.settle_once(&partition).await;
-            let mut settling = self.settling();
-            match settling.get_mut(&partition) {
+            self.reconcile_once(&partition).await;
+            let mut reconciling = self.reconciling();
+            match reconciling.get_mut(&partition) {
                 Some(again) if *again => *again = false,
                 _ => {
-                    settling.remove(&partition);
+                    reconciling.remove(&partition);
                     break;
                 }
             }
         }
-        self.settled.send_modify(|settled| *settled += 1);
+        self.reconciled.send_modify(|reconciled| *reconciled += 1);
     }
 
-    async fn settle_once(self: &Arc<Self>, name: &TopicPartition) {
+    async fn reconcile_once(self: &Arc<Self>, name: &TopicPartition) {
         let image = Arc::clone(&self.metadata.borrow().image);
         let topic = image.topic(name.topic.as_str());
         let wanted = topic.and_then(|topic| Some((topic.id, topic.partitions.get(&name.partition)?)));
@@ -138,7 +140,7 @@ impl ReplicaManager {
                         // No directory comes back where none is away: the process has too many files open.
                         if matches!(&error, CreateError::Unavailable(why) if why.state == State::Online) {
                             tokio::time::sleep(AGAIN).await;
-                            self.settle(name.clone());
+                            self.reconcile(name.clone());
                         }
                         return;
                     }

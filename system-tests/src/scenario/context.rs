@@ -11,7 +11,7 @@ use crate::check::{self, Anomaly};
 use crate::cluster::{Cluster, Layout};
 use crate::operator::{NewTopic, PartitionView};
 use crate::report::Recorder;
-use crate::target::Cast;
+use crate::target::ClusterSpec;
 use crate::wait::{self, Probe};
 use crate::workload::{Clock, Group, History, Load, Outcome, Producers, Read, Written, read_all};
 
@@ -20,8 +20,8 @@ const ANOMALIES_NAMED: usize = 10;
 
 /// The brokers, the directory and the record of one scenario.
 #[derive(Debug)]
-pub struct Stage {
-    pub(super) cast: Cast,
+pub struct TestContext {
+    pub(super) cast: ClusterSpec,
     pub(super) folder: PathBuf,
     pub(super) recorder: Arc<Recorder>,
     pub(super) patience: Duration,
@@ -29,7 +29,7 @@ pub struct Stage {
     pub seed: u64,
 }
 
-impl Stage {
+impl TestContext {
     /// Starts a cluster and waits until it answers.
     ///
     /// # Errors
@@ -45,7 +45,7 @@ impl Stage {
         self.start_cluster(layout, &cast)
     }
 
-    fn start_cluster(&self, layout: &Layout, cast: &Cast) -> anyhow::Result<Cluster> {
+    fn start_cluster(&self, layout: &Layout, cast: &ClusterSpec) -> anyhow::Result<Cluster> {
         self.step(&format!("start {} node(s)", layout.nodes), || {
             let mut cluster = Cluster::start(&self.folder, layout, cast)?;
             cluster.record(&self.recorder);

@@ -8,15 +8,15 @@ use tokio::sync::Notify;
 
 /// The changed partitions of one follower.
 #[derive(Debug, Default)]
-pub(crate) struct News {
+pub(crate) struct DirtyPartitions {
     changed: Mutex<Vec<Arc<Subscription>>>,
-    bell: Notify,
+    notify: Notify,
 }
 
 /// A follower's interest in one partition.
 #[derive(Debug)]
 pub(crate) struct Subscription {
-    news: Arc<News>,
+    dirty_partitions: Arc<DirtyPartitions>,
     /// The follower's own number for the partition.
     place: u64,
     /// It waits among the changed ones already.
@@ -25,17 +25,17 @@ pub(crate) struct Subscription {
 
 /// Whether a change completes a waiting fetch or is sent with the next records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Urgency {
+pub(crate) enum WakePolicy {
     /// There are records for it, or another leader.
     Now,
     /// Only the high watermark has moved, or who is in sync.
     Later,
 }
 
-impl News {
+impl DirtyPartitions {
     /// An interest in the partition that the follower calls `place`.
     pub(crate) fn subscription(self: &Arc<Self>, place: u64) -> Arc<Subscription> {
-        Arc::new(Subscription { news: Arc::clone(self), place, is_told: AtomicBool::new(false) })
+        Arc::new(Subscription { dirty_partitions: Arc::clone(self), place, is_told: AtomicBool::new(false) })
     }
 
     /// The partitions that have changed since the last call. Look at them after this call, not before, or a
@@ -50,8 +50,8 @@ impl News {
     }
 
     /// Waits for something urgent.
-    pub(crate) async fn ring(&self) {
-        self.bell.notified().await;
+    pub(crate) async fn notified(&self) {
+        self.notify.notified().await;
     }
 
     fn changed(&self) -> MutexGuard<'_, Vec<Arc<Subscription>>> {
@@ -77,13 +77,13 @@ impl Subscribers {
     }
 
     /// Tells them that the partition has changed. The change is made before this call.
-    pub(super) fn tell(&self, urgency: Urgency) {
+    pub(super) fn tell(&self, urgency: WakePolicy) {
         for subscription in &*self.lock() {
             if !subscription.is_told.swap(true, Ordering::SeqCst) {
-                subscription.news.changed().push(Arc::clone(subscription));
+                subscription.dirty_partitions.changed().push(Arc::clone(subscription));
             }
-            if urgency == Urgency::Now {
-                subscription.news.bell.notify_one();
+            if urgency == WakePolicy::Now {
+                subscription.dirty_partitions.notify.notify_one();
             }
         }
     }
@@ -97,20 +97,20 @@ mod tests {
 
     #[test]
     fn a_change_is_told_once_and_only_what_is_urgent_rings() {
-        let (news, partition) = (Arc::new(News::default()), Subscribers::default());
-        let subscription = news.subscription(7);
+        let (dirty_partitions, partition) = (Arc::new(DirtyPartitions::default()), Subscribers::default());
+        let subscription = dirty_partitions.subscription(7);
         partition.add(Arc::clone(&subscription));
-        partition.tell(Urgency::Later);
-        partition.tell(Urgency::Later);
-        assert!(news.ring().now_or_never().is_none());
-        partition.tell(Urgency::Now);
-        assert!(news.ring().now_or_never().is_some());
-        assert_eq!(news.take(), [7]);
-        assert!(news.take().is_empty());
-        partition.tell(Urgency::Now);
-        assert_eq!(news.take(), [7], "a later change is told again");
+        partition.tell(WakePolicy::Later);
+        partition.tell(WakePolicy::Later);
+        assert!(dirty_partitions.notified().now_or_never().is_none());
+        partition.tell(WakePolicy::Now);
+        assert!(dirty_partitions.notified().now_or_never().is_some());
+        assert_eq!(dirty_partitions.take(), [7]);
+        assert!(dirty_partitions.take().is_empty());
+        partition.tell(WakePolicy::Now);
+        assert_eq!(dirty_partitions.take(), [7], "a later change is told again");
         partition.remove(&subscription);
-        partition.tell(Urgency::Now);
-        assert!(news.take().is_empty());
+        partition.tell(WakePolicy::Now);
+        assert!(dirty_partitions.take().is_empty());
     }
 }

@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::compactor::Compactor;
-use super::guard::Guard;
+use super::file_watcher::FileWatcher;
 use super::logs::Logs;
 use super::scrubber::Scrubber;
 use super::{checkpoints, delete, recover};
 use crate::clock::now_ms;
-use crate::directory::{Access, LogDirectory, Patience, State};
+use crate::directory::{Access, LogDirectory, ReturnBackoff, State};
 use crate::log::Log;
 use crate::{PartitionLog, StorageConfig};
 
@@ -34,8 +34,8 @@ const FLUSH_MS: u64 = 1_000;
 
 /// The handle of a directory's maintenance worker.
 #[derive(Debug)]
-pub(super) struct Keeper {
-    letters: Arc<Letters>,
+pub(super) struct MaintenanceWorker {
+    mailbox: Arc<Mailbox>,
     directory: Arc<LogDirectory>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -44,7 +44,7 @@ pub(super) struct Keeper {
 type Deleted = (PathBuf, Instant);
 
 #[derive(Debug, Default)]
-pub(super) struct Letters {
+pub(super) struct Mailbox {
     waiting: Mutex<Waiting>,
     arrived: Condvar,
 }
@@ -55,19 +55,19 @@ struct Waiting {
     stop: bool,
 }
 
-impl Keeper {
+impl MaintenanceWorker {
     pub(super) fn start(
         directory: Arc<LogDirectory>,
         logs: Arc<Logs>,
         config: Arc<StorageConfig>,
     ) -> std::io::Result<Self> {
-        let letters = Arc::new(Letters::default());
+        let mailbox = Arc::new(Mailbox::default());
         let mut threads = Vec::new();
         if config.compaction {
             let compactor = Compactor {
                 directory: Arc::clone(&directory),
                 logs: Arc::clone(&logs),
-                letters: Arc::clone(&letters),
+                mailbox: Arc::clone(&mailbox),
                 pause: Duration::from_millis(config.compaction_backoff_ms),
             };
             threads.push(named("compactor").spawn(|| compactor.run())?);
@@ -75,35 +75,35 @@ impl Keeper {
         let scrubber = Scrubber {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
-            letters: Arc::clone(&letters),
+            mailbox: Arc::clone(&mailbox),
         };
         threads.push(named("scrubber").spawn(|| scrubber.run())?);
-        let guard = Guard {
+        let guard = FileWatcher {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
-            letters: Arc::clone(&letters),
+            mailbox: Arc::clone(&mailbox),
             directories: config.log_dirs.len(),
         };
         threads.push(named("guard").spawn(|| guard.run())?);
-        let (watched, timer) = (Arc::clone(&directory), Arc::clone(&letters));
+        let (watched, timer) = (Arc::clone(&directory), Arc::clone(&mailbox));
         threads
             .push(named("stall-detector").spawn(move || watched.detect_stalls(|pause| timer.rest(pause)))?);
-        let work = Work { directory: Arc::clone(&directory), logs, config, letters: Arc::clone(&letters) };
+        let work = Work { directory: Arc::clone(&directory), logs, config, mailbox: Arc::clone(&mailbox) };
         threads.push(named("keeper").spawn(|| work.run())?);
-        Ok(Self { letters, directory, threads: Mutex::new(threads) })
+        Ok(Self { mailbox, directory, threads: Mutex::new(threads) })
     }
 
     /// Hands over the directory of a deleted log, to be removed after `delay`.
     pub(super) fn remove(&self, folder: PathBuf, delay: Duration) {
-        self.letters.lock().deleted.push((folder, Instant::now() + delay));
-        self.letters.arrived.notify_all();
+        self.mailbox.lock().deleted.push((folder, Instant::now() + delay));
+        self.mailbox.arrived.notify_all();
     }
 
     /// Asks the threads to end.
     pub(super) fn stop(&self) {
         self.directory.is_impaired.store(true, Ordering::Relaxed);
-        self.letters.lock().stop = true;
-        self.letters.arrived.notify_all();
+        self.mailbox.lock().stop = true;
+        self.mailbox.arrived.notify_all();
     }
 
     /// Waits until they have.
@@ -121,13 +121,13 @@ fn named(name: &str) -> std::thread::Builder {
     std::thread::Builder::new().name(name.to_owned())
 }
 
-impl Drop for Keeper {
+impl Drop for MaintenanceWorker {
     fn drop(&mut self) {
         self.stop();
     }
 }
 
-impl Letters {
+impl Mailbox {
     fn lock(&self) -> MutexGuard<'_, Waiting> {
         self.waiting.lock()
     }
@@ -182,12 +182,12 @@ struct Work {
     directory: Arc<LogDirectory>,
     logs: Arc<Logs>,
     config: Arc<StorageConfig>,
-    letters: Arc<Letters>,
+    mailbox: Arc<Mailbox>,
 }
 
 /// The worker's state between rounds.
 struct Rounds {
-    patience: Patience,
+    backoff: ReturnBackoff,
     deleted: Vec<Deleted>,
     retention: Interval,
     sweep: Interval,
@@ -199,7 +199,7 @@ struct Rounds {
 impl Work {
     fn run(self) {
         let mut rounds = Rounds {
-            patience: Patience::default(),
+            backoff: ReturnBackoff::default(),
             deleted: Vec::new(),
             retention: Interval::new(self.config.retention_check_interval_ms).first_after(RETENTION_FIRST),
             sweep: Interval::new(SWEEP_MS),
@@ -207,7 +207,7 @@ impl Work {
             checkpoint: Interval::new(self.config.checkpoint_interval_ms),
             seen: State::Online,
         };
-        while self.letters.wait(&mut rounds.deleted) {
+        while self.mailbox.wait(&mut rounds.deleted) {
             // Nothing else reclaims space in a full directory, so a panic must not end the thread.
             if std::panic::catch_unwind(AssertUnwindSafe(|| self.round(&mut rounds))).is_err() {
                 tracing::error!(path = %self.directory.path.display(), "log directory maintenance panicked");
@@ -239,7 +239,7 @@ impl Work {
             // A failed write keeps the old checkpoints and is retried.
             let _ = checkpoints::write(&self.directory, &self.logs);
         }
-        self.directory.try_return(&mut rounds.patience, space, || recover::recover(self.current()));
+        self.directory.try_return(&mut rounds.backoff, space, || recover::recover(self.current()));
     }
 
     fn current(&self) -> Vec<PartitionLog> {

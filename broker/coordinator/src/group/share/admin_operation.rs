@@ -1,0 +1,78 @@
+//! Admin operations on an empty share group: delete it, delete its offsets, or alter them.
+
+use std::collections::BTreeSet;
+
+use kafka_protocol::ResponseError;
+use wire::ids::{Offset, TopicId};
+
+use crate::group::Context;
+
+use super::{Answer, PersisterOperation, ShareGroup};
+
+/// An admin operation on an empty group.
+#[derive(Debug)]
+pub(super) enum AdminOperation {
+    /// It is to be gone.
+    Delete,
+    /// It is to forget what it has read of these topics.
+    Forget(BTreeSet<TopicId>),
+    /// It is to continue from these offsets.
+    Reset(Vec<(TopicId, i32, Offset)>),
+}
+
+impl ShareGroup {
+    pub(crate) fn delete(&mut self, reply: Answer, context: &mut Context<'_>) {
+        self.admin_operation(AdminOperation::Delete, reply, context);
+    }
+
+    pub(crate) fn forget_topics(
+        &mut self,
+        topics: BTreeSet<TopicId>,
+        reply: Answer,
+        context: &mut Context<'_>,
+    ) {
+        self.admin_operation(AdminOperation::Forget(topics), reply, context);
+    }
+
+    pub(crate) fn reset(
+        &mut self,
+        to: Vec<(TopicId, i32, Offset)>,
+        reply: Answer,
+        context: &mut Context<'_>,
+    ) {
+        self.admin_operation(AdminOperation::Reset(to), reply, context);
+    }
+
+    fn admin_operation(&mut self, admin_operation: AdminOperation, reply: Answer, context: &mut Context<'_>) {
+        self.admin_operations.push_back((admin_operation, reply));
+        self.advance(context);
+    }
+
+    /// Does what an operator wants, or begins to.
+    pub(super) fn carry_out(
+        &mut self,
+        admin_operation: AdminOperation,
+        reply: Answer,
+        context: &mut Context<'_>,
+    ) {
+        if !self.state.members.is_empty() || self.farewell.is_some() {
+            return reply.send(Err(ResponseError::NonEmptyGroup));
+        }
+        let mut next = self.state.clone();
+        match admin_operation {
+            AdminOperation::Delete => {
+                next.forget(|_| true);
+                self.farewell = Some(reply);
+                self.write(next, Vec::new(), None, context);
+            }
+            AdminOperation::Forget(topics) => {
+                next.forget(|topic| topics.contains(topic));
+                self.write(next, Vec::new(), Some(reply), context);
+            }
+            AdminOperation::Reset(partitions) => {
+                let kind = PersisterOperation::Initialize { state_epoch: self.state.epoch + 1, partitions };
+                self.ask(kind, Some(reply), context);
+            }
+        }
+    }
+}
