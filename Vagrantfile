@@ -3,7 +3,7 @@
 setting = ->(name, default) { ENV.fetch("PLIMSOLL_VM_#{name}", default) }
 
 brokers = Integer(setting["BROKERS", "3"])
-# `ci/provision` gives the root filesystem all of it.
+# `ci/vagrant/provision` gives the root filesystem all of it.
 disk_gib = Integer(setting["DISK_GIB", "8"])
 ENV["VAGRANT_DEFAULT_PROVIDER"] ||= "libvirt"
 
@@ -15,7 +15,7 @@ Vagrant.configure("2") do |config|
   config.vm.box = setting["BOX", "plimsoll"]
   config.vm.boot_timeout = 600
   config.vm.synced_folder ".", "/vagrant", type: "rsync", rsync__args: [
-    "--archive", "--delete", "--include=/ci/", "--include=/ci/provision", "--include=/target/", "--include=/target/debian/",
+    "--archive", "--delete", "--include=/ci/", "--include=/ci/vagrant/", "--include=/ci/vagrant/provision", "--include=/target/", "--include=/target/debian/",
     "--include=/target/debian/*.deb", "--include=/target/release/", "--include=/target/release/system-tests",
     "--include=/target/vagrant/", "--include=/target/vagrant/runner-key*", "--exclude=*"
   ]
@@ -52,7 +52,7 @@ Vagrant.configure("2") do |config|
       machine.vm.network :private_network, ip: address
       # Metrics; the host's port is another one where this is taken.
       machine.vm.network :forwarded_port, guest: 9404, host: 19_403 + Integer(name[/\d+/]), auto_correct: true if name != "runner"
-      machine.vm.provision :shell, path: "ci/provision", args: [name, *machines.map { |pair| pair.join("=") }]
+      machine.vm.provision :shell, path: "ci/vagrant/provision", args: [name, *machines.map { |pair| pair.join("=") }]
     end
   end
 end

@@ -81,6 +81,7 @@ fn passes(command: &mut Command) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn soak_pjdfstest_passes() {
     let (disk, other, settings) =
         (QuotaDir::builder().build().unwrap(), tempfile::tempdir().unwrap(), "pjdfstest.toml");

@@ -340,18 +340,8 @@ impl Pair {
     }
 }
 
-fn can_mount() -> bool {
-    let is_root = rustix::process::geteuid().is_root();
-    if !is_root {
-        eprintln!("not compared: only root can mount a tmpfs");
-    }
-    is_root
-}
-
 fn run(cases: u32, inodes: u64, steps_max: usize) {
-    if can_mount() {
-        run_in(&std::env::temp_dir(), cases, inodes, steps_max);
-    }
+    run_in(&std::env::temp_dir(), cases, inodes, steps_max);
 }
 
 /// `folder` is where quotafs has its backing directory.
@@ -370,24 +360,26 @@ fn run_in(folder: &Path, cases: u32, inodes: u64, steps_max: usize) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn bytes_run_out_as_on_tmpfs() {
     run(60, 0, 80);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn inodes_run_out_as_on_tmpfs() {
     run(60, INODES, 80);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn bytes_run_out_as_on_tmpfs_above_xfs_too() {
-    if can_mount() {
-        let xfs = Xfs::new();
-        run_in(&xfs.path(), 30, 0, 80);
-    }
+    let xfs = Xfs::new();
+    run_in(&xfs.path(), 30, 0, 80);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn soak_many_seeds_run_out_as_on_tmpfs() {
     run(2000, 0, 200);
     run(2000, INODES, 200);

@@ -3,15 +3,17 @@
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
+use system_tests::report::TestOutcome;
 use system_tests::scenario::{self, Options, Suite};
 use system_tests::target::{ClusterSpec, Plimsoll};
 use system_tests::view::View;
 use system_tests::wait::TIMEOUT;
 
 macro_rules! scenarios {
-    ($($test:ident: $name:literal,)*) => {
+    ($($(#[$attribute:meta])* $test:ident: $name:literal,)*) => {
         $(
             #[test]
+            $(#[$attribute])*
             fn $test() -> anyhow::Result<()> {
                 play($name)
             }
@@ -54,9 +56,11 @@ scenarios! {
     soak_slow_disk: "slow-disk",
     soak_lying_disk: "lying-disk",
     soak_power_loss: "power-loss",
+    #[ignore = "needs root"]
     soak_network_splits: "network-splits",
     soak_nodes_die: "nodes-die",
     soak_nodes_stand_still: "nodes-stand-still",
+    #[ignore = "needs libfaketime, which ci/lib/tools installs as root"]
     soak_clocks_set_back: "clocks-set-back",
     soak_coordinators_fill: "coordinators-fill",
     soak_transactions_survive: "transactions-survive",
@@ -83,6 +87,8 @@ fn play(name: &str) -> anyhow::Result<()> {
         Suite::new(Options { cast, seed: 1, patience: TIMEOUT, report: None, view: View::new() })?;
     suite.report_failures_in(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name));
     let scenario = scenario::find(name).with_context(|| format!("no scenario is called {name}"))?;
-    ensure!(suite.run(scenario)?, "{name} did not hold");
+    suite.run(scenario)?;
+    let outcome = suite.record().scenarios.last().map(|scenario| &scenario.verdict);
+    ensure!(matches!(outcome, Some(TestOutcome::Held)), "{name} did not pass: {outcome:?}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Logs go between Apache Kafka and this broker. Needs Java and Kafka's libraries: `ci/kafka-format` brings
+//! Logs go between Apache Kafka and this broker. Needs Java and Kafka's libraries: `system-tests/compat/kafka-format` brings
 //! them.
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
@@ -22,7 +22,8 @@ fn now_ms() -> i64 {
 }
 
 fn java() -> Command {
-    let libraries = std::env::var("KAFKA_LIBS").expect("KAFKA_LIBS names no folder: run ci/kafka-format");
+    let libraries = std::env::var("KAFKA_LIBS")
+        .expect("KAFKA_LIBS names no folder: run system-tests/compat/kafka-format");
     let mut java = Command::new("java");
     java.args(["-Xmx512m", "-cp", &format!("{libraries}/*")]);
     java
@@ -145,8 +146,8 @@ fn end_transactions(log: &mut Log, random: &mut SmallRng, epoch: LeaderEpoch) {
 }
 
 #[test]
-#[ignore = "needs Apache Kafka: run ci/kafka-format"]
-fn kafka_finds_no_fault_in_a_randomized_log() {
+#[ignore = "needs Apache Kafka: run system-tests/compat/kafka-format"]
+fn with_java_kafka_finds_no_fault_in_a_randomized_log() {
     let folder = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 20_000, index_interval_bytes: 500, ..LogConfig::default() };
     let config = LogConfig { compact: true, delete_retention_ms: 0, ..config };
@@ -267,8 +268,8 @@ impl Drop for Kafka {
 }
 
 #[test]
-#[ignore = "needs Apache Kafka: run ci/kafka-format"]
-fn logs_go_to_and_from_kafka() {
+#[ignore = "needs Apache Kafka: run system-tests/compat/kafka-format"]
+fn with_java_logs_go_to_and_from_kafka() {
     let folder = tempfile::tempdir().unwrap();
     let mut kafka = Kafka::format(folder.path());
     kafka.start();

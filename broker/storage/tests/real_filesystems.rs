@@ -92,12 +92,14 @@ async fn fills_and_returns(path: &Path, sizes_bytes: &[usize]) {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn tmpfs_fills_and_returns() {
     let mount = Mount::tmpfs("size=48m");
     fills_and_returns(&mount.path(), &[100_000]).await;
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn used_up_inodes_are_a_full_disk() {
     // A log takes several: the last one may fail at any of them.
     for inodes in 40..45 {
@@ -116,12 +118,14 @@ async fn used_up_inodes_are_a_full_disk() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn soak_ext4_fills_and_returns() {
     let mount = Mount::on_loop_device("mkfs.ext4", 128);
     fills_and_returns(&mount.path(), &SIZES_BYTES).await;
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn soak_xfs_fills_and_returns() {
     let mount = Mount::on_loop_device("mkfs.xfs", 320);
     fills_and_returns(&mount.path(), &SIZES_BYTES).await;

@@ -67,7 +67,7 @@ async fn data_written_by_released_versions_is_served() {
     }
 }
 
-/// `ci/write-fixture` runs this test with another binary as the writer, and keeps the directories.
+/// `ci/lib/write-fixture` runs this test with another binary as the writer, and keeps the directories.
 #[tokio::test]
 async fn newly_written_data_is_served() {
     let writer = std::env::var_os("FIXTURE_WRITER").unwrap_or_else(|| CURRENT.into());

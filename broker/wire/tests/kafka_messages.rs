@@ -1,5 +1,5 @@
 //! Every message is read and written as Apache Kafka's Java client writes it: `kafka_messages/recorded.txt`
-//! is what `ci/kafka-messages` has it write, each field with a value of its own.
+//! is what `system-tests/compat/kafka-messages` has it write, each field with a value of its own.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 #[macro_use]

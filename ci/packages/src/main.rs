@@ -1,5 +1,5 @@
 //! Writes the man pages and shell completions of `plimsoll` and `quotafs`, made from their command lines.
-//! `ci/deb` calls it.
+//! `ci/packages/build` calls it.
 
 use std::path::{Path, PathBuf};
 

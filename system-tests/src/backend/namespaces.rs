@@ -158,10 +158,8 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs root"]
     fn a_cut_link_carries_nothing_until_it_is_mended() {
-        if !rustix::process::geteuid().is_root() {
-            return;
-        }
         let folder = tempfile::tempdir().unwrap();
         let hosts = Namespaces.hosts(folder.path(), &[1, 2]).unwrap();
         let reach = || TcpStream::connect_timeout(&(address(1), 1).into(), Duration::from_secs(1));

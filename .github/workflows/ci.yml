@@ -1,0 +1,41 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  checks:
+    name: ${{ matrix.script }}
+    strategy:
+      fail-fast: false
+      matrix:
+        script: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["test"]' || '["test", "nightly"]') }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ matrix.script == 'test' && 90 || 360 }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade test builds the previous release from the history.
+          fetch-depth: 0
+      - name: Install the headers for librdkafka's test suite
+        if: matrix.script == 'nightly'
+        run: sudo apt-get update && sudo apt-get install --yes libssl-dev libzstd-dev zlib1g-dev libcurl4-openssl-dev
+      - name: Run as root, for tmpfs mounts and network namespaces
+        run: sudo --preserve-env env "PATH=$PATH" ci/${{ matrix.script }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: ${{ matrix.script }}-reports
+          path: |
+            target/main-job
+            target/nextest
+            target/nightly
+            target/tmp
