@@ -1,4 +1,4 @@
-# A cluster of virtual machines with Plimsoll, quotafs and system-tests: see docs/vagrant.md.
+# A cluster of virtual machines with Plimsoll, quotafs and system-tests: see docs/testing/vagrant.md.
 
 setting = ->(name, default) { ENV.fetch("PLIMSOLL_VM_#{name}", default) }
 

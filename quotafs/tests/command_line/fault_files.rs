@@ -21,7 +21,7 @@ fn words(command: &str) -> Vec<&str> {
 
 #[test]
 fn what_the_documentation_says_of_each_effect_and_condition_is_accepted() {
-    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/faults.md");
+    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/quotafs/faults.md");
     let document = std::fs::read_to_string(document).unwrap();
     let place = Place::new();
     let file = place.path().join("faults.toml");
