@@ -81,7 +81,7 @@ async fn a_stalled_leader_or_follower_is_replaced_and_returns() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_rebuilds_its_missing_meta_properties() {
     let [mut server] = servers(1);
-    server.format(&["--standalone"]).unwrap();
+    server.format(&[]).unwrap();
     server.start().create("before").await;
     server.kill();
     let file = server.metadata().join("meta.properties");
