@@ -19,7 +19,7 @@ use wire::client::Client;
 use wire::ids::Offset;
 
 const CROWD: usize = 10_000;
-/// What this process needs beside a descriptor for each of the crowd.
+/// The descriptors that this process needs besides one per connection.
 const OWN_FILES: usize = 200;
 const PATIENCE: Duration = Duration::from_secs(60);
 

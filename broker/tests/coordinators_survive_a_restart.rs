@@ -1,5 +1,4 @@
-//! What a coordinator has acknowledged is there after a restart: offsets, also those that a transaction
-//! committed, and who a transactional producer was.
+//! Committed offsets, also transactional ones, and producer ids survive a restart.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
@@ -72,7 +71,7 @@ async fn commit_in_transaction(client: &Client, offset: i64, committed: bool) {
     ask(client, request, |response| response.error_code).await;
 }
 
-/// What the group has committed once no transaction may change it any more.
+/// The group's stable committed offset.
 async fn committed(client: &Client) -> i64 {
     let topic = OffsetFetchRequestTopics::default().with_name(text(TOPIC)).with_partition_indexes(vec![0]);
     let group = OffsetFetchRequestGroup::default()

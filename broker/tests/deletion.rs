@@ -1,4 +1,4 @@
-//! What is deleted is deleted on every broker: also on one that was away meanwhile.
+//! A deletion reaches every broker, also one that was down.
 
 mod cluster;
 
@@ -20,7 +20,7 @@ async fn a_topic_is_deleted_by_brokers_that_come_back() {
     cluster.stop().await;
 }
 
-/// What it has does not reach to where the leader's log begins: its replica continues from there.
+/// Its log ends before the leader's starts, so it continues from the leader's start offset.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_whose_next_records_were_deleted_gets_in_sync_again() {
     let mut cluster = Cluster::start(2).await;
@@ -36,8 +36,7 @@ async fn a_replica_whose_next_records_were_deleted_gets_in_sync_again() {
     cluster.stop().await;
 }
 
-/// Whoever leads next does not have them either. Nothing else happens in the partition that the followers
-/// would hear of.
+/// The next leader does not have them either, although no other change wakes the followers.
 #[tokio::test(flavor = "multi_thread")]
 async fn records_are_deleted_on_every_replica_before_the_answer() {
     let cluster = Cluster::start(2).await;

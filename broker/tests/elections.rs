@@ -1,4 +1,4 @@
-//! Who leads after brokers were away.
+//! Leader elections after brokers were down.
 
 mod cluster;
 

@@ -1,4 +1,4 @@
-//! What a group has read of a deleted topic never counts for a new one of the same name.
+//! A deleted topic's committed offsets never apply to a new topic of the same name.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 

@@ -45,7 +45,7 @@ async fn configure(client: &Client) {
         .with_configs(settings.map(set).into());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     ask(client, request, |response| response.responses[0].error_code).await;
-    // The broker hears of it a moment later.
+    // The broker applies it a moment later.
     let resource =
         DescribeConfigsResource::default().with_resource_type(GROUP_CONFIG).with_resource_name(text(GROUP));
     let resource = resource.with_configuration_keys(None);

@@ -118,7 +118,7 @@ impl<'a> Side<'a> {
         self.slots[slot].as_ref().ok_or(Errno::BADF)
     }
 
-    /// What a caller sees of a step.
+    /// The result of a step.
     fn run(&mut self, step: &Step) -> Result<Vec<u64>, Errno> {
         let nothing = Vec::new;
         match *step {
@@ -216,7 +216,7 @@ impl<'a> Side<'a> {
         self.slots.iter().flatten().any(|file| fstat(file).unwrap().st_nlink == 0)
     }
 
-    /// What `df` sees.
+    /// The figures of `df`.
     fn space(&self) -> [u64; 5] {
         let space = statvfs(self.root).unwrap();
         [space.f_blocks, space.f_bfree, space.f_bavail, space.f_files, space.f_ffree]
@@ -288,7 +288,7 @@ impl Drop for Tmpfs {
 struct Pair {
     disk: QuotaDir,
     tmpfs: Tmpfs,
-    /// How much of `statvfs` can be compared.
+    /// The comparable part of `statvfs`.
     comparable: usize,
 }
 

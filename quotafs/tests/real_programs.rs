@@ -31,14 +31,14 @@ fn commit(database: &Database, number: u64, durability: Durability) -> Result<()
     Ok(transaction.commit()?)
 }
 
-/// How many of the numbers are there after a power loss.
+/// The count of numbers that survive a power loss.
 fn found_after_crash(durability: Durability, survives: Survives) -> u64 {
     let disk = QuotaDir::builder().power_loss().build().unwrap();
     let writer = database(&disk);
     commit(&writer, 0, Durability::Immediate).unwrap();
     (1..20).for_each(|number| commit(&writer, number, durability).unwrap());
     disk.crash(survives).unwrap();
-    // What is left of the process cannot reach the disk any more.
+    // The process's open files no longer reach the disk.
     drop(writer);
     let database = Database::create(disk.path().join("database")).unwrap();
     let transaction = database.begin_read().unwrap();
@@ -82,7 +82,7 @@ fn insert(connection: &Connection, number: i64) -> rusqlite::Result<usize> {
     connection.execute("insert into numbers values (?)", [number])
 }
 
-/// How many of twenty rows there are after a power loss, if the database can be read at all.
+/// The count of twenty rows that survive a power loss, if the database is readable.
 fn rows_after_crash(synchronous: &str, survives: Survives) -> rusqlite::Result<i64> {
     let disk = QuotaDir::builder().power_loss().build().unwrap();
     let writer = sqlite(&disk, synchronous).unwrap();

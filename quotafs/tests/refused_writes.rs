@@ -1,4 +1,4 @@
-//! What did not fit is not there, in the kernel's cache either.
+//! Data that did not fit is absent, also from the kernel's cache.
 
 #![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
 

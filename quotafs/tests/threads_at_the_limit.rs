@@ -15,8 +15,7 @@ use quotafs::{KIB, QuotaDir};
 const WRITERS: u64 = 8;
 const WRITES: u64 = 400;
 
-/// What one writer was told that it wrote, again and again into its own file, which it empties when the disk
-/// is full.
+/// The acknowledged writes of one writer, which appends to its own file and empties it when the disk is full.
 fn write(disk: &QuotaDir, writer: u64) -> u64 {
     let file = std::fs::File::create_new(disk.path().join(writer.to_string())).unwrap();
     let mut length = 0;

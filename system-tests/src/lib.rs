@@ -1,4 +1,4 @@
-//! Clusters put under water, and proof that they float.
+//! Runs clusters on full and faulty disks, and checks what their clients saw.
 
 pub mod backend;
 pub mod bench;

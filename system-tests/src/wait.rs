@@ -68,7 +68,7 @@ impl Probe<()> {
     }
 }
 
-/// Probes until a condition holds. An error of a probe counts as "not yet": clusters under water refuse many
+/// Probes until a condition holds. An error of a probe counts as "not yet": faulty clusters refuse many
 /// a request.
 ///
 /// # Errors

@@ -1,5 +1,5 @@
-//! What the disk-full scenarios are there for is missing in Apache Kafka: each fails there, for the reason
-//! that it is there to show. Needs Java, and Apache Kafka's jars or Maven.
+//! Each disk-full scenario fails on Apache Kafka for its expected reason. Needs Java, and Kafka's jars or
+//! Maven.
 
 use std::time::Duration;
 

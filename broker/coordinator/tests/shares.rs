@@ -66,7 +66,7 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// What is known of one record.
+/// The model's state of one record.
 #[derive(Clone, Debug, Default)]
 struct Fate {
     deliveries: usize,
@@ -92,7 +92,7 @@ struct World {
     deliveries: Deliveries,
     states: ShareStates,
     log: Log,
-    /// What each member has, and until when.
+    /// Each member's acquired records and their lock deadlines.
     held: [Vec<(Acquired, Millis)>; 3],
     said: Vec<Said>,
 }
@@ -158,7 +158,7 @@ impl World {
         let upto = Offset(found.last().expect("the log goes on").1 + 1);
         let found: Vec<_> = found.iter().map(|(first, last)| (Offset(*first), Offset(*last))).collect();
         let size = AcquireSize { records_max, is_limit_strict, portion: 4 };
-        // What it has lost by now, it speaks of no more.
+        // It does not acknowledge records whose locks have expired.
         self.held[member].retain(|(_, until)| *until > self.now);
         let acquired = self.deliveries.acquire(&name(member), (from, upto), &found, size, self.now);
         let count: i64 = acquired.iter().map(|got| got.last.0 - got.first.0 + 1).sum();

@@ -81,7 +81,7 @@ struct World {
     clients: Vec<Client>,
     partitions: Vec<Partition>,
     endings: Vec<Ending>,
-    /// What each transaction's producer was told, if it was.
+    /// The outcome that each transaction's producer received, if any.
     outcomes: Vec<Option<Decision>>,
     next_id: i64,
 }
@@ -248,7 +248,7 @@ impl World {
     }
 
     fn settle(&mut self) {
-        // Whoever has a transaction open walks away from it.
+        // Producers abandon their open transactions.
         for _ in 0..10 {
             self.handle(Event::Wait(TIMEOUT_MS.into()));
             self.handle(Event::Append(true));

@@ -42,7 +42,7 @@ impl Rules for Plain {
     }
 }
 
-/// What can happen. Brokers and directories are named by small numbers.
+/// An event. Brokers and directories are named by small numbers.
 #[derive(Clone, Debug)]
 enum Step {
     /// A broker's process starts; the last one ended in order, or not.
@@ -271,7 +271,7 @@ impl World {
                 holders.contains(&leader),
                 "the leader lacks records, only {holders:?} have them: {what}"
             );
-            // Whoever is in sync has what the leader has; and what is acknowledged now, all of them have.
+            // In-sync replicas have the leader's records, and get everything that is acknowledged now.
             holders.extend(partition.isr.iter().copied());
             if partition.isr.len() >= MIN_ISR.min(partition.replicas.len()) {
                 *holders = partition.isr.iter().copied().collect();

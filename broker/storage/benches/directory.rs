@@ -1,6 +1,6 @@
-//! What a log directory costs beside the plain system calls: `cargo bench -p storage`, in a directory that
-//! `BENCH_DIR` names. Each measure is taken in turns with its yardstick, and the best of both count: machines
-//! are noisy.
+//! Compares a log directory with the plain system calls: `cargo bench -p storage`, in the directory
+//! `BENCH_DIR`. Each measurement is interleaved with its baseline, and the best of each counts, because
+//! machines are noisy.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

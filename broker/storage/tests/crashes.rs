@@ -1,4 +1,4 @@
-//! What a crash must not bring back, or take.
+//! A crash neither restores deleted records nor loses others.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod support;

@@ -113,7 +113,7 @@ async fn what_is_moved_back_is_in_use_again_by_itself() {
     restart(&manager, &directory, &[("topic", 11)]).await;
 }
 
-/// What the broker knows anyway is rewritten at once, and nobody waits for it.
+/// Derived files are rewritten at once, without delaying requests.
 #[tokio::test]
 async fn everything_but_records_mends_itself() {
     let folder = tempfile::tempdir().unwrap();

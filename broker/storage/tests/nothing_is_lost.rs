@@ -59,7 +59,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 const LOGS: usize = 3;
 const ROOMY: u64 = 256 * MIB;
 
-/// What clients know of one log.
+/// The clients' view of one log.
 #[derive(Default)]
 struct Known {
     acknowledged: Vec<u64>,

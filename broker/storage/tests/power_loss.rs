@@ -1,4 +1,4 @@
-//! What a log has synced is there after a power loss, and what was not is there as it was, or not at all.
+//! After a power loss, synced records are present, and unsynced ones are intact or absent.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 use std::collections::BTreeMap;
@@ -49,11 +49,11 @@ fn config() -> LogConfig {
 
 struct Run {
     log: Option<Log>,
-    /// What the log has, by offset.
+    /// The log's records by offset.
     written: Vec<u64>,
     /// Up to there it must survive.
     synced: usize,
-    /// What was cut off since the last sync, and may come back: whoever follows a leader cuts it again.
+    /// Records truncated since the last sync. They may come back, and a follower truncates them again.
     cut_off: BTreeMap<usize, Vec<u64>>,
     checkpointed: Offsets,
     next: u64,

@@ -41,7 +41,7 @@ pub struct Member {
     pub id: i32,
     pub disk: QuotaDir,
     node: Option<Node>,
-    /// What it is configured with besides what all tests need.
+    /// Its additional properties.
     extra: Properties,
 }
 
@@ -51,7 +51,7 @@ pub struct Cluster {
     pub controller: String,
 }
 
-/// What a client was told instead of an offset.
+/// The error of a produce request.
 #[derive(Debug)]
 pub struct Refused {
     pub error: ResponseError,

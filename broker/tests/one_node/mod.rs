@@ -51,7 +51,7 @@ pub(crate) async fn start(directory: &Path) -> (Node, Client) {
     (node, client)
 }
 
-/// Makes a topic with one partition, and waits until the broker has heard of it from the controller.
+/// Creates a topic with one partition, and waits until the broker's metadata has it.
 pub(crate) async fn create(client: &Client, topic: &'static str) -> TopicId {
     let topic =
         CreatableTopic::default().with_name(text(topic)).with_num_partitions(1).with_replication_factor(1);

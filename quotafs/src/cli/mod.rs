@@ -20,7 +20,7 @@ use crate::control::{Client, ClientError, Found, Request, find, mounted, socket_
 use crate::durability::{Loss, Survives};
 use crate::volume::{Status, Verification};
 
-/// A filesystem that is exactly as full, and as broken, as you say.
+/// A FUSE filesystem with adjustable quotas and fault injection.
 #[derive(Debug, Parser)]
 #[command(version, max_term_width = 100)]
 struct Arguments {

@@ -1,4 +1,4 @@
-//! What makes no sense is refused with a reason and exit code 2, and nothing has changed.
+//! Invalid input is refused with a reason and exit code 2, and changes nothing.
 
 use std::os::unix::fs::PermissionsExt;
 

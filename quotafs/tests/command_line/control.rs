@@ -73,7 +73,7 @@ fn a_mount_on_which_a_call_hangs_is_in_use_and_keeps_its_faults() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("is in use"));
     assert_eq!(place.json("fault", &["list"])[0]["hits"], 1);
     place.ask("unmount", &["--force"]);
-    // It continues, or hears that the mount is gone.
+    // It resumes, or fails because the mount is gone.
     let _ = hanging.join().unwrap();
     assert!(!place.is_mounted());
 }

@@ -7,7 +7,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::daemon::Place;
 
 const FILES: usize = 1_000_000;
-/// What the process may take with a million inodes that the kernel knows.
+/// The memory limit with a million inodes cached by the kernel.
 const RESIDENT_KIB_MAX: u64 = 512 << 10;
 
 fn resident_kib(process: u32) -> u64 {

@@ -298,7 +298,7 @@ fn without_a_record_there_is_no_power_loss() {
 
 #[test]
 fn a_failed_sync_has_each_of_the_aftermaths_that_filesystems_have() {
-    // What is read after the failure, and what a later sync that succeeds has saved from a power loss.
+    // The content after the failure, and after a later successful sync and a power loss.
     for (aftermath, read, kept) in
         [(Aftermath::Dirty, 2, 2), (Aftermath::Clean, 2, 1), (Aftermath::Dropped, 1, 1)]
     {

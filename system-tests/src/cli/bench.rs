@@ -63,7 +63,7 @@ impl Arguments {
             warm_up_bytes: self.warm_up_mib * MIB,
             record_bytes: self.record_bytes,
         };
-        let folder = RunFolder::create().context("making the run's folder")?;
+        let folder = RunFolder::create().context("creating the run's directory")?;
         let say = |line: &str| view.say(line);
         let groups = self.groups.map(|groups| Solo::Groups(GroupPlan::new(groups)));
         let solo =

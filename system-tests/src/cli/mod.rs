@@ -27,7 +27,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// timeout(1) signals both its child and the process group, which must count as one request.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(100);
 
-/// Puts clusters under water, and shows what held.
+/// Runs clusters on full and faulty disks, and checks what their clients saw.
 #[derive(Debug, Parser)]
 #[command(version, args_conflicts_with_subcommands = true)]
 struct CommandLine {
@@ -140,7 +140,7 @@ pub fn main() -> ExitCode {
 
 /// Takes down also what an agent has left that was killed.
 fn agent() -> anyhow::Result<()> {
-    let folder = RunFolder::create().context("making the run's folder")?;
+    let folder = RunFolder::create().context("creating the run's directory")?;
     backend::serve(folder.path(), io::stdin().lock(), io::stdout())
 }
 

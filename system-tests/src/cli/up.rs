@@ -42,7 +42,7 @@ pub(super) struct ChaosArguments {
 impl Arguments {
     fn start(&self) -> anyhow::Result<(Cluster, Script, RunFolder)> {
         let cast = cast(self.target, &View::new())?;
-        let folder = RunFolder::create().context("making the run's folder")?;
+        let folder = RunFolder::create().context("creating the run's directory")?;
         let script = Script {
             nodes: self.nodes,
             directories: self.directories,

@@ -17,7 +17,7 @@ const ANSWER_BYTES_MAX: usize = 64 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// Not reachable, hung up or too slow: ask another broker, or again later.
-    #[error("{broker} does not answer")]
+    #[error("{broker} does not respond")]
     Io {
         /// The broker that was asked.
         broker: SocketAddr,

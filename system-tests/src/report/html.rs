@@ -36,7 +36,7 @@ pub(super) fn page(run: &RunRecord) -> String {
             (section(index, scenario))
         }
     };
-    document("Plimsoll under water", &body)
+    document("Plimsoll system tests", &body)
 }
 
 fn verdict(run: &RunRecord) -> String {

@@ -49,7 +49,7 @@ impl Suite {
     /// When the run's directory cannot be made.
     pub fn new(options: Options) -> anyhow::Result<Self> {
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let folder = RunFolder::create().context("making the run's folder")?;
+        let folder = RunFolder::create().context("creating the run's directory")?;
         let record = RunRecord {
             started_at_ms: u64::try_from(started.as_millis()).unwrap_or(0),
             seed: options.seed,

@@ -32,7 +32,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         let before = node.log().len();
         node.start()?;
         crate::wait::until(context.patience(), || {
-            Ok(Probe::holds(node.log().len() > before, || "it is silent".into()))
+            Ok(Probe::holds(node.log().len() > before, || "it has logged nothing".into()))
         })?;
         node.kill();
         node.start()?;

@@ -30,7 +30,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.progress("nobody notices", &notes, 200)?;
 
-    context.step("copy a folder", || disk(&cluster)?.shell("cp -r notes-0 backup"))?;
+    context.step("copy a directory", || disk(&cluster)?.shell("cp -r notes-0 backup"))?;
     context.progress("the copy gets old", &notes, 200)?;
     context.step(
         "put the old copy in the directory's place, delete a segment elsewhere, and the configuration",

@@ -217,7 +217,7 @@ impl fmt::Display for Step {
             Self::Slow(place) => write!(f, "make {place} slow"),
             Self::Hang(place) => write!(f, "let {place} hang"),
             Self::Break(place) => write!(f, "break {place}"),
-            Self::Mend(place) => write!(f, "mend {place}"),
+            Self::Mend(place) => write!(f, "repair {place}"),
             Self::Relieve => f.write_str("delete flood and make it again"),
             Self::DeleteRecords => f.write_str("delete the records of flood"),
             Self::Retain(bytes) => write!(f, "keep {} MiB of each partition of flood", bytes >> 20),
@@ -229,7 +229,7 @@ impl fmt::Display for Step {
             Self::Pause(node) => write!(f, "pause node {node}"),
             Self::Continue(node) => write!(f, "let node {node} continue"),
             Self::Cut(node) => write!(f, "cut node {node} off"),
-            Self::Rejoin => f.write_str("mend the network"),
+            Self::Rejoin => f.write_str("heal the network"),
         }
     }
 }

@@ -75,7 +75,7 @@ fn build(manifest: &Path, folder: &Path) -> anyhow::Result<()> {
         Some("debug") | None => "dev",
         Some(profile) => profile,
     };
-    let target = folder.parent().context("the target folder")?;
+    let target = folder.parent().context("the target directory")?;
     // With the features that dependencies have in the whole workspace, so that it is not built again after
     // that.
     let status = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))

@@ -23,7 +23,7 @@ use super::{GROUP, Identity, Partitions, TOPICS};
 const SESSION_MS: i32 = 10_000;
 const REBALANCE_MS: i32 = 30_000;
 
-/// What a consumer does next.
+/// A consumer's next action.
 #[derive(Debug, Default)]
 enum Phase {
     #[default]
@@ -162,7 +162,7 @@ impl Consumer {
         self.member_id = answer.member_id;
         self.generation = answer.generation_id;
         let leads = answer.leader == self.member_id && !answer.skip_assignment;
-        // What it has not assigned itself it assigns again: topics may have grown while it was away.
+        // A new leader assigns again, because topics may have grown while it was away.
         let version = if answer.skip_assignment { -1 } else { topics.version() };
         self.assigned = (answer.leader == self.member_id).then_some(version);
         let readers: Vec<_> =

@@ -16,10 +16,10 @@ pub(crate) const GROUP: &str = "readers";
 /// The topics that they read.
 pub(crate) const TOPICS: [&str; 2] = ["t0", "t1"];
 
-/// What a consumer reads.
+/// A consumer's partitions.
 pub(crate) type Partitions = BTreeSet<(Uuid, i32)>;
 
-/// Who commits offsets.
+/// The member that commits offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) member_id: StrBytes,
@@ -34,7 +34,7 @@ pub(crate) trait Consumer: std::fmt::Debug {
     /// One step of what every such client does.
     fn step(&mut self, groups: &mut Groups, topics: &dyn Topics, now: Millis);
 
-    /// The process dies: nothing more is heard of it, and it comes back knowing nothing.
+    /// The process dies, and restarts without state.
     fn crash(&mut self);
 
     fn leave(&mut self, groups: &mut Groups, now: Millis);
@@ -44,7 +44,7 @@ pub(crate) trait Consumer: std::fmt::Debug {
 
     fn is_running(&self) -> bool;
 
-    /// What it reads. A client stops by itself when nobody has answered it for a session's time.
+    /// Its partitions. A client stops reading after a session timeout without a response.
     fn reads(&self, now: Millis) -> Option<&Partitions>;
 
     fn identity(&self) -> Identity;

@@ -99,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    /// What `kafka-storage format --initial-controllers` of Apache Kafka 4.3 wrote.
+    /// The output of Apache Kafka 4.3's `kafka-storage format --initial-controllers`.
     const KAFKAS: &str = "\
         0000000000000000000000ce00000000029cb8a5ff002000000002000001a28a1e3153000001a28a1e3153ffffffffff\
         ffffffffffffffffff000000032a0000000800000003160000000001a28a1e310a00001e00000208000000050a000000\

@@ -19,8 +19,8 @@ use super::{
     Voter,
 };
 
-/// A leader that hears from no majority for so many heartbeats stands down. The others have elected another
-/// by then, if they can; brokers that only reach this one must look for it.
+/// A leader steps down after this many heartbeats without a majority. By then the others may have elected
+/// another, which brokers that reach only this one must find.
 const UNHEARD_HEARTBEATS_MAX: u32 = 20;
 const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
 const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 10_000;

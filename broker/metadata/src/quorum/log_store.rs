@@ -59,7 +59,7 @@ pub struct LogStore {
     size: Arc<Size>,
 }
 
-/// What the log takes of its files, and their size.
+/// The used bytes and the size of the log's files.
 #[derive(Debug, Default)]
 struct Size {
     used_bytes: AtomicU64,
@@ -73,11 +73,11 @@ impl Size {
     }
 }
 
-/// Who writes to the disk.
+/// The thread that writes to the disk.
 #[derive(Clone)]
 enum Writer {
     Thread(mpsc::Sender<Job>),
-    /// Whoever asks for it, as the disk answers at once.
+    /// The caller's, for a disk that never blocks.
     Caller(Arc<Mutex<Worker>>),
 }
 
@@ -139,7 +139,7 @@ impl LogStore {
         log.entries.last_key_value().map(|(_, entry)| *entry.get_log_id()).or(log.purged)
     }
 
-    /// What the log takes of its files.
+    /// The bytes that the log uses in its files.
     pub(super) fn used_bytes(&self) -> u64 {
         self.size.used_bytes.load(Ordering::Relaxed)
     }
@@ -216,7 +216,7 @@ impl Worker {
         while let Some(job) = next {
             next = match job {
                 Job::Append(entries, callback) => {
-                    // Whoever waits for it hears of an error from the sync.
+                    // A waiter gets any error from the sync.
                     let _ = self.attempt(|journal| journal.append(&entries));
                     self.flushed.push(callback);
                     more()
@@ -261,7 +261,7 @@ impl Worker {
         action: impl FnOnce(&mut Journal) -> Result<(), SlotError>,
     ) -> Option<Job> {
         self.flush();
-        // Whoever asked may have been shut down meanwhile.
+        // The caller may have shut down.
         let _ = done.send(self.attempt(action));
         None
     }

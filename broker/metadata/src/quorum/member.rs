@@ -23,18 +23,18 @@ use super::stall::MonitoredDisk;
 use super::supervisor::Supervisor;
 use super::{ApplyResult, Proposal, Types, Voter};
 
-/// How a member takes part.
+/// The settings of a member.
 #[derive(Clone)]
 pub struct QuorumConfig {
     /// Its `node.id`.
     pub id: BrokerId,
     /// Where its log, vote and snapshots are.
     pub disk: Arc<dyn Disk>,
-    /// What the log and a snapshot may take; four files of this size are written when the member is new.
+    /// The initial capacity of the log and of a snapshot. A new member writes four files of this size.
     pub file_bytes: u64,
     /// Between two signs of life of the leader. A new one is elected after ten of them are missed.
     pub heartbeat: Duration,
-    /// What the pauses between its candidacies are drawn from; each member needs its own.
+    /// The seed of its election timeouts. Each member needs its own.
     pub seed: u64,
 }
 
@@ -109,14 +109,14 @@ pub enum ProposeError {
     Void,
 }
 
-/// Who leads the quorum.
+/// The quorum's leadership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
     /// The leader, if one is known.
     pub leader: Option<(BrokerId, Voter)>,
     /// The epoch in which it leads.
     pub epoch: LeaderEpoch,
-    /// This member leads, has applied all that was committed before, and hears from a majority.
+    /// This member leads, has applied all earlier commits, and is in contact with a majority.
     pub active: bool,
 }
 
@@ -217,7 +217,7 @@ impl Member {
         &self.log
     }
 
-    /// Who leads, and each later leader.
+    /// Watches the leadership.
     #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.subscribe()
@@ -243,8 +243,8 @@ impl Member {
         }
     }
 
-    /// What `work` comes to; `None` where this member does not lead until then. One that is cut off could
-    /// wait forever.
+    /// The result of `work`; `None` if this member loses leadership first. A partitioned leader could wait
+    /// forever.
     pub(super) async fn while_leading<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut leadership = self.leadership();
         let epoch = leadership.borrow().epoch;

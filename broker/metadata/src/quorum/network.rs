@@ -1,4 +1,4 @@
-//! What controllers say to each other, over whatever carries bytes between them.
+//! The quorum's RPCs, over any transport.
 
 use std::io;
 use std::sync::{Arc, OnceLock};

@@ -95,7 +95,7 @@ impl Slots {
         Ok(Self { current: open(mark.generation)?, other: open(mark.generation + 1)?, mark, value_bytes: 0 })
     }
 
-    /// How long a value can be that takes the place of any other without more space.
+    /// The size of the largest value that can be written without more space.
     pub(super) fn room_bytes(&self) -> u64 {
         self.current.capacity_bytes.min(self.other.capacity_bytes)
     }

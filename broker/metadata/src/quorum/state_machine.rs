@@ -29,7 +29,7 @@ use crate::image::MetadataImage;
 /// No batch of metadata inflates to more: ours are not compressed.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
 
-/// How much of the log the snapshot on disk stands for.
+/// The log position that the snapshot on disk covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kept {
     UpTo(Option<LogId<u64>>),
@@ -37,8 +37,7 @@ pub(super) enum Kept {
     Failed,
 }
 
-/// What became of the committed entries. Cheap to clone: a snapshot is built from a clone while more is
-/// applied.
+/// The state from the committed entries. It is cheap to clone, so a snapshot is built while more is applied.
 #[derive(Clone)]
 pub struct StateMachine {
     applied: Option<LogId<u64>>,
@@ -155,7 +154,7 @@ impl StateMachine {
         })
     }
 
-    /// How long a snapshot would be now. A clone of the state machine stays as it was; the log continues.
+    /// The current size of a snapshot. A clone of the state machine does not follow the log.
     fn snapshot_bytes(&self) -> u64 {
         let committed = self.log.committed().borrow().clone();
         Snapshot::new(self.end, &committed.image, &voters_records(&self.membership), 0).bytes.len() as u64

@@ -73,9 +73,9 @@ pub(crate) struct Cluster {
     damaged: BTreeSet<i32>,
     /// Keys that were acknowledged.
     written: Vec<String>,
-    /// Who led in each epoch, and how far its log went when last looked at.
+    /// The leader of each epoch, and its last observed log end.
     reigns: BTreeMap<LeaderEpoch, (i32, Offset)>,
-    /// What some controller has had at these offsets.
+    /// The content that any controller has had at these offsets.
     images: BTreeMap<Offset, Arc<MetadataImage>>,
 }
 

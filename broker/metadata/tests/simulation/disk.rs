@@ -17,9 +17,9 @@ const SECTOR_BYTES: usize = 512;
 
 #[derive(Default)]
 struct SimFile {
-    /// What is there after a crash.
+    /// The content after a crash.
     synced: Vec<u8>,
-    /// What is read.
+    /// The content that reads return.
     written: Vec<u8>,
     /// The writes between the two.
     unsynced: Vec<(usize, Vec<u8>)>,

@@ -23,7 +23,7 @@ struct State {
     status_only: bool,
 }
 
-/// What all controllers share.
+/// The state shared by all controllers.
 #[derive(Clone)]
 pub(crate) struct SimNetwork(Arc<Mutex<State>>);
 
@@ -55,7 +55,7 @@ impl SimNetwork {
         self.0.lock().unwrap().apart = apart;
     }
 
-    /// How many messages were sent.
+    /// The number of messages sent.
     pub(crate) fn messages(&self) -> u64 {
         self.0.lock().unwrap().messages
     }
@@ -77,7 +77,7 @@ impl SimNetwork {
         self.0.lock().unwrap().status_only = status_only;
     }
 
-    /// One way from `from` to `to`; of a message that is lost nobody hears again.
+    /// One direction from `from` to `to`. A lost message gets no response.
     async fn pass(&self, from: i32, to: i32) {
         let (delay, lost) = {
             let mut state = self.0.lock().unwrap();

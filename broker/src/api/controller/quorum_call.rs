@@ -1,4 +1,4 @@
-//! What controllers say to each other: the quorum's RPCs, as an API of its own in Kafka's frames.
+//! The quorum's RPCs, as a private API in Kafka's framing.
 
 use std::collections::HashMap;
 use std::io;

@@ -128,7 +128,7 @@ mod tests {
         ballast.release().unwrap();
         assert!(ballast.is_marked_saturated().unwrap());
         assert_eq!(disk.status().unwrap().mount.free_bytes, 4 * MIB);
-        // What cannot be held again leaves no rest, and the marker stays.
+        // A ballast that does not fit leaves no partial file, and the marker stays.
         std::fs::write(disk.path().join("more"), vec![1; 2 * MIB as usize]).unwrap();
         ballast.hold().unwrap_err();
         assert!(ballast.is_marked_saturated().unwrap());

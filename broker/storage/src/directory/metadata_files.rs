@@ -49,7 +49,7 @@ fn open_folder(path: &Path) -> Result<OwnedFd, FileError> {
 }
 
 impl LogDirectory {
-    /// Why the path does not lead to the directory that the directory's files are in, if it does not.
+    /// The reason why the path no longer leads to the open directory, if it does not.
     pub(crate) fn displacement(&self) -> Result<Option<String>, FileError> {
         let metadata_files = self.metadata_files.lock();
         let Some(folder) = &metadata_files.folder else { return Ok(None) };
@@ -62,7 +62,7 @@ impl LogDirectory {
         })
     }
 
-    /// Gives the directory a directory at its path again.
+    /// Recreates the directory at its path.
     pub(crate) fn restore_folder(&self) -> Result<(), RestoreError> {
         let mut metadata_files = self.metadata_files.lock();
         let old = metadata_files.folder.as_ref().ok_or(RestoreError::Offline)?;

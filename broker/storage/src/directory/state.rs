@@ -103,8 +103,8 @@ mod tests {
     }
 
     proptest! {
-        /// The model knows no states, only what has happened: of what was vanished nothing is heard until it
-        /// is restored; then any failure is permanently, and otherwise the last word counts.
+        /// The model has only events: a vanished directory ignores them until it is restored, a failure is
+        /// permanent, and otherwise the last event decides.
         #[test]
         fn a_failure_is_for_good_and_otherwise_the_last_event_counts(events in events()) {
             let state = events.iter().fold(State::Online, |state, event| state.transition(*event));

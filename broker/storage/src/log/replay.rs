@@ -44,7 +44,7 @@ impl State {
             return None;
         }
         let mut staged = self.producers.stage();
-        // What a leader took is taken again: nothing is refused, and an unreadable marker marks nothing.
+        // Replay accepts every batch that a leader accepted, and ignores an unreadable marker.
         let _ = staged.add(&batch.header, marker(batch).ok().flatten(), Origin::Replication);
         let (changes, ended) = staged.finish();
         changes.open_transactions().for_each(|first_offset| self.transactions.begin(first_offset));

@@ -1,4 +1,4 @@
-//! What the tests of whole log directories share.
+//! Helpers for the tests of whole log directories.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its part")]
 
 use std::path::Path;
@@ -27,7 +27,7 @@ pub fn config(directories: &[&Path]) -> StorageConfig {
     }
 }
 
-/// Starts a broker's storage. One that was dropped without a stop may take a moment to let go.
+/// Starts a broker's storage. One that was dropped without a stop may still hold the lock briefly.
 pub async fn start(directories: &[&Path]) -> Arc<LogManager> {
     start_with(config(directories)).await
 }

@@ -53,7 +53,7 @@ fn committed(log: &Log) -> Vec<Record> {
     found
 }
 
-/// What a table made from the log holds.
+/// The latest value of each key in the log.
 fn table(log: &Log) -> BTreeMap<Bytes, (Offset, Bytes)> {
     let mut table = BTreeMap::new();
     for record in committed(log) {

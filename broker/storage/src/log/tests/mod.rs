@@ -1,4 +1,4 @@
-//! How a log behaves as a whole. What can go wrong at every system call is in [`faults`].
+//! Tests of a whole log. [`faults`] fails each system call.
 
 mod basics;
 mod compaction;

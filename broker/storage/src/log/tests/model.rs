@@ -22,7 +22,7 @@ pub(super) enum Step {
         producer: i64,
         committed: bool,
     },
-    /// The same batch again, as a client that heard no response sends it.
+    /// The same batch again, as after a lost response.
     Repeat {
         producer: i64,
     },
@@ -72,7 +72,7 @@ pub(super) fn config() -> LogConfig {
     LogConfig { index_interval_bytes: 100, ..limits }
 }
 
-/// What a producer has written.
+/// A producer's writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Writer {
     next_sequence: i32,
@@ -80,7 +80,7 @@ struct Writer {
     last_offset: Offset,
 }
 
-/// What the log must hold.
+/// The log's expected content.
 #[derive(Debug)]
 pub(super) struct Model {
     pub(super) log: Option<Log>,
@@ -93,7 +93,7 @@ pub(super) struct Model {
     aborted: BTreeSet<(Offset, Offset)>,
     written: usize,
     recovery_point: Offset,
-    /// What lies behind it may be cut off or not, after an error.
+    /// After an error, later records may or may not be truncated.
     uncertain: Offset,
 }
 

@@ -37,7 +37,7 @@ fn old_messages_are_read_at_their_offsets() {
         for name in io::list(&path).unwrap().iter().filter(|name| *name != names::PARTITION_METADATA) {
             io::remove(&path.join(name)).unwrap();
         }
-        // What a broker left that was upgraded while it wrote its second segment.
+        // The log of a broker that was upgraded during its second segment.
         let plain = |offsets: std::ops::Range<i64>| {
             offsets.map(|offset| message(offset, Compression::None, b"plain")).collect::<Vec<_>>().concat()
         };
