@@ -2,6 +2,7 @@
 
 mod controller;
 mod health;
+mod known_directories;
 mod metrics;
 mod settings;
 mod settings_watch;
@@ -123,6 +124,9 @@ impl Node {
         let config = BrokerConfig::read(&properties)?;
         let node = NodeConfig::read(&config)?;
         let cluster_id = cluster_id(&config)?.ok_or(StartError::Unformatted)?;
+        if node.is_broker {
+            known_directories::check(&log_dirs(&config), &directories(&config), &cluster_id)?;
+        }
         let admission = Admission::new(settings::limits(&config));
         let mut registry = Registry::with_prefix("plimsoll");
         let mut controller = None;
@@ -213,6 +217,7 @@ impl RunningBroker {
             listeners.push(Listener::bind(&endpoint.listener, &endpoint.address(), sockets).await?);
         }
         let logs = LogManager::start(settings::storage(&config, &cluster_id, defaults.clone())).await?;
+        known_directories::record(&directories(&config));
         logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
         let (ready, is_ready) = watch::channel(false);
         let lifecycle = LifecycleConfig {

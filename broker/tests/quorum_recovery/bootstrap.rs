@@ -117,3 +117,18 @@ async fn older_metadata_is_refused_by_the_controller_and_by_a_running_broker() {
     broker.start();
     until("a restart adopts the new history", async || broker.knows("second-9").await).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unmounted_log_directory_is_not_replaced_by_an_empty_one() {
+    let [mut server] = servers(1);
+    server.format(&[]).unwrap();
+    server.start().create("before").await;
+    server.kill();
+    fs::rename(server.data(), server.data().with_extension("unmounted")).unwrap();
+    fs::create_dir(server.data()).unwrap();
+    server.start().refuses("Check that its disk is mounted").await;
+    assert_eq!(server.data().read_dir().unwrap().count(), 0);
+
+    server.format(&[]).unwrap();
+    server.start().create("after").await;
+}
