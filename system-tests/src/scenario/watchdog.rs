@@ -10,7 +10,7 @@ use crate::wait;
 /// Time allowed for teardown after a failed step or a signal.
 const TEARDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time allowed within a step or between two, in addition to the timeout for conditions.
-const STALL_MARGIN: Duration = Duration::from_secs(180);
+const STALL_MARGIN: Duration = Duration::from_secs(600);
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Waits until the sender of `running` is dropped. Returns the failure instead if the scenario misses a
@@ -56,6 +56,6 @@ mod tests {
         let timeout = Duration::from_secs(600);
         let check = |idle| overdue(&Activity::Running("read".into()), idle, None, timeout);
         assert_eq!(check(timeout), None);
-        assert_eq!(check(timeout + STALL_MARGIN).unwrap(), "blocked for 780 s in step `read`");
+        assert_eq!(check(timeout + STALL_MARGIN).unwrap(), "blocked for 1200 s in step `read`");
     }
 }

@@ -3,8 +3,9 @@
 use rustix::process::Signal;
 
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::{NewTopic, Operator, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
+use crate::wait::Probe;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "nodes-stand-still",
@@ -21,7 +22,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
 
     for id in 1..=3 {
-        context.step(&format!("node {id} stands still"), || {
+        context.step(&format!("node {id} is paused"), || {
             cluster.node(id)?.signal(Signal::STOP);
             Ok(())
         })?;
@@ -29,11 +30,18 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
             partition.is_led() && partition.leader != Some(id) && !partition.in_sync.contains(&id)
         })?;
         orders.go_on(context, 300)?;
-        context.step(&format!("node {id} goes on"), || {
+        context.step(&format!("node {id} resumes"), || {
             cluster.node(id)?.signal(Signal::CONT);
             Ok(())
         })?;
-        context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
+        // The resumed node still reports the full ISR from before its pause.
+        let other = cluster.node(id % 3 + 1)?;
+        let operator = Operator::new(vec![(other.id, other.address)]);
+        context.until("every replica is in sync", || {
+            let partitions = operator.partitions(ORDERS)?;
+            let is_in_sync = partitions.as_ref().is_some_and(|all| all.iter().all(PartitionView::is_whole));
+            Ok(Probe::holds(is_in_sync, || format!("{partitions:?}")))
+        })?;
     }
     orders.verify(context, &cluster)
 }
