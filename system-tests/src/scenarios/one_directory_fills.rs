@@ -28,7 +28,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.partitions("flood fills its directory and loses its leader", &cluster, "flood", |partition| {
         !partition.is_led()
     })?;
-    context.progress("calm goes on", &calm, 100)?;
+    context.progress("calm continues", &calm, 100)?;
     context.create(&cluster, &NewTopic::new("meanwhile", vec![vec![1]; 4]))?;
     for partition in 0..4 {
         context.directories_apart(&cluster, "flood-0", &format!("meanwhile-{partition}"))?;
