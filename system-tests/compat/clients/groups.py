@@ -2,6 +2,7 @@
 
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from kafka import KafkaConsumer, KafkaProducer
 from kafka.admin import KafkaAdminClient
@@ -32,7 +33,7 @@ class Member(ConsumerRebalanceListener):
         self.taken |= set(revoked)
 
     def poll(self):
-        for records in self.consumer.poll(timeout_ms=50).values():
+        for records in self.consumer.poll(timeout_ms=500).values():
             self.read += [record.value for record in records]
 
     def partitions(self):
@@ -46,11 +47,16 @@ class Member(ConsumerRebalanceListener):
 
 
 def until(what, condition, *members):
+    """Polls each member in its own thread: kafka-python discards a join that completes outside poll() and rejoins."""
     end = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < end, f"waited in vain: {what}"
-        for member in members:
+
+    def poll(member):
+        while not condition():
+            assert time.monotonic() < end, f"timed out waiting until {what}"
             member.poll()
+
+    with ThreadPoolExecutor(len(members)) as threads:
+        list(threads.map(poll, members))
 
 
 def half_each(*members):
