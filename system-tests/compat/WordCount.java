@@ -11,6 +11,7 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerConfig;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.LongDeserializer;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.common.serialization.StringDeserializer;
@@ -89,7 +90,6 @@ public class WordCount {
     static void check(String bootstrap) {
         Map<String, Object> properties = Map.of(
             ConsumerConfig.BOOTSTRAP_SERVERS_CONFIG, bootstrap,
-            ConsumerConfig.GROUP_ID_CONFIG, "check",
             ConsumerConfig.AUTO_OFFSET_RESET_CONFIG, "earliest",
             ConsumerConfig.ENABLE_AUTO_COMMIT_CONFIG, false,
             ConsumerConfig.ISOLATION_LEVEL_CONFIG, "read_committed");
@@ -97,7 +97,8 @@ public class WordCount {
         long deadline = System.nanoTime() + Duration.ofMinutes(4).toNanos();
         try (KafkaConsumer<String, Long> consumer =
                 new KafkaConsumer<>(properties, new StringDeserializer(), new LongDeserializer())) {
-            consumer.subscribe(List.of("counts"));
+            // A group member rejoins after a rebootstrap, and would then read from offset 0 again.
+            consumer.assign(List.of(new TopicPartition("counts", 0), new TopicPartition("counts", 1)));
             while (!WORDS.stream().allMatch(word -> counts.getOrDefault(word, 0L) == LINES)) {
                 if (System.nanoTime() > deadline) {
                     throw new IllegalStateException("not all words are counted in time: " + counts);
@@ -105,7 +106,8 @@ public class WordCount {
                 consumer.poll(Duration.ofMillis(200)).forEach(record -> {
                     long before = counts.getOrDefault(record.key(), 0L);
                     if (record.value() != before + 1) {
-                        throw new IllegalStateException(record.key() + " is counted " + record.value() + " after " + before);
+                        throw new IllegalStateException(
+                            record.key() + " is counted " + record.value() + " after " + before + ", at offset " + record.offset());
                     }
                     counts.put(record.key(), record.value());
                 });
