@@ -31,7 +31,14 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("calm continues", &calm, 100)?;
     context.create(&cluster, &NewTopic::new("meanwhile", vec![vec![1]; 4]))?;
     for partition in 0..4 {
-        context.directories_apart(&cluster, "flood-0", &format!("meanwhile-{partition}"))?;
+        // Apache Kafka lists no replicas for a failed directory, so flood-0 cannot be looked up again.
+        let name = format!("meanwhile-{partition}");
+        context.until(&format!("{name} is in the other directory"), || {
+            let directory = cluster.directory_of(1, &name)?;
+            Ok(Probe::holds(directory.is_some_and(|index| index != full), || {
+                format!("it is in {directory:?}")
+            }))
+        })?;
     }
 
     context.give_up(flood);
