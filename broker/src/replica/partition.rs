@@ -101,7 +101,7 @@ impl Partition {
     /// Whether this replica's directory is full or offline.
     #[must_use]
     pub fn is_impaired(&self) -> bool {
-        matches!(&*self.role(), Role::Impaired(_))
+        matches!(&*self.role(), Role::Impaired(..))
     }
 
     /// Notes that a follower has everything from `start` up to `from`.
@@ -288,7 +288,7 @@ impl Partition {
         let role = self.role();
         let leader = match &*role {
             Role::Leader(leader) => leader,
-            Role::Impaired(why) => return Err(why.clone().into()),
+            Role::Impaired(why, _) => return Err(why.clone().into()),
             Role::Idle | Role::Follower(_) => return Err(ReplicaError::NotLeader),
         };
         if matches!(acks, Acks::All(_)) && !leader.has_min_isr() {
@@ -334,7 +334,7 @@ impl Partition {
         let epoch = match &*self.role() {
             Role::Leader(leader) => leader.epoch(),
             Role::Follower(following) if !leader_only => following.epoch,
-            Role::Impaired(why) => return Err(why.clone().into()),
+            Role::Impaired(why, _) => return Err(why.clone().into()),
             _ => return Err(ReplicaError::NotLeader),
         };
         match known {

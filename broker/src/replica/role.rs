@@ -43,17 +43,18 @@ pub(crate) struct Assignment {
 /// | `Deleted`                  | → `Idle`           | → `Idle`         | → `Idle`                                       |
 /// | `Appended`, `Fetched`      | –                  | –                | the high watermark moves, the ISR grows        |
 /// | `Ticked`                   | –                  | –                | the ISR shrinks                                |
-/// | `IsrChanged`, `IsrRefused` | –                  | –                | the proposal ends                              |
+/// | `IsrChanged`, `IsrRefused` | see below          | –                | the proposal ends                              |
 ///
-/// An assignment of an older epoch changes nothing. A replica in a directory that is full or offline is
-/// assigned nothing until the directory is back.
+/// A leader or follower ignores an assignment of an older epoch. A replica in a directory that is full or
+/// offline is assigned nothing until the directory is back. If it was the leader, it keeps its
+/// [`Suspended`] ISR up to date meanwhile.
 #[derive(Debug, Default)]
 pub(crate) enum Role {
     /// There is no leader.
     #[default]
     Idle,
     /// Its log directory is full or offline.
-    Impaired(DirectoryUnavailable),
+    Impaired(DirectoryUnavailable, Option<Suspended>),
     /// Copies the leader's log.
     Follower(Following),
     /// Takes the partition's records.
@@ -80,6 +81,16 @@ pub(crate) struct Leadership {
     min_isr: usize,
     isr: Isr,
     followers: Vec<Progress>,
+}
+
+/// The ISR of a leader whose directory is unavailable.
+///
+/// The directory can come back before the metadata shows the leader's own ISR changes. Leading with the
+/// image's ISR would then commit records without a replica that the controller may elect.
+#[derive(Debug)]
+pub(crate) struct Suspended {
+    epoch: LeaderEpoch,
+    isr: Isr,
 }
 
 /// An input of the state machine.
@@ -165,16 +176,32 @@ impl Role {
             (_, Event::Assigned { me, assignment, end, high_watermark, now }) => {
                 self.assign(me, assignment, end, high_watermark, now)
             }
-            (_, Event::Impaired(why)) => self.become_role(Self::Impaired(why)),
+            (_, Event::Impaired(why)) => {
+                let suspended = self.suspend();
+                self.become_role(Self::Impaired(why, suspended))
+            }
             (_, Event::Deleted) => self.become_role(Self::Idle),
             (Self::Leader(leader), event) => leader.transition(event),
-            (Self::Idle | Self::Impaired(_) | Self::Follower(_), _) => Outcome::default(),
+            (Self::Impaired(_, Some(suspended)), event) => {
+                end_proposal(&mut suspended.isr, event);
+                Outcome::default()
+            }
+            (Self::Idle | Self::Impaired(..) | Self::Follower(_), _) => Outcome::default(),
         }
     }
 
     /// The leader's state, if this replica leads.
     pub(crate) fn leadership(&self) -> Option<&Leadership> {
         if let Self::Leader(leader) = self { Some(leader) } else { None }
+    }
+
+    /// Ends the role, and returns the ISR if this replica was the leader.
+    fn suspend(&mut self) -> Option<Suspended> {
+        match std::mem::take(self) {
+            Self::Leader(Leadership { epoch, isr, .. }) => Some(Suspended { epoch, isr }),
+            Self::Impaired(_, suspended) => suspended,
+            Self::Idle | Self::Follower(_) => None,
+        }
     }
 
     fn become_role(&mut self, role: Self) -> Outcome {
@@ -194,11 +221,13 @@ impl Role {
         match (&mut *self, assignment.leader) {
             (Self::Leader(old), _) if old.epoch > epoch => Outcome::default(),
             (Self::Follower(old), _) if old.epoch > epoch => Outcome::default(),
+            (Self::Impaired(_, Some(old)), _) if old.epoch > epoch => Outcome::default(),
             (Self::Leader(old), Some(leader)) if leader == me && old.epoch == epoch => {
                 old.reassign(assignment, now)
             }
             (_, Some(leader)) if leader == me => {
-                let mut leadership = Leadership::begin(me, assignment, end, high_watermark, now);
+                let known = self.suspend().filter(|old| old.epoch == epoch).map(|old| old.isr);
+                let mut leadership = Leadership::begin(me, assignment, known, end, high_watermark, now);
                 let moved = leadership.advance();
                 let outcome = self.become_role(Self::Leader(leadership));
                 Outcome { high_watermark: moved, ..outcome }
@@ -214,13 +243,22 @@ impl Role {
 }
 
 impl Leadership {
+    /// `known` is the ISR that this broker had earlier in the same epoch.
     fn begin(
         me: BrokerId,
         assignment: Assignment,
+        known: Option<Isr>,
         end: Offset,
         high_watermark: Offset,
         now: Instant,
     ) -> Self {
+        let isr = match known {
+            Some(mut isr) => {
+                isr.commit(assignment.isr, assignment.partition_epoch);
+                isr
+            }
+            None => Isr::new(assignment.isr, assignment.partition_epoch),
+        };
         let mut leadership = Self {
             me,
             epoch: assignment.leader_epoch,
@@ -228,7 +266,7 @@ impl Leadership {
             end,
             high_watermark,
             min_isr: assignment.min_isr,
-            isr: Isr::new(assignment.isr, assignment.partition_epoch),
+            isr,
             followers: Vec::new(),
         };
         leadership.follow(&assignment.replicas, now);
@@ -293,12 +331,8 @@ impl Leadership {
                 if eligible { self.expand(replica, from, now) } else { None }
             }
             Event::Ticked { now, lag_max } => self.shrink(now, lag_max),
-            Event::IsrChanged { isr, partition_epoch } => {
-                self.isr.commit(isr, partition_epoch);
-                None
-            }
-            Event::IsrRefused { partition_epoch, now } => {
-                self.isr.refuse(partition_epoch, now + ISR_RETRY);
+            Event::IsrChanged { .. } | Event::IsrRefused { .. } => {
+                end_proposal(&mut self.isr, event);
                 None
             }
             Event::Assigned { .. } | Event::Impaired(_) | Event::Deleted => None,
@@ -368,6 +402,15 @@ impl Leadership {
         }
         self.high_watermark = committed;
         Some(committed)
+    }
+}
+
+/// Applies the controller's response to a proposal. Other events change nothing.
+fn end_proposal(isr: &mut Isr, event: Event) {
+    match event {
+        Event::IsrChanged { isr: members, partition_epoch } => isr.commit(members, partition_epoch),
+        Event::IsrRefused { partition_epoch, now } => isr.refuse(partition_epoch, now + ISR_RETRY),
+        _ => {}
     }
 }
 

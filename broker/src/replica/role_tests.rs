@@ -26,6 +26,20 @@ fn fetched(replica: i32, from: i64, now: Instant) -> Event {
     Event::Fetched { replica, broker_epoch, from: Offset(from), start: Offset(0), eligible: true, now }
 }
 
+fn saturated() -> Event {
+    let (path, reason) = ("/d".into(), "full".into());
+    Event::Impaired(DirectoryUnavailable { path, state: storage::State::Saturated, reason })
+}
+
+/// A leader that proposed to add replica 1, and whose directory then filled.
+fn impaired_while_expanding(now: Instant) -> Role {
+    let mut role = Role::default();
+    role.transition(assigned(0, 2, 1, &[0], now));
+    assert!(role.transition(fetched(1, 0, now)).propose.is_some());
+    role.transition(saturated());
+    role
+}
+
 #[tokio::test]
 async fn a_record_is_committed_when_all_in_sync_replicas_hold_it() {
     let now = Instant::now();
@@ -67,12 +81,36 @@ async fn an_older_epoch_changes_nothing_and_an_impaired_directory_ends_the_role(
     role.transition(assigned(0, 5, 5, &[0], now));
     assert_eq!(role.transition(assigned(1, 4, 4, &[1], now)), Outcome::default());
     assert!(role.leadership().is_some());
-    let full =
-        DirectoryUnavailable { path: "/d".into(), state: storage::State::Saturated, reason: "full".into() };
-    assert!(role.transition(Event::Impaired(full)).role_changed);
-    assert!(matches!(role, Role::Impaired(_)));
+    assert!(role.transition(saturated()).role_changed);
+    assert!(matches!(role, Role::Impaired(..)));
     assert!(role.transition(assigned(1, 6, 6, &[1], now)).role_changed);
     assert!(matches!(role, Role::Follower(Following { leader: BrokerId(1), epoch: LeaderEpoch(6) })));
+}
+
+#[tokio::test]
+async fn a_leader_that_resumes_with_stale_metadata_waits_for_the_replica_that_it_added() {
+    let now = Instant::now();
+    for is_confirmed in [false, true] {
+        let mut role = impaired_while_expanding(now);
+        if is_confirmed {
+            role.transition(Event::IsrChanged { isr: vec![ME, BrokerId(1)], partition_epoch: 2 });
+        }
+        role.transition(saturated());
+        assert_eq!(role.transition(assigned(0, 1, 0, &[0], now)), Outcome::default(), "an older epoch");
+        assert!(role.transition(assigned(0, 2, 1, &[0], now)).role_changed);
+        assert_eq!(role.transition(Event::Appended { end: Offset(7), now }).high_watermark, None);
+        assert_eq!(role.transition(fetched(1, 7, now)).high_watermark, Some(Offset(7)));
+    }
+}
+
+#[tokio::test]
+async fn a_proposal_refused_during_an_impairment_does_not_block_the_resumed_leader() {
+    let now = Instant::now();
+    let mut role = impaired_while_expanding(now);
+    role.transition(Event::IsrRefused { partition_epoch: 1, now });
+    role.transition(assigned(0, 2, 1, &[0], now));
+    assert_eq!(role.transition(Event::Appended { end: Offset(7), now }).high_watermark, Some(Offset(7)));
+    assert!(role.transition(fetched(1, 7, now + ISR_RETRY)).propose.is_some());
 }
 
 #[derive(Clone, Debug)]

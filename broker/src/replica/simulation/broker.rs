@@ -69,7 +69,7 @@ impl Broker {
 impl LocalLogs for Broker {
     fn state(&self, _: &TopicIdPartition, _: DirectoryId) -> Option<LogState> {
         let state = if self.has_log { LogState::Open(self.log.log_end()) } else { LogState::Missing };
-        matches!(self.role, Role::Idle | Role::Impaired(_)).then_some(state)
+        matches!(self.role, Role::Idle | Role::Impaired(..)).then_some(state)
     }
 }
 
