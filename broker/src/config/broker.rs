@@ -2,53 +2,30 @@
 
 use storage::log::defaults;
 
-use super::key::{ConfigError, Key, Kind, Properties, Update, Value};
+use super::groups::{GROUPS, GroupsConfig};
+use super::key::Kind;
+use super::pressure::{PRESSURE, PressureConfig};
+use super::saturation::{SATURATION, SaturationConfig};
+use super::table::keys;
 use super::topic::GZIP_LEVELS;
 use Kind::{Between, Boolean, Int, List, Long, OneOf, Ratio, SomeOf, Text};
-
-/// Each row: documentation, field, type, Kafka's name, kind, default, and when a change takes effect.
-macro_rules! keys {
-    ($($(#[doc = $doc:literal])+ $field:ident: $type:ty = $name:literal, $kind:expr, $default:expr, $update:ident;)*) => {
-        /// A broker's configuration, typed; each field is documented as the key that it is read from.
-        #[derive(Clone, Debug, PartialEq)]
-        pub struct BrokerConfig {
-            $($(#[doc = $doc])+ pub $field: $type,)*
-        }
-
-        /// Every key that has an effect on a broker or controller.
-        pub static BROKER: &[Key] = &[$(Key {
-            name: $name,
-            kind: $kind,
-            default: $default,
-            update: Update::$update,
-            documentation: concat!($($doc),+),
-        }),*];
-
-        impl BrokerConfig {
-            /// Reads the keys from `properties`; those that are not there have their defaults.
-            ///
-            /// # Errors
-            /// At the first value that its key does not take.
-            pub fn read(properties: &Properties) -> Result<Self, ConfigError> {
-                let mut keys = BROKER.iter();
-                Ok(Self { $($field: read::<$type>(keys.next(), $name, properties)?,)* })
-            }
-        }
-    };
-}
-
-fn read<T: Value>(key: Option<&Key>, name: &str, properties: &Properties) -> Result<T, ConfigError> {
-    let given = properties.get(name).map(String::as_str);
-    if let (Some(key), Some(value)) = (key, given) {
-        key.check(value)?;
-    }
-    T::read(given.or_else(|| key?.default))
-        .ok_or_else(|| ConfigError::new(name, given.unwrap_or_default(), "a value is needed"))
-}
 
 const PROTOCOL_MAP: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL";
 
 keys! {
+    /// A broker's configuration, typed; each field is documented as the key that it is read from.
+    BrokerConfig,
+    /// Every key that has an effect on a broker or controller.
+    BROKER,
+    [
+        /// Group protocols and the limits of group configs.
+        groups: GroupsConfig = GROUPS,
+        /// Behaviour of a directory that is filling.
+        pressure: PressureConfig = PRESSURE,
+        /// Behaviour of a directory that is full.
+        saturation: SaturationConfig = SATURATION,
+    ]
+
     /// Roles of this node: broker, controller, or both.
     process_roles: Vec<String> = "process.roles", SomeOf(&["broker", "controller"]), None, ReadOnly;
     /// Unique id of this node in its cluster.
@@ -120,6 +97,8 @@ keys! {
 
     /// Maximum size of a record batch.
     message_max_bytes: i32 = "message.max.bytes", Int(0), Some(defaults::MAX_MESSAGE_BYTES.text), ClusterWide;
+    /// Default of the topic config max.decompressed.message.bytes.
+    max_decompressed_message_bytes: i32 = "max.decompressed.message.bytes", Between(1, 2_147_483_639), Some(defaults::MAX_DECOMPRESSED_MESSAGE_BYTES.text), ClusterWide;
     /// Codec of stored batches; producer keeps the producer's codec.
     compression_type: String = "compression.type", OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), Some(defaults::COMPRESSION_TYPE.text), ClusterWide;
     /// Compression level if compression.type is gzip; -1 for the codec's default.

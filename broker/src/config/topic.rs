@@ -53,6 +53,8 @@ keys! {
     "compression.zstd.level", Between(-131_072, 22), defaults::COMPRESSION_ZSTD_LEVEL.text, &[("compression.zstd.level", 1)];
     /// Time for which compaction retains tombstones.
     "delete.retention.ms", Long(0), defaults::DELETE_RETENTION_MS.text, &[("log.cleaner.delete.retention.ms", 1)];
+    /// Whether share groups may use the topic as their dead-letter queue.
+    "errors.deadletterqueue.group.enable", Boolean, "false", &[];
     /// Delay before the files of a deleted segment are removed.
     "file.delete.delay.ms", Long(0), defaults::FILE_DELETE_DELAY_MS.text, &[("log.segment.delete.delay.ms", 1)];
     /// Records after which the log is synced to disk.
@@ -67,6 +69,8 @@ keys! {
     "leader.replication.throttled.replicas", List, "", &[];
     /// Records older than this are compacted, whatever the ratio.
     "max.compaction.lag.ms", Long(1), defaults::MAX_COMPACTION_LAG_MS.text, &[("log.cleaner.max.compaction.lag.ms", 1)];
+    /// Maximum size of one record of a compressed batch, after decompression.
+    "max.decompressed.message.bytes", Between(1, 2_147_483_639), defaults::MAX_DECOMPRESSED_MESSAGE_BYTES.text, &[("max.decompressed.message.bytes", 1)];
     /// Maximum size of a record batch.
     "max.message.bytes", Int(0), defaults::MAX_MESSAGE_BYTES.text, &[("message.max.bytes", 1)];
     /// Maximum time that a record's timestamp may be ahead of the broker's clock.

@@ -33,6 +33,8 @@ pub struct LogConfig {
     pub preallocate: bool,
     /// `max.message.bytes`: the largest batch.
     pub max_message_bytes: usize,
+    /// `max.decompressed.message.bytes`: the largest record of a compressed batch.
+    pub max_decompressed_message_bytes: usize,
     /// `message.timestamp.type`.
     pub message_timestamp_type: TimestampType,
     /// `message.timestamp.before.max.ms`: how far back a record's time may lie.
@@ -78,6 +80,7 @@ impl Default for LogConfig {
             file_delete_delay_ms: defaults::FILE_DELETE_DELAY_MS.value,
             preallocate: defaults::PREALLOCATE.value,
             max_message_bytes: defaults::MAX_MESSAGE_BYTES.value,
+            max_decompressed_message_bytes: defaults::MAX_DECOMPRESSED_MESSAGE_BYTES.value,
             message_timestamp_type: TimestampType::CreateTime,
             message_timestamp_before_max_ms: defaults::MESSAGE_TIMESTAMP_BEFORE_MAX_MS.value,
             message_timestamp_after_max_ms: defaults::MESSAGE_TIMESTAMP_AFTER_MAX_MS.value,
@@ -154,6 +157,7 @@ impl LogConfig {
                 self.preallocate = whether.map_err(|_| refused("true or false is expected"))?;
             }
             "max.message.bytes" => self.max_message_bytes = size(0)? as usize,
+            "max.decompressed.message.bytes" => self.max_decompressed_message_bytes = size(1)? as usize,
             "message.timestamp.type" => {
                 self.message_timestamp_type = match value {
                     "CreateTime" => TimestampType::CreateTime,
