@@ -18,8 +18,9 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use uuid::Uuid;
 use wire::client::{CallError, Client};
 use wire::messages::{
-    DescribeLogDirsRequest, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, OffsetCommitRequest,
-    OffsetFetchRequest, WriteTxnMarkersRequest,
+    AddRaftVoterRequest, ApiVersionsRequest, DescribeLogDirsRequest, ListOffsetsPartition,
+    ListOffsetsRequest, ListOffsetsTopic, OffsetCommitRequest, OffsetFetchRequest,
+    UnregisterControllerRequest, WriteTxnMarkersRequest,
 };
 use wire::request::CodecError;
 use wire::share::{ShareAcknowledgeRequest, ShareFetchRequest};
@@ -123,6 +124,7 @@ async fn every_version_is_answered() {
         AlterShareGroupOffsetsRequest DeleteShareGroupOffsetsRequest InitializeShareGroupStateRequest
         ReadShareGroupStateRequest WriteShareGroupStateRequest DeleteShareGroupStateRequest
         ReadShareGroupStateSummaryRequest AddRaftVoterRequest RemoveRaftVoterRequest
+        UnregisterControllerRequest
         LogDirsReportRequest RestoreLogDirsRequest DropDamagedRequest StraysRequest
     }
     assert_eq!(caller.failed, [""; 0]);

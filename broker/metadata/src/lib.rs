@@ -6,6 +6,6 @@ mod hold;
 pub mod image;
 pub mod quorum;
 
-pub use features::{METADATA_VERSION, SUPPORTED_FEATURES};
+pub use features::{KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES};
 pub use hold::{HoldError, Holds, Movement};
 pub use image::{BrokerImage, MetadataImage, PartitionImage, TopicImage};

@@ -1,38 +1,76 @@
 //! The ApiVersions response of both listeners.
 
-use kafka_protocol::messages::ApiVersionsResponse;
-use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
+use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
-use metadata::{MetadataImage, SUPPORTED_FEATURES};
-use wire::ids::Offset;
+use metadata::{KRAFT_VERSION, MetadataImage, SUPPORTED_FEATURES};
+use wire::ids::{BrokerId, Offset};
+use wire::messages::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
+};
 
 use crate::network::{Api, RequestContext, advertised};
 
-/// The APIs of a broker or controller, with the cluster's features as of `end`.
+/// The feature levels that a node reports.
+pub(super) struct Finalized<'a> {
+    pub(super) image: &'a MetadataImage,
+    /// The offset after the image's last record.
+    pub(super) end: Offset,
+    /// Whether the voters come from the metadata log rather than from `controller.quorum.voters`.
+    pub(super) has_dynamic_quorum: bool,
+}
+
+/// The APIs of a broker or controller, with the cluster's features.
 pub(super) fn served(
     apis: &[Api],
     context: &RequestContext,
-    image: &MetadataImage,
-    end: Offset,
+    request: &ApiVersionsRequest,
+    finalized: &Finalized<'_>,
 ) -> ApiVersionsResponse {
+    if !is_valid(request, context.api_version) {
+        return refused(ResponseError::InvalidRequest);
+    }
     // Clients before version 4 refuse a range that begins at 0 (KAFKA-17011).
     let supported =
         SUPPORTED_FEATURES.iter().filter(|(_, levels)| context.api_version >= 4 || *levels.start() > 0);
-    let supported = supported.map(|(name, levels)| {
-        SupportedFeatureKey::default()
-            .with_name(StrBytes::from_static_str(name))
-            .with_min_version(*levels.start())
-            .with_max_version(*levels.end())
+    let supported = supported.map(|(name, levels)| SupportedFeatureKey {
+        name: StrBytes::from_static_str(name),
+        min_version: *levels.start(),
+        max_version: *levels.end(),
     });
-    let finalized = image.features().map(|(name, level)| {
-        FinalizedFeatureKey::default()
-            .with_name(StrBytes::from_string(name.to_owned()))
-            .with_min_version_level(level)
-            .with_max_version_level(level)
+    let quorum = finalized.has_dynamic_quorum.then_some((KRAFT_VERSION, 1));
+    let levels = finalized.image.features().filter(|(name, _)| *name != KRAFT_VERSION).chain(quorum);
+    let levels = levels.map(|(name, level)| FinalizedFeatureKey {
+        name: StrBytes::from_string(name.to_owned()),
+        min_version_level: level,
+        max_version_level: level,
     });
-    ApiVersionsResponse::default()
-        .with_api_keys(advertised(apis))
-        .with_supported_features(supported.collect())
-        .with_finalized_features(finalized.collect())
-        .with_finalized_features_epoch(end.0 - 1)
+    let api_keys = advertised(apis).into_iter().map(|api| ApiVersion {
+        api_key: api.api_key,
+        min_version: api.min_version,
+        max_version: api.max_version,
+    });
+    ApiVersionsResponse {
+        api_keys: api_keys.collect(),
+        supported_features: supported.collect(),
+        finalized_features: levels.collect(),
+        finalized_features_epoch: finalized.end.0 - 1,
+        ..ApiVersionsResponse::default()
+    }
+}
+
+pub(super) fn refused(error: ResponseError) -> ApiVersionsResponse {
+    ApiVersionsResponse { error_code: error.code(), ..ApiVersionsResponse::default() }
+}
+
+/// Checks the form of the software's name and version (KIP-511), and that cluster and node come together.
+fn is_valid(request: &ApiVersionsRequest, version: i16) -> bool {
+    let is_word = |text: &str| {
+        let is_alphanumeric = |character: char| character.is_ascii_alphanumeric();
+        text.starts_with(is_alphanumeric)
+            && text.ends_with(is_alphanumeric)
+            && text.chars().all(|character| is_alphanumeric(character) || "-.".contains(character))
+    };
+    request.cluster_id.is_some() == (request.node_id != BrokerId::NONE)
+        && (version < 3
+            || is_word(&request.client_software_name) && is_word(&request.client_software_version))
 }

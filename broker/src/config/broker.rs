@@ -5,7 +5,6 @@ use storage::log::defaults;
 use super::groups::{GROUPS, GroupsConfig};
 use super::key::Kind;
 use super::pressure::{PRESSURE, PressureConfig};
-use super::saturation::{SATURATION, SaturationConfig};
 use super::table::keys;
 use super::topic::GZIP_LEVELS;
 use Kind::{Between, Boolean, Int, List, Long, OneOf, Ratio, SomeOf, Text};
@@ -22,8 +21,6 @@ keys! {
         groups: GroupsConfig = GROUPS,
         /// Behaviour of a directory that is filling.
         pressure: PressureConfig = PRESSURE,
-        /// Behaviour of a directory that is full.
-        saturation: SaturationConfig = SATURATION,
     ]
 
     /// Roles of this node: broker, controller, or both.
@@ -62,7 +59,8 @@ keys! {
     /// Paused automatic operations: any of placement, balancing, reassignment and return, or all. Each may
     /// have an end time, as in balancing@2030-01-31T18:00:00Z.
     movements_held: Vec<String> = "movements.held", List, Some(""), ClusterWide;
-    /// Bytes reserved in each log directory for administration on a full disk.
+    /// Space reserved in each log directory and released when it fills. Unless it is set, it grows to 10 KiB
+    /// per replica in the directory.
     log_dir_ballast_bytes: i64 = "log.dir.ballast.bytes", Long(0), Some("41943040"), ReadOnly;
     /// Action at start-up for a log directory that has no room for its ballast and was not saturated before.
     log_dir_ballast_startup_failure: String = "log.dir.ballast.startup.failure", OneOf(&["shutdown", "saturate"]), Some("shutdown"), ReadOnly;

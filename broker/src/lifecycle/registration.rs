@@ -32,11 +32,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout of ElectLeaders.
 const ELECTION_MS: i32 = 5000;
 
-/// Kafka's controllers take no broker that does not know a feature which is on, and these are by default.
-/// They only open APIs that this broker does not serve: it runs the same whatever their level is.
-const INDIFFERENT_FEATURES: [(&str, RangeInclusive<i16>); 2] =
-    [("share.version", 0..=1), ("streams.version", 0..=1)];
-
 /// Extensions of the protocol. Level 0 is included so that a controller which does not know them accepts the
 /// broker.
 const EXTENSIONS: [(&str, RangeInclusive<i16>); 1] = [(LOG_REPORT_FEATURE, 0..=1)];
@@ -278,15 +273,12 @@ impl Registrar {
                 .with_port(listener.port)
                 .with_security_protocol(listener.security_protocol)
         });
-        let features =
-            metadata::SUPPORTED_FEATURES.iter().chain(&INDIFFERENT_FEATURES).chain(&EXTENSIONS).map(
-                |(name, levels)| {
-                    Feature::default()
-                        .with_name(text(name))
-                        .with_min_supported_version(*levels.start())
-                        .with_max_supported_version(*levels.end())
-                },
-            );
+        let features = metadata::SUPPORTED_FEATURES.iter().chain(&EXTENSIONS).map(|(name, levels)| {
+            Feature::default()
+                .with_name(text(name))
+                .with_min_supported_version(*levels.start())
+                .with_max_supported_version(*levels.end())
+        });
         let mut log_dirs: Vec<Uuid> = directories.iter().map(|directory| directory.0).collect();
         log_dirs.sort_unstable();
         BrokerRegistrationRequest::default()

@@ -1,26 +1,30 @@
 //! The feature levels that the cluster runs with (KIP-584).
 
+use std::cmp::Ordering;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
-use wire::records::metadata::FeatureLevelRecord;
+use wire::ids::BrokerId;
+use wire::records::metadata::{FeatureLevelRecord, SupportedFeature};
 
 use super::draft::{ApiError, Draft};
 use super::min_isr::ELR_FEATURE;
-use crate::features::{METADATA_VERSION, SUPPORTED_FEATURES};
+use crate::features::{KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES};
 
-/// Kafka's kinds of a feature's change that may lower its level.
+/// The upgrade type that may not lower a level.
+const UPGRADE: i8 = 1;
+/// The upgrade types that may not raise a level.
 const DOWNGRADES: [i8; 2] = [2, 3];
-
-/// The quorum's version is told by a control record instead.
-const QUORUM_VERSION: &str = "kraft.version";
+/// The supported levels of `metadata.version` that changed the records. No downgrade may cross one.
+const RECORD_CHANGES: [i16; 3] = [30, 32, 33];
 
 /// The first records of a controller that has become active. A new cluster gets every feature at its highest
 /// level.
 pub fn bootstrap(draft: &mut Draft<'_>) {
     if draft.image().feature(METADATA_VERSION) == 0 {
-        for (name, levels) in SUPPORTED_FEATURES.iter().filter(|(name, _)| *name != QUORUM_VERSION) {
+        for (name, levels) in SUPPORTED_FEATURES.iter().filter(|(name, _)| *name != KRAFT_VERSION) {
             draft.push(FeatureLevelRecord { name: (*name).to_owned(), feature_level: *levels.end() });
         }
         draft.unify_min_isr();
@@ -32,9 +36,19 @@ pub fn bootstrap(draft: &mut Draft<'_>) {
 
 /// Changes feature levels: all of the request, or none.
 pub fn update_features(draft: &mut Draft<'_>, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
+    update_features_of(draft, request, &[])
+}
+
+/// As [`update_features`], and refuses to raise a level until each of `voters` has registered. A voter of an
+/// older release does not register, and could not read the records of a higher level.
+pub fn update_features_of(
+    draft: &mut Draft<'_>,
+    request: UpdateFeaturesRequest,
+    voters: &[BrokerId],
+) -> UpdateFeaturesResponse {
     let updates = &request.feature_updates;
     let updated = draft.validate_only(request.validate_only, |draft| {
-        draft.attempt(|draft| updates.iter().try_for_each(|feature| update(draft, feature)))
+        draft.attempt(|draft| updates.iter().try_for_each(|feature| update(draft, feature, voters)))
     });
     match updated {
         Ok(()) => {
@@ -49,30 +63,20 @@ pub fn update_features(draft: &mut Draft<'_>, request: UpdateFeaturesRequest) ->
     }
 }
 
-fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey) -> Result<(), ApiError> {
+fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey, voters: &[BrokerId]) -> Result<(), ApiError> {
     let (name, level) = (&*update.feature, update.max_version_level);
-    let refused = |message: String| Err(ApiError::new(ResponseError::InvalidUpdateVersion, message));
-    let supported =
-        SUPPORTED_FEATURES.iter().find(|(feature, _)| *feature == name).map(|(_, levels)| levels.clone());
-    let Some(supported) = supported.filter(|supported| supported.contains(&level)) else {
-        return refused(format!("the controller does not support {name} at level {level}"));
+    // The quorum can always change its voters.
+    let current = if name == KRAFT_VERSION { 1 } else { draft.image().feature(name) };
+    let unregistered = voters.iter().find(|id| level > current && draft.image().controller(**id).is_none());
+    let checked = match unregistered {
+        Some(id) => Err(format!("controller {id} has not registered, and may not support it")),
+        None => check_support(draft, name, level).and_then(|()| check_direction(update, current)),
     };
-    let may_lower = update.allow_downgrade || DOWNGRADES.contains(&update.upgrade_type);
-    if level < draft.image().feature(name) && !may_lower {
-        return refused(format!("{name} is at level {}: ask for a downgrade", draft.image().feature(name)));
-    }
-    let lacks = |broker: &&crate::BrokerImage| {
-        let levels = broker.features.iter().find(|feature| feature.name == name);
-        level != 0
-            && !levels.is_some_and(|f| (f.min_supported_version..=f.max_supported_version).contains(&level))
-    };
-    if let Some(broker) = draft.image().brokers().find(lacks) {
-        return refused(format!(
-            "broker {} does not support {name} at level {level}, only {supported:?}",
-            broker.id
-        ));
-    }
-    if level != draft.image().feature(name) {
+    checked.map_err(|reason| {
+        let message = format!("cannot set {name} to level {level}: {reason}");
+        ApiError::new(ResponseError::InvalidUpdateVersion, message)
+    })?;
+    if level != current {
         let before = draft.image().clone();
         draft.push(FeatureLevelRecord { name: name.to_owned(), feature_level: level });
         if name == ELR_FEATURE {
@@ -83,4 +87,39 @@ fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey) -> Result<(), ApiErr
         }
     }
     Ok(())
+}
+
+fn check_support(draft: &Draft<'_>, name: &str, level: i16) -> Result<(), String> {
+    let own = SUPPORTED_FEATURES.iter().find(|(feature, _)| *feature == name);
+    let (_, levels) = own.ok_or("there is no such feature")?;
+    if !levels.contains(&level) {
+        return Err(format!("the active controller supports levels {} to {}", levels.start(), levels.end()));
+    }
+    let supports = |features: &[SupportedFeature]| match features.iter().find(|feature| feature.name == name)
+    {
+        Some(feature) => (feature.min_supported_version..=feature.max_supported_version).contains(&level),
+        None => level == 0,
+    };
+    if let Some(broker) = draft.image().brokers().find(|broker| !supports(&broker.features)) {
+        return Err(format!("broker {} does not support it", broker.id));
+    }
+    match draft.image().controllers().find(|controller| !supports(&controller.features)) {
+        Some(controller) => Err(format!("controller {} does not support it", controller.controller_id)),
+        None => Ok(()),
+    }
+}
+
+fn check_direction(update: &FeatureUpdateKey, current: i16) -> Result<(), String> {
+    let (name, level) = (&*update.feature, update.max_version_level);
+    let is_downgrade = update.allow_downgrade || DOWNGRADES.contains(&update.upgrade_type);
+    let loses_records = || RECORD_CHANGES.iter().any(|change| (level + 1..=current).contains(change));
+    let reason = match level.cmp(&current) {
+        _ if !is_downgrade && update.upgrade_type != UPGRADE => "the upgrade type is unknown",
+        Ordering::Greater if is_downgrade => "a downgrade cannot raise the level",
+        Ordering::Less if !is_downgrade => "lowering the level needs a downgrade",
+        Ordering::Less if name == KRAFT_VERSION => "this feature cannot be downgraded",
+        Ordering::Less if name == METADATA_VERSION && loses_records() => "the downgrade could lose metadata",
+        _ => return Ok(()),
+    };
+    Err(format!("the level is {current}, and {reason}"))
 }

@@ -119,6 +119,12 @@ impl MetadataImage {
         self.broker(broker)?.endpoints.iter().find(|endpoint| endpoint.name == listener)
     }
 
+    /// The registration of the controller with that id.
+    #[must_use]
+    pub fn controller(&self, id: BrokerId) -> Option<&RegisterControllerRecord> {
+        self.controllers.get(&id).map(Arc::as_ref)
+    }
+
     /// Every registered controller.
     pub fn controllers(&self) -> impl Iterator<Item = &RegisterControllerRecord> {
         self.controllers.values().map(Arc::as_ref)
@@ -193,6 +199,9 @@ impl MetadataImage {
             }
             R::RegisterController(record) => {
                 self.controllers.insert(record.controller_id, Arc::new(record));
+            }
+            R::UnregisterController(record) => {
+                self.controllers.remove(&record.controller_id);
             }
             R::Topic(record) => {
                 self.topic_names.insert(record.topic_id, record.name.clone());

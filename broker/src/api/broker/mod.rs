@@ -2,8 +2,8 @@
 
 use kafka_protocol::messages::*;
 use wire::messages::{
-    DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest,
-    WriteTxnMarkersRequest,
+    AddRaftVoterRequest, ApiVersionsRequest, DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest,
+    OffsetFetchRequest, UnregisterControllerRequest, WriteTxnMarkersRequest,
 };
 use wire::share::{ShareAcknowledgeRequest, ShareFetchRequest};
 
@@ -50,7 +50,7 @@ apis! { Broker, permits, share::left:
     AlterReplicaLogDirsRequest 1..=2 => alter_replica_log_dirs,
     DescribeProducersRequest 0..=0 => describe_producers,
     MetadataRequest 0..=13 => metadata,
-    ApiVersionsRequest 0..=4 => api_versions,
+    ApiVersionsRequest 0..=5 => api_versions,
     DescribeConfigsRequest 1..=4 => describe_configs,
     DescribeClusterRequest 0..=2 => describe_cluster,
     ListConfigResourcesRequest 0..=1 => list_config_resources,
@@ -102,10 +102,11 @@ apis! { Broker, permits, share::left:
     AlterPartitionReassignmentsRequest 0..=1 => forward,
     ListPartitionReassignmentsRequest 0..=0 => forward,
     DescribeQuorumRequest 0..=2 => forward,
-    AddRaftVoterRequest 0..=0 => forward,
+    AddRaftVoterRequest 0..=1 => forward,
     RemoveRaftVoterRequest 0..=0 => forward,
     UpdateFeaturesRequest 0..=2 => forward,
     UnregisterBrokerRequest 0..=0 => forward,
+    UnregisterControllerRequest 0..=0 => forward,
 
     DropDamagedRequest 0..=0 => log_dirs::damage,
     LogDirsReportRequest 0..=0 => log_dirs::report,

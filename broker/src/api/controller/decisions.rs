@@ -5,7 +5,8 @@ use std::sync::Arc;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
-use metadata::controller::{self, Draft};
+use metadata::controller::{self, ApiError, Draft};
+use wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 
 use super::ControllerNode;
 use crate::network::{Answer, RequestContext};
@@ -76,7 +77,6 @@ by_part! {
     AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse: controller::alter_reassignments;
     ListPartitionReassignmentsRequest -> ListPartitionReassignmentsResponse:
         |draft: &mut Draft<'_>, request| controller::list_reassignments(draft.image(), &request);
-    UpdateFeaturesRequest -> UpdateFeaturesResponse: controller::update_features;
 }
 
 as_a_whole! {
@@ -85,6 +85,27 @@ as_a_whole! {
     AssignReplicasToDirsRequest -> AssignReplicasToDirsResponse: controller::assign_replicas;
     AllocateProducerIdsRequest -> AllocateProducerIdsResponse:
         |draft, request| controller::allocate_producer_ids(draft, &request);
+    ControllerRegistrationRequest -> ControllerRegistrationResponse: |draft, request| {
+        controller::register_controller(draft, request);
+        Ok::<_, ApiError>(ControllerRegistrationResponse::default())
+    };
     UnregisterBrokerRequest -> UnregisterBrokerResponse:
         |draft, request| controller::unregister(draft, &request).map(|()| UnregisterBrokerResponse::default());
+}
+
+impl Decision for UnregisterControllerRequest {
+    fn decide(self, draft: &mut Draft<'_>) -> UnregisterControllerResponse {
+        let (error_code, error_message) = match controller::unregister_controller(draft, self.controller_id) {
+            Ok(()) => (0, None),
+            Err(refusal) => (refusal.error.code(), refusal.text()),
+        };
+        UnregisterControllerResponse { error_code, error_message, ..Default::default() }
+    }
+
+    fn elsewhere() -> Option<UnregisterControllerResponse> {
+        Some(UnregisterControllerResponse {
+            error_code: ResponseError::NotController.code(),
+            ..Default::default()
+        })
+    }
 }

@@ -15,9 +15,11 @@ mod fetch;
 mod fetch_snapshot;
 mod health;
 mod own_address;
+mod own_registration;
 mod prior_state;
 mod quorum_call;
 mod rules;
+mod update_features;
 mod voters;
 
 use std::collections::BTreeMap;
@@ -31,6 +33,7 @@ use metadata::quorum::{Checkpoint, Folder, Member, QuorumConfig, StartError, Sta
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use wire::ids::BrokerId as NodeId;
+use wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, UnregisterControllerRequest};
 
 use crate::config::{BrokerConfig, Properties};
 use crate::lifecycle::heartbeat::BrokerHeartbeat;
@@ -49,7 +52,7 @@ const FILE_BYTES: u64 = 4 << 20;
 const HEARTBEATS: u32 = 10;
 
 apis! { ControllerNode, permits:
-    ApiVersionsRequest 0..=4 => api_versions,
+    ApiVersionsRequest 0..=5 => api_versions,
     QuorumCallRequest 0..=1 => quorum_call,
     FetchRequest 12..=18 => fetch,
     FetchSnapshotRequest 0..=1 => fetch_snapshot,
@@ -60,6 +63,8 @@ apis! { ControllerNode, permits:
     AssignReplicasToDirsRequest 0..=0 => decisions,
     AllocateProducerIdsRequest 0..=0 => decisions,
     UnregisterBrokerRequest 0..=0 => decisions,
+    ControllerRegistrationRequest 0..=0 => decisions,
+    UnregisterControllerRequest 0..=0 => decisions,
     CreateTopicsRequest 2..=7 => decisions,
     DeleteTopicsRequest 1..=6 => decisions,
     CreatePartitionsRequest 0..=3 => decisions,
@@ -68,10 +73,10 @@ apis! { ControllerNode, permits:
     ElectLeadersRequest 0..=2 => decisions,
     AlterPartitionReassignmentsRequest 0..=1 => decisions,
     ListPartitionReassignmentsRequest 0..=0 => decisions,
-    UpdateFeaturesRequest 0..=2 => decisions,
+    UpdateFeaturesRequest 0..=2 => update_features,
     DescribeClusterRequest 0..=2 => describe_cluster,
     DescribeQuorumRequest 0..=2 => describe_quorum,
-    AddRaftVoterRequest 0..=0 => voters::add,
+    AddRaftVoterRequest 0..=1 => voters::add,
     RemoveRaftVoterRequest 0..=0 => voters::remove,
     UpdateRaftVoterRequest 0..=0 => voters::update,
 }
@@ -83,7 +88,9 @@ fn permits(_node: &ControllerNode, _context: &RequestContext) -> bool {
 
 /// One running controller. It leads, or knows who does.
 pub struct ControllerNode {
+    id: NodeId,
     cluster_id: String,
+    has_dynamic_quorum: bool,
     replica_key: ReplicaKey,
     member: Arc<Member>,
     controller: Controller,
@@ -154,8 +161,19 @@ impl ControllerNode {
             let finish = checkpoint::finish_forced(Arc::clone(&member), settings.folder);
             tokio::spawn(stop.clone().run_until_cancelled_owned(finish));
         }
-        let node =
-            Arc::new(Self { cluster_id, replica_key, member, controller, observers, stop: stop.clone() });
+        let node = Arc::new(Self {
+            id: NodeId(config.node_id),
+            cluster_id,
+            has_dynamic_quorum: settings.own.is_some(),
+            replica_key,
+            member,
+            controller,
+            observers,
+            stop: stop.clone(),
+        });
+        let listener = config.controller_listener_names.first().cloned().unwrap_or_default();
+        let register = own_registration::register(Arc::clone(&node), listener, settings.own.clone());
+        tokio::spawn(stop.clone().run_until_cancelled_owned(register));
         if let Some(own) = settings.own {
             let tell = own_address::tell(Arc::clone(&node), NodeId(config.node_id), own);
             tokio::spawn(stop.clone().run_until_cancelled_owned(tell));

@@ -7,13 +7,13 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::update_raft_voter_response::CurrentLeader;
 use kafka_protocol::messages::{
-    AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
-    UpdateRaftVoterRequest, UpdateRaftVoterResponse,
+    RemoveRaftVoterRequest, RemoveRaftVoterResponse, UpdateRaftVoterRequest, UpdateRaftVoterResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 use metadata::quorum::{MembershipError, Voter};
 use uuid::Uuid;
 use wire::ids::BrokerId;
+use wire::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 
 use super::{ControllerNode, milliseconds};
 use crate::network::RequestContext;
@@ -81,8 +81,8 @@ pub(super) mod add {
             let max_wait = milliseconds(request.timeout_ms.into()).min(VOTER_CHANGE_MAX);
             Ok(node.member.add_voter(id, voter, max_wait).await?)
         };
-        let (code, text) = outcome(added.await);
-        AddRaftVoterResponse::default().with_error_code(code).with_error_message(text)
+        let (error_code, error_message) = outcome(added.await);
+        AddRaftVoterResponse { error_code, error_message, ..AddRaftVoterResponse::default() }
     }
 }
 

@@ -2,12 +2,21 @@
 //! our own. They stand in for its types of the same names; `tests/kafka_messages.rs` holds both to the bytes
 //! that Apache Kafka's client writes.
 
+mod api_versions;
+mod controllers;
 mod list_offsets;
 mod log_dirs;
 mod offset_commit;
 mod offset_fetch;
 mod txn_markers;
 
+pub use api_versions::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
+};
+pub use controllers::{
+    AddRaftVoterRequest, AddRaftVoterResponse, UnregisterControllerRequest, UnregisterControllerResponse,
+    VoterListener,
+};
 pub use list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopic, ListOffsetsTopicResponse,
@@ -33,6 +42,9 @@ const BYTES_MAX: usize = 16 << 20;
 /// where the message is flexible.
 macro_rules! message {
     ($name:ident, header $header:literal) => {
+        $crate::messages::message!($name, header $header, flexible header $header + 1);
+    };
+    ($name:ident, header $header:literal, flexible header $flexible:expr) => {
         impl kafka_protocol::protocol::Message for $name {
             const VERSIONS: kafka_protocol::protocol::VersionRange = kafka_protocol::protocol::VersionRange {
                 min: *<Self as $crate::records::schema::Versioned>::VERSIONS.start(),
@@ -43,7 +55,8 @@ macro_rules! message {
 
         impl kafka_protocol::protocol::HeaderVersion for $name {
             fn header_version(version: i16) -> i16 {
-                $header + i16::from(<Self as $crate::records::schema::Versioned>::layout(version).flexible)
+                let layout = <Self as $crate::records::schema::Versioned>::layout(version);
+                if layout.flexible { $flexible } else { $header }
             }
         }
 

@@ -86,6 +86,12 @@ schema! {
         features: Vec<SupportedFeature> [0..],
     }
 
+    /// Removes a controller's registration. It needs `metadata.version` 33.
+    pub struct UnregisterControllerRecord(versions 0..=0, flexible 0..) {
+        /// The controller.
+        controller_id: BrokerId [0..],
+    }
+
     /// A listener as others reach it.
     pub struct Endpoint {
         /// The listener's name.

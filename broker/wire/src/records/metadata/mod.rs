@@ -93,6 +93,7 @@ metadata_records! {
     26 RemoveDelegationToken(RemoveDelegationTokenRecord),
     27 RegisterController(RegisterControllerRecord),
     28 ClearElr(ClearElrRecord),
+    29 UnregisterController(UnregisterControllerRecord),
 }
 
 fn framed<R: Versioned>(api_key: u32, record: &R) -> Vec<u8> {

@@ -1,0 +1,72 @@
+//! Registers this controller with the active one (KIP-919).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::messages::ControllerRegistrationRequest;
+use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
+use kafka_protocol::protocol::StrBytes;
+use metadata::SUPPORTED_FEATURES;
+use metadata::controller::register_controller;
+use metadata::quorum::Voter;
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use super::ControllerNode;
+use crate::network::{Backoff, connector};
+
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_MAX: Duration = Duration::from_secs(1);
+
+/// Retries until the registration is committed. A leader of release 0.1.0 refuses it, so that can take until
+/// the end of an upgrade.
+pub(super) async fn register(node: Arc<ControllerNode>, listener: String, own: Option<Voter>) {
+    let (incarnation, mut backoff) = (Uuid::new_v4(), Backoff::up_to(RETRY_MAX));
+    loop {
+        let as_voter = || node.member.voters().into_iter().find(|state| state.id == node.id);
+        if let Some(own) = own.clone().or_else(|| Some(as_voter()?.voter))
+            && let Ok(true) =
+                timeout(RESPONSE_TIMEOUT, send(&node, request(&node, incarnation, &listener, own))).await
+        {
+            return;
+        }
+        backoff.wait().await;
+    }
+}
+
+fn request(
+    node: &ControllerNode,
+    incarnation: Uuid,
+    listener: &str,
+    own: Voter,
+) -> ControllerRegistrationRequest {
+    let listener = Listener::default()
+        .with_name(StrBytes::from_string(listener.to_owned()))
+        .with_host(StrBytes::from_string(own.host))
+        .with_port(own.port);
+    let features = SUPPORTED_FEATURES.iter().map(|(name, levels)| {
+        Feature::default()
+            .with_name(StrBytes::from_static_str(name))
+            .with_min_supported_version(*levels.start())
+            .with_max_supported_version(*levels.end())
+    });
+    ControllerRegistrationRequest::default()
+        .with_controller_id(node.id.0)
+        .with_incarnation_id(incarnation)
+        .with_listeners(vec![listener])
+        .with_features(features.collect())
+}
+
+/// Returns whether the active controller has committed the registration.
+async fn send(node: &ControllerNode, request: ControllerRegistrationRequest) -> bool {
+    let leader = node.member.leadership().borrow().leader.clone();
+    let Some((leader, at)) = leader else { return false };
+    if leader == node.id {
+        return node.controller.decide(|draft| register_controller(draft, request)).await.is_ok();
+    }
+    let address = wire::address::join(&at.host, at.port);
+    let Ok(client) = connector::connect(address.as_str(), &format!("controller-{}", node.id)).await else {
+        return false;
+    };
+    client.call(request).await.is_ok_and(|response| response.error_code == 0)
+}
