@@ -152,8 +152,8 @@ impl Log {
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         self.check_writable()?;
-        let Incoming { batches, held_bytes } = incoming.into();
-        let mut batches = validate::check(batches, &self.config, origin, now_ms)?;
+        let incoming = incoming.into();
+        let mut batches = validate::check(&incoming, &self.config, origin, now_ms)?;
         let (start_offset, end_offset) = {
             let view = self.shared.read();
             (view.start_offset, view.end_offset)
@@ -173,13 +173,18 @@ impl Log {
             if origin == Origin::Client
                 && let Some((first_offset, last_offset)) = self.producers.duplicate_of(&batch.header)
             {
-                return Ok(appended(first_offset, last_offset));
+                // Kafka returns the stored batch's largest timestamp, whatever its type.
+                let append_time_ms = self.producers.duplicate_timestamp_ms(&batch.header);
+                return Ok(Appended { append_time_ms, ..appended(first_offset, last_offset) });
+            }
+            if let Some(sequence_max) = incoming.first_sequence_max {
+                self.producers.check_first_sequence(&batch.header, sequence_max)?;
             }
             let append_time_ms = (append_time_ms != NO_TIMESTAMP).then_some(append_time_ms);
             batch.stamp(next_offset, epoch, append_time_ms);
             next_offset = batch.header.next_offset();
         }
-        self.append(&batches, held_bytes, origin, now_ms)?;
+        self.append(&batches, incoming.held_bytes, origin, now_ms)?;
         Ok(appended(end_offset, next_offset.plus(-1)))
     }
 

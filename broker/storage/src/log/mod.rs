@@ -54,7 +54,7 @@ pub use append::{AppendError, Appended, Origin};
 pub use compaction::{Compacted, Compaction, CompactionError};
 pub use config::{ConfigError, LogConfig};
 pub use damage::Damage;
-pub use incoming::Incoming;
+pub use incoming::{Incoming, RejectedRecords};
 pub(crate) use names::{is_log_file, with_unique_suffix};
 pub use open::{LastStop, OpenError};
 pub use producers::{Producer, ProducerError};
@@ -64,6 +64,7 @@ pub use restore::Restored;
 pub(crate) use restore::put_aside;
 pub use retention::Reclaimed;
 pub use transaction_index::AbortedTransaction;
+pub use validate::RejectedRecord;
 pub use view::Offsets;
 
 use std::path::{Path, PathBuf};

@@ -2,7 +2,9 @@
 
 use std::io::{self, Read as _, Write as _};
 
-use bytes::{Buf as _, BufMut as _, Bytes};
+use bytes::{Buf as _, Bytes};
+
+use super::snappy::{self, SnappyReader};
 
 /// The compression codec of a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,9 +39,16 @@ pub enum CompressionError {
     Damaged(#[source] io::Error),
 }
 
-const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
-const XERIAL_HEADER_BYTES: usize = 16;
-const XERIAL_BLOCK_BYTES: usize = 32 * 1024;
+impl CompressionError {
+    /// Classifies a decoder's error.
+    pub(super) fn of(error: io::Error, max_bytes: usize) -> Self {
+        if error.kind() == io::ErrorKind::FileTooLarge {
+            Self::TooLarge { max_bytes }
+        } else {
+            Self::Damaged(error)
+        }
+    }
+}
 
 impl Compression {
     const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
@@ -102,7 +111,7 @@ impl Compression {
                 let mut encoder = flate2::write::GzEncoder::new(Vec::new(), level);
                 encoder.write_all(content).and_then(|()| encoder.finish())
             }
-            Self::Snappy => compress_xerial(content),
+            Self::Snappy => snappy::compress(content),
             Self::Lz4 => {
                 let mut encoder = lz4_flex::frame::FrameEncoder::new(Vec::new());
                 encoder.write_all(content).and_then(|()| encoder.finish().map_err(io::Error::other))
@@ -120,7 +129,10 @@ impl Compression {
         match self {
             Self::None => Ok(content),
             Self::Gzip => read_capped(flate2::read::MultiGzDecoder::new(content.reader()), max_bytes),
-            Self::Snappy => decompress_snappy(&content, max_bytes),
+            Self::Snappy => read_capped(
+                SnappyReader::new(&content, max_bytes).map_err(CompressionError::Damaged)?,
+                max_bytes,
+            ),
             Self::Lz4 => read_capped(lz4_flex::frame::FrameDecoder::new(content.reader()), max_bytes),
             Self::Zstd => {
                 let decoder = zstd::stream::read::Decoder::new(content.reader());
@@ -133,49 +145,12 @@ impl Compression {
 fn read_capped(reader: impl io::Read, max_bytes: usize) -> Result<Bytes, CompressionError> {
     let mut inflated = Vec::new();
     let limit_bytes = (max_bytes as u64).saturating_add(1);
-    reader.take(limit_bytes).read_to_end(&mut inflated).map_err(CompressionError::Damaged)?;
+    reader
+        .take(limit_bytes)
+        .read_to_end(&mut inflated)
+        .map_err(|error| CompressionError::of(error, max_bytes))?;
     if inflated.len() > max_bytes {
         return Err(CompressionError::TooLarge { max_bytes });
     }
     Ok(inflated.into())
-}
-
-fn compress_xerial(content: &[u8]) -> io::Result<Vec<u8>> {
-    let mut framed = XERIAL_MAGIC.to_vec();
-    framed.put_i32(1); // the version
-    framed.put_i32(1); // the oldest version that can read it
-    for block in content.chunks(XERIAL_BLOCK_BYTES) {
-        let compressed = snap::raw::Encoder::new().compress_vec(block)?;
-        framed.put_i32(compressed.len() as i32);
-        framed.put_slice(&compressed);
-    }
-    Ok(framed)
-}
-
-fn decompress_snappy(content: &[u8], max_bytes: usize) -> Result<Bytes, CompressionError> {
-    let mut inflated = Vec::new();
-    if !content.starts_with(XERIAL_MAGIC) {
-        append_snappy(&mut inflated, content, max_bytes)?;
-        return Ok(inflated.into());
-    }
-    let damaged = || CompressionError::Damaged(io::ErrorKind::UnexpectedEof.into());
-    let mut rest = content.get(XERIAL_HEADER_BYTES..).ok_or_else(damaged)?;
-    while !rest.is_empty() {
-        let length_bytes = rest.try_get_u32().map_err(|_| damaged())? as usize;
-        let (block, after) = rest.split_at_checked(length_bytes).ok_or_else(damaged)?;
-        append_snappy(&mut inflated, block, max_bytes)?;
-        rest = after;
-    }
-    Ok(inflated.into())
-}
-
-fn append_snappy(inflated: &mut Vec<u8>, block: &[u8], max_bytes: usize) -> Result<(), CompressionError> {
-    let damaged = |error: snap::Error| CompressionError::Damaged(error.into());
-    // The length is known before anything is allocated for it.
-    let block_bytes = snap::raw::decompress_len(block).map_err(damaged)?;
-    if inflated.len().saturating_add(block_bytes) > max_bytes {
-        return Err(CompressionError::TooLarge { max_bytes });
-    }
-    inflated.extend(snap::raw::Decoder::new().decompress_vec(block).map_err(damaged)?);
-    Ok(())
 }

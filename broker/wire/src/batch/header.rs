@@ -223,6 +223,12 @@ impl BatchHeader {
         self.last_offset().plus(1)
     }
 
+    /// Whether an idempotent producer wrote the batch. Every negative id stands for none.
+    #[must_use]
+    pub const fn has_producer(&self) -> bool {
+        self.producer_id.0 >= 0
+    }
+
     /// The last record's sequence number; they wrap to 0 after `i32::MAX`.
     #[must_use]
     pub const fn last_sequence(&self) -> i32 {

@@ -1,7 +1,8 @@
 //! Record batches: opaque bytes with a header that is read and stamped in place.
 //!
-//! The paths of produce, replication and fetch see [`Batches`] only. Records are decoded ([`Batch::records`])
-//! for coordinators, compaction and legacy formats, and written by [`BatchBuilder`].
+//! Replication and fetch see [`Batches`] only, and produce also checks them with [`Batch::walk_records`].
+//! Records are decoded ([`Batch::records`]) for coordinators, compaction and legacy formats, and written by
+//! [`BatchBuilder`].
 //!
 //! The format is magic 2 of KIP-98; [`legacy`] turns what older brokers left on disk into it.
 
@@ -10,10 +11,12 @@ mod compression;
 mod control;
 mod header;
 mod headers;
+mod inflate;
 pub mod legacy;
-
 mod record;
+mod snappy;
 mod varint;
+mod walk;
 
 pub use builder::BatchBuilder;
 pub use compression::{Compression, CompressionError};
@@ -21,6 +24,7 @@ pub use control::{ControlType, Marker};
 pub use header::{Attributes, BatchHeader, HEADER_BYTES, NO_SEQUENCE, NO_TIMESTAMP, TimestampType};
 pub use headers::{Header, Headers};
 pub use record::{Record, RecordError, Records};
+pub use walk::RecordSummary;
 
 use bytes::Bytes;
 
@@ -92,6 +96,16 @@ impl Batch {
     pub fn stamp(&mut self, base_offset: Offset, leader_epoch: LeaderEpoch, append_time_ms: Option<i64>) {
         let records = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
         self.header.stamp(records, base_offset, leader_epoch, append_time_ms);
+    }
+
+    /// Sets the timestamp type to `CreateTime` and the largest timestamp. Like [`stamp`](Self::stamp), it
+    /// changes `header` only.
+    pub fn set_create_time(&mut self, max_timestamp_ms: i64) {
+        let attributes = self.header.attributes.with_timestamp_type(TimestampType::CreateTime);
+        if (self.header.attributes, self.header.max_timestamp_ms) != (attributes, max_timestamp_ms) {
+            (self.header.attributes, self.header.max_timestamp_ms) = (attributes, max_timestamp_ms);
+            self.header.crc = self.header.crc_with(self.bytes.get(HEADER_BYTES..).unwrap_or_default());
+        }
     }
 
     /// The batch with the header as it is now, as one piece.

@@ -122,11 +122,9 @@ fn take_record(content: &mut Bytes, base_offset: Offset, base_timestamp_ms: i64)
 /// The outer `None` says that the bytes are malformed, the inner one that the field is null.
 #[expect(clippy::option_option, reason = "null is a value of the format")]
 pub(super) fn take_nullable(body: &mut Bytes) -> Option<Option<Bytes>> {
-    let length_bytes = varint::take_i32(body)?;
-    if length_bytes == -1 {
-        return Some(None);
-    }
-    take_bytes(body, usize::try_from(length_bytes).ok()?).map(Some)
+    // Kafka reads every negative length as null.
+    let Ok(length_bytes) = usize::try_from(varint::take_i32(body)?) else { return Some(None) };
+    take_bytes(body, length_bytes).map(Some)
 }
 
 pub(super) fn take_bytes(from: &mut Bytes, length_bytes: usize) -> Option<Bytes> {

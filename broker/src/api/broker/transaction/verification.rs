@@ -1,64 +1,89 @@
 //! Whether the partitions of a Produce may take part in its transaction.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use coordinator::journal::Producer;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::protocol::StrBytes;
 use wire::batch::BatchHeader;
-use wire::ids::{TopicId, TopicPartition};
+use wire::ids::TopicPartition;
 
 use crate::api::broker::Broker;
-use crate::coordinators::{VerificationRequest, VerificationResults};
+use crate::coordinators::{VerificationGuard, VerificationRequest};
 
 /// Since this version a producer can be told to abort and continue.
 const ABORTABLE: i16 = 11;
 /// Since this version it leaves it to the brokers to tell its coordinator where it writes.
 const ADDS_ITSELF: i16 = 12;
 
-/// The partitions that the request writes to in a transaction: each with the right to do so, or with what the
-/// producer is told.
-pub(in crate::api::broker) async fn verifications(
-    broker: &Broker,
-    version: i16,
-    request: &ProduceRequest,
-) -> VerificationResults {
-    let Some(transactional_id) = &request.transactional_id else { return VerificationResults::new() };
-    let mut producer = None;
-    let mut partitions = Vec::new();
-    for topic in &request.topic_data {
-        let name = if topic.topic_id.is_nil() {
-            topic.name.as_str().into()
-        } else {
-            let image = broker.image();
-            let Some(topic) = image.topic_by_id(TopicId(topic.topic_id)) else { continue };
-            topic.name.clone()
-        };
-        for partition in &topic.partition_data {
-            let header = partition.records.as_ref().and_then(|records| BatchHeader::parse(records).ok());
-            if let Some(header) = header.filter(|header| header.attributes.is_transactional()) {
-                producer = Some(Producer { id: header.producer_id, epoch: header.producer_epoch });
-                partitions.push(TopicPartition { topic: name.clone(), partition: partition.index });
-            }
-        }
-    }
-    let Some(producer) = producer else { return VerificationResults::new() };
-    let transactional_id = transactional_id.0.clone();
-    let verification =
-        VerificationRequest { transactional_id, producer, adds_itself: version >= ADDS_ITSELF };
-    let verifications = broker.coordinators.admit(&verification, partitions).await;
-    let told = |admission: Result<_, _>| admission.map_err(|error| told(error, version));
-    verifications.into_iter().map(|(partition, admission)| (partition, told(admission))).collect()
+/// The permission to write to a partition in a transaction.
+#[derive(Clone, Debug)]
+pub(in crate::api::broker) struct Verified {
+    /// The highest base sequence that a producer without state in the log may start with.
+    pub(in crate::api::broker) first_sequence_max: i32,
+    _guard: Arc<VerificationGuard>,
 }
 
-/// Maps an error for producers. Every version retries after NOT_ENOUGH_REPLICAS.
-fn told(error: ResponseError, version: i16) -> ResponseError {
+/// Verifies the partitions of a request's transactional batches with the coordinator.
+///
+/// # Errors
+/// When the batches are not all of one producer and epoch.
+pub(in crate::api::broker) async fn verify(
+    broker: &Broker,
+    version: i16,
+    transactional_id: &StrBytes,
+    batches: &[(&TopicPartition, &BatchHeader)],
+) -> Result<BTreeMap<TopicPartition, Result<Verified, ResponseError>>, ResponseError> {
+    let mut producers =
+        batches.iter().map(|(_, header)| Producer { id: header.producer_id, epoch: header.producer_epoch });
+    let Some(producer) = producers.next() else { return Ok(BTreeMap::new()) };
+    if producers.any(|other| other != producer) {
+        return Err(ResponseError::InvalidProducerIdMapping);
+    }
+    let adds_itself = version >= ADDS_ITSELF;
+    let mut sequences = BTreeMap::new();
+    for (partition, header) in batches {
+        let lowest = broker.coordinators.note_sequence(partition, producer, header.base_sequence);
+        // Each transaction of such a producer has a new epoch, whose sequences start at 0.
+        sequences.insert((*partition).clone(), if adds_itself { 0 } else { lowest });
+    }
+    let request = VerificationRequest { transactional_id: transactional_id.clone(), producer, adds_itself };
+    let results = broker.coordinators.admit(&request, sequences.keys().cloned().collect()).await;
+    let verified = |(partition, result): (TopicPartition, Result<_, _>)| {
+        let first_sequence_max = sequences.get(&partition).copied().unwrap_or_default();
+        let result = result.map(|guard| Verified { first_sequence_max, _guard: Arc::new(guard) });
+        (partition, result.map_err(|error| for_producer(error, version)))
+    };
+    Ok(results.into_iter().map(verified).collect())
+}
+
+/// Maps the coordinator's error for a producer. Every version retries after NOT_ENOUGH_REPLICAS.
+const fn for_producer(error: ResponseError, version: i16) -> ResponseError {
     match error {
-        ResponseError::ConcurrentTransactions
-        | ResponseError::CoordinatorLoadInProgress
+        ResponseError::ConcurrentTransactions if version < ADDS_ITSELF => ResponseError::NotEnoughReplicas,
+        ResponseError::CoordinatorLoadInProgress
         | ResponseError::CoordinatorNotAvailable
         | ResponseError::NotCoordinator => ResponseError::NotEnoughReplicas,
         ResponseError::TransactionAbortable if version < ABORTABLE => ResponseError::InvalidTxnState,
         // Fenced by InitProducerId or by the end of its own transaction.
         ResponseError::ProducerFenced => ResponseError::InvalidProducerEpoch,
         error => error,
+    }
+}
+
+/// The message for an error of [`verify`].
+pub(in crate::api::broker) const fn explain(error: ResponseError) -> &'static str {
+    match error {
+        ResponseError::NotEnoughReplicas => "the transaction coordinator cannot verify the partition now",
+        ResponseError::ConcurrentTransactions => "the producer's previous transaction is still ending",
+        ResponseError::InvalidTxnState | ResponseError::TransactionAbortable => {
+            "the partition was not added to the transaction"
+        }
+        ResponseError::InvalidProducerEpoch => {
+            "the producer's epoch is not the current one of its transactional id"
+        }
+        ResponseError::InvalidProducerIdMapping => "the producer id does not belong to the transactional id",
+        _ => "the transaction coordinator refused the partition",
     }
 }

@@ -4,7 +4,7 @@ mod snapshot;
 
 use std::collections::HashMap;
 
-use wire::batch::{BatchHeader, Marker, NO_SEQUENCE};
+use wire::batch::{BatchHeader, Marker, NO_SEQUENCE, NO_TIMESTAMP};
 use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
 use super::Origin;
@@ -34,6 +34,7 @@ struct Written {
     last_sequence: i32,
     last_offset: Offset,
     offset_delta: i32,
+    timestamp_ms: i64,
 }
 
 impl Written {
@@ -162,6 +163,25 @@ impl Producers {
         Some((batch.last_offset.plus(-i64::from(batch.offset_delta)), batch.last_offset))
     }
 
+    /// The largest timestamp of the batch that `header` duplicates.
+    pub(super) fn duplicate_timestamp_ms(&self, header: &BatchHeader) -> i64 {
+        let batch = self.0.get(&header.producer_id).and_then(|producer| producer.duplicate_of(header));
+        batch.map_or(NO_TIMESTAMP, |batch| batch.timestamp_ms)
+    }
+
+    /// Refuses an unknown producer's batch that overtook an earlier one, which would then be lost.
+    pub(super) fn check_first_sequence(
+        &self,
+        header: &BatchHeader,
+        sequence_max: i32,
+    ) -> Result<(), ProducerError> {
+        let (id, found) = (header.producer_id, header.base_sequence);
+        if found > sequence_max && !self.0.contains_key(&id) {
+            return Err(ProducerError::OutOfOrderSequence { id, expected: sequence_max, found });
+        }
+        Ok(())
+    }
+
     /// Removes producers that have been inactive for `expiration_ms` and have no open transaction.
     pub(super) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.0.retain(|_, producer| {
@@ -211,14 +231,16 @@ impl Staged<'_> {
         origin: Origin,
     ) -> Result<(), ProducerError> {
         let id = header.producer_id;
-        if id == ProducerId::NONE || (header.attributes.is_control() && marker.is_none()) {
+        if !header.has_producer() || (header.attributes.is_control() && marker.is_none()) {
             return Ok(());
         }
         let known = || self.producers.get(id).cloned().unwrap_or(const { Producer::new() });
         let producer = self.changed.entry(id).or_insert_with(known);
-        // A marker that comes a second time must not end the transaction that has begun since.
+        // A marker that comes a second time must not end the transaction that has begun since. No
+        // transaction begins in the last epoch.
         let ends_another = origin == Origin::NextEpoch
             && header.producer_epoch == producer.epoch
+            && header.producer_epoch.0 != i16::MAX
             && producer.transaction_start.is_some();
         if ends_another || (header.producer_epoch < producer.epoch && origin != Origin::Replication) {
             let (current, found) = (producer.epoch, header.producer_epoch);
@@ -257,6 +279,7 @@ impl Staged<'_> {
             last_sequence: header.last_sequence(),
             last_offset: header.last_offset(),
             offset_delta: header.last_offset_delta,
+            timestamp_ms: header.max_timestamp_ms,
         });
         Ok(())
     }

@@ -68,7 +68,7 @@ impl Producers {
             let timestamp_ms = entries.try_get_i64().ok()?;
             let coordinator_epoch = entries.try_get_i32().ok()?;
             let transaction_start = Offset(entries.try_get_i64().ok()?);
-            let written = Written { last_sequence, last_offset, offset_delta };
+            let written = Written { last_sequence, last_offset, offset_delta, timestamp_ms };
             let producer = Producer {
                 epoch,
                 coordinator_epoch,

@@ -6,6 +6,7 @@ mod concurrency;
 mod damage;
 mod faults;
 mod model;
+mod records;
 mod repair;
 mod restore;
 mod upgrade;

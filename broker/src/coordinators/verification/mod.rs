@@ -2,8 +2,9 @@
 //! know of every partition that it has to tell of the transaction's end: otherwise records would stay open
 //! forever (KIP-890).
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+mod admitted;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use coordinator::journal::Producer;
@@ -17,21 +18,19 @@ use kafka_protocol::messages::add_partitions_to_txn_response::{
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use kafka_protocol::protocol::StrBytes;
-use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 use tokio::time::Instant;
-use wire::ids::{ProducerEpoch, ProducerId, TopicPartition};
+use wire::ids::{ProducerId, TopicPartition};
 
 use super::Coordinators;
 use crate::coordinators::internal_topics::TRANSACTIONS_TOPIC;
+pub(super) use admitted::Admitted;
+pub use admitted::VerificationGuard;
+use admitted::{Leadership, VerificationState, enter, note_admitted};
 
 /// The end of the producer's last transaction may be on its way to the partitions still: that is worth a
 /// short wait.
 const WAIT_TIMEOUT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(5);
-
-/// More are not remembered: their coordinators are asked again.
-const KNOWN_MAX: usize = 1 << 16;
 
 /// A transaction that wants to write.
 #[derive(Clone, Debug)]
@@ -45,65 +44,6 @@ pub struct VerificationRequest {
     pub adds_itself: bool,
 }
 
-/// Where a transaction stands with one partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VerificationState {
-    /// Its coordinator is being asked.
-    Asking,
-    /// It may write.
-    Admitted,
-    /// It has ended here, or is about to.
-    Over,
-}
-
-/// One transaction in one partition.
-#[derive(Debug)]
-struct Verification {
-    epoch: ProducerEpoch,
-    state: Arc<RwLock<VerificationState>>,
-}
-
-/// The right to write to a partition in a transaction: its end does not overtake who has one. To be given up
-/// as soon as what is written has its place in the log.
-pub type VerificationGuard = OwnedRwLockReadGuard<VerificationState>;
-
-/// The transactions that write here, and have not ended.
-#[derive(Debug, Default)]
-pub(super) struct Admitted(Mutex<HashMap<(TopicPartition, ProducerId), Verification>>);
-
-impl Admitted {
-    fn lock(&self) -> MutexGuard<'_, HashMap<(TopicPartition, ProducerId), Verification>> {
-        self.0.lock()
-    }
-
-    /// Notes that a transaction wants to write. It must be known from before its coordinator is asked, or the
-    /// transaction could end between the response and the write.
-    fn entry(&self, partition: &TopicPartition, producer: Producer) -> Arc<RwLock<VerificationState>> {
-        let mut entries = self.lock();
-        if entries.len() >= KNOWN_MAX {
-            entries.retain(|_, entry| Arc::strong_count(&entry.state) > 1);
-        }
-        let new = || Verification {
-            epoch: producer.epoch,
-            state: Arc::new(RwLock::new(VerificationState::Asking)),
-        };
-        let entry = entries.entry((partition.clone(), producer.id)).or_insert_with(new);
-        if entry.epoch != producer.epoch {
-            *entry = new();
-        }
-        Arc::clone(&entry.state)
-    }
-
-    /// Ends a producer's transaction in a partition, once all that may still write have their place in the
-    /// log.
-    async fn end(&self, partition: &TopicPartition, producer: ProducerId) {
-        let entry = self.lock().remove(&(partition.clone(), producer));
-        if let Some(entry) = entry {
-            *entry.state.write().await = VerificationState::Over;
-        }
-    }
-}
-
 /// The results of verification: a guard, or the coordinator's error.
 pub type VerificationResults = BTreeMap<TopicPartition, Result<VerificationGuard, ResponseError>>;
 
@@ -115,7 +55,7 @@ impl Coordinators {
         partitions: Vec<TopicPartition>,
     ) -> VerificationResults {
         let entries = partitions.into_iter().map(|partition| {
-            let state = self.admitted.entry(&partition, verification.producer);
+            let state = self.admitted.entry(&partition, verification.producer, self.leadership(&partition));
             (partition, state)
         });
         let entries: BTreeMap<_, _> = entries.collect();
@@ -146,6 +86,18 @@ impl Coordinators {
             verifications.insert(partition, admission);
         }
         verifications
+    }
+
+    /// Records the base sequence of a batch that awaits verification, and returns the transaction's lowest in
+    /// this partition. A batch that failed verification is sent again, and later ones must not overtake it.
+    pub(crate) fn note_sequence(&self, partition: &TopicPartition, producer: Producer, sequence: i32) -> i32 {
+        self.admitted.note_sequence(partition, producer, self.leadership(partition), sequence)
+    }
+
+    fn leadership(&self, partition: &TopicPartition) -> Leadership {
+        let metadata = self.metadata.borrow();
+        let topic = metadata.image.topic(partition.topic.as_str())?;
+        Some((topic.id, topic.partitions.get(&partition.partition)?.leader_epoch))
     }
 
     /// Waits a moment where the producer's last transaction is still ending.
@@ -197,27 +149,13 @@ impl Coordinators {
             .with_topics(topics.into_iter().map(topic).collect());
         let request = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
         match self.peers.call(coordinator, request).await {
-            Ok(response) => outcomes(&response),
+            Ok(response) => response.error_code.err().map_or_else(|| outcomes(&response), all),
             Err(error) => {
                 tracing::debug!(%coordinator, %error, "no response from the transaction coordinator");
                 all(ResponseError::CoordinatorNotAvailable)
             }
         }
     }
-}
-
-/// Notes the coordinator's word, unless the transaction has ended while it was asked.
-async fn note_admitted(state: &RwLock<VerificationState>) {
-    let mut state = state.write().await;
-    if *state == VerificationState::Asking {
-        *state = VerificationState::Admitted;
-    }
-}
-
-/// Lets a transaction write that was admitted and has not ended since.
-async fn enter(state: Arc<RwLock<VerificationState>>) -> Result<VerificationGuard, ResponseError> {
-    let guard = state.read_owned().await;
-    if *guard == VerificationState::Admitted { Ok(guard) } else { Err(ResponseError::ConcurrentTransactions) }
 }
 
 fn outcomes(response: &AddPartitionsToTxnResponse) -> BTreeMap<TopicPartition, Result<(), ResponseError>> {
@@ -229,36 +167,4 @@ fn outcomes(response: &AddPartitionsToTxnResponse) -> BTreeMap<TopicPartition, R
         (name, result.partition_error_code.err().map_or(Ok(()), Err))
     };
     partitions.map(outcome).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt as _;
-
-    use super::*;
-
-    const PRODUCER: Producer = Producer { id: ProducerId(7), epoch: ProducerEpoch(1) };
-
-    #[tokio::test]
-    async fn the_end_of_a_transaction_waits_for_who_may_write() {
-        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
-        let state = admitted.entry(&partition, PRODUCER);
-        note_admitted(&state).await;
-        let guard = enter(state).await.unwrap();
-        let mut end = Box::pin(admitted.end(&partition, PRODUCER.id));
-        assert!((&mut end).now_or_never().is_none());
-        drop(guard);
-        end.await;
-        let state = admitted.entry(&partition, PRODUCER);
-        assert_eq!(*state.read().await, VerificationState::Asking, "the next write must be admitted anew");
-    }
-
-    #[tokio::test]
-    async fn who_was_admitted_while_the_transaction_ended_cannot_write() {
-        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
-        let asking = admitted.entry(&partition, PRODUCER);
-        admitted.end(&partition, PRODUCER.id).await;
-        note_admitted(&asking).await;
-        assert_eq!(enter(asking).await.unwrap_err(), ResponseError::ConcurrentTransactions);
-    }
 }

@@ -1,0 +1,79 @@
+//! Produce: batches into the logs of the partitions that this broker leads.
+
+mod framing;
+mod response;
+mod write;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
+use tokio::time::Instant;
+
+use super::transaction::verification;
+use crate::api::broker::Broker;
+use crate::network::{Answer, RequestContext};
+use crate::replica::Acks;
+use write::{ApiError, Topic, Write};
+
+/// The time that an error response waits for another replica to take over from a full directory, which takes
+/// milliseconds. A client that got the error sooner would find the old leader in the metadata and back off
+/// for seconds.
+const HANDOVER_MAX: Duration = Duration::from_millis(500);
+
+pub(super) async fn handle(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: ProduceRequest,
+) -> Answer<ProduceResponse> {
+    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
+    let began = Instant::now();
+    let acks = match request.acks {
+        0 | 1 => Some(Acks::Leader),
+        -1 => Some(Acks::All(began + timeout)),
+        _ => None,
+    };
+    let mut topics = write::resolve(broker, context, &request, acks);
+    // Awaited before the connection's next request begins, so that the order of the batches stays.
+    verify(broker, context.api_version, &request, &mut topics).await;
+    let topics = write::queue(topics).await;
+
+    let (listener, broker) = (Arc::clone(&context.listener), Arc::clone(broker));
+    let handover_by = began + HANDOVER_MAX.min(timeout);
+    let response = async move { response::await_all(&broker, &listener, topics, handover_by).await };
+    if request.acks != 0 {
+        // The batches of the connection's next request come behind these.
+        return Answer::Later(response.boxed());
+    }
+    let response = response.await;
+    let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    // A client that wants no response learns only from a closed connection that it must ask for new metadata.
+    match partitions.find_map(|partition| ResponseError::try_from_code(partition.error_code)) {
+        None => Answer::None,
+        Some(error) => Answer::Disconnect(format!("records sent with acks=0 were refused: {error}")),
+    }
+}
+
+/// Gives each transactional write its guard, or replaces it with the coordinator's error.
+async fn verify(broker: &Broker, version: i16, request: &ProduceRequest, topics: &mut [Topic<Write>]) {
+    let Some(transactional_id) = &request.transactional_id else { return };
+    let writes =
+        topics.iter().flat_map(|topic| &topic.partitions).filter_map(|(_, write)| write.as_ref().ok());
+    let batches: Vec<_> = writes.filter_map(Write::transactional).collect();
+    let verified = verification::verify(broker, version, transactional_id, &batches).await;
+    for (_, entry) in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+        let Ok(write) = entry else { continue };
+        match &verified {
+            Err(error) => {
+                *entry = Err(ApiError::Refused(*error, "the transactional batches have several producers"))
+            }
+            Ok(verified) => match write.transactional().and_then(|(partition, _)| verified.get(partition)) {
+                None => {}
+                Some(Ok(verified)) => write.verified = Some(verified.clone()),
+                Some(Err(error)) => *entry = Err(ApiError::Refused(*error, verification::explain(*error))),
+            },
+        }
+    }
+}

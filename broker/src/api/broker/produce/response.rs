@@ -1,0 +1,128 @@
+//! Turns the outcomes of appends into a Produce response.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::ProduceResponse;
+use kafka_protocol::messages::produce_response::{
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+use storage::log::RejectedRecord;
+use tokio::time::{Instant, timeout_at};
+use uuid::Uuid;
+use wire::ids::BrokerId;
+
+use super::write::{ApiError, Queued, Topic};
+use crate::api::broker::Broker;
+use crate::replica::ReplicaError;
+
+/// Waits for the outcome of every batch.
+pub(super) async fn await_all(
+    broker: &Broker,
+    listener: &str,
+    topics: Vec<Topic<Queued>>,
+    handover_by: Instant,
+) -> ProduceResponse {
+    let mut responses = Vec::with_capacity(topics.len());
+    for Topic { name, id, partitions } in topics {
+        let mut results = Vec::with_capacity(partitions.len());
+        for (index, queued) in partitions {
+            results.push(await_one(broker, (&name.0, id), index, queued, handover_by).await);
+        }
+        let response = TopicProduceResponse::default().with_name(name).with_topic_id(id);
+        responses.push(response.with_partition_responses(results));
+    }
+    let endpoints = new_leaders(broker, listener, &responses);
+    ProduceResponse::default().with_responses(responses).with_node_endpoints(endpoints)
+}
+
+async fn await_one(
+    broker: &Broker,
+    topic: (&StrBytes, Uuid),
+    index: i32,
+    queued: Result<Queued, ApiError>,
+    handover_by: Instant,
+) -> PartitionProduceResponse {
+    let mut response = PartitionProduceResponse::default().with_index(index).with_base_offset(-1);
+    let error = match queued {
+        Ok(Queued { appending, rejected }) => match appending.await {
+            Ok(appended) => {
+                return response
+                    .with_base_offset(appended.first_offset.0)
+                    .with_log_append_time_ms(appended.append_time_ms)
+                    .with_log_start_offset(appended.log_start_offset.0);
+            }
+            Err(error) => {
+                response.record_errors = rejected.get().into_iter().flatten().map(record_error).collect();
+                error
+            }
+        },
+        Err(ApiError::Replica(error)) => error,
+        Err(ApiError::Refused(error, reason)) => {
+            return response.with_error_code(error.code()).with_error_message(Some(reason.into()));
+        }
+    };
+    let replica = broker.replicas.find(topic.0, topic.1, index).ok();
+    if let Some(replica) = replica.as_ref().filter(|_| reports_log_start(error.response_error())) {
+        response.log_start_offset = replica.log().start_offset().0;
+    }
+    if error.is_of_directory() || replica.is_some_and(|replica| replica.is_impaired()) {
+        // Without a successor the client is told of the directory.
+        let _ = timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index)).await;
+    }
+    refused(broker, topic, response, &error)
+}
+
+/// The errors that Kafka sends with the log start offset.
+const fn reports_log_start(error: ResponseError) -> bool {
+    !matches!(
+        error,
+        ResponseError::UnknownTopicOrPartition
+            | ResponseError::UnknownTopicId
+            | ResponseError::NotLeaderOrFollower
+            | ResponseError::MessageTooLarge
+            | ResponseError::RecordListTooLarge
+            | ResponseError::CorruptMessage
+            | ResponseError::KafkaStorageError
+    )
+}
+
+/// Says why, and who leads if that is someone else: the client then needs no new metadata (KIP-951).
+fn refused(
+    broker: &Broker,
+    topic: (&StrBytes, Uuid),
+    response: PartitionProduceResponse,
+    error: &ReplicaError,
+) -> PartitionProduceResponse {
+    let elsewhere = broker.replicas.leader_elsewhere(topic.0, topic.1, response.index);
+    match elsewhere {
+        Some((leader, epoch)) if matches!(error, ReplicaError::NotLeader) || error.is_of_directory() => {
+            let leader =
+                LeaderIdAndEpoch::default().with_leader_id(leader.0.into()).with_leader_epoch(epoch.0);
+            response.with_error_code(ResponseError::NotLeaderOrFollower.code()).with_current_leader(leader)
+        }
+        _ => {
+            let message = StrBytes::from_string(error.explain(broker.replicas.node_id()));
+            response.with_error_code(error.response_error().code()).with_error_message(Some(message))
+        }
+    }
+}
+
+fn record_error(record: &RejectedRecord) -> BatchIndexAndErrorMessage {
+    BatchIndexAndErrorMessage::default()
+        .with_batch_index(record.index)
+        .with_batch_index_error_message(Some(record.reason.into()))
+}
+
+fn new_leaders(broker: &Broker, listener: &str, topics: &[TopicProduceResponse]) -> Vec<NodeEndpoint> {
+    let partitions = topics.iter().flat_map(|topic| &topic.partition_responses);
+    let mut leaders: Vec<i32> = partitions.map(|partition| partition.current_leader.leader_id.0).collect();
+    leaders.retain(|leader| *leader >= 0);
+    leaders.sort_unstable();
+    leaders.dedup();
+    let endpoint = |leader: i32| {
+        let (host, port) = broker.replicas.endpoint(BrokerId(leader), listener)?;
+        let endpoint = NodeEndpoint::default().with_node_id(leader.into());
+        Some(endpoint.with_host(StrBytes::from_string(host)).with_port(port.into()))
+    };
+    leaders.into_iter().filter_map(endpoint).collect()
+}

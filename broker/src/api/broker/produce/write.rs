@@ -1,0 +1,154 @@
+//! Finds the replica for each batch of a request, and queues the batches on their logs.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{ProduceRequest, TopicName};
+use storage::log::RejectedRecords;
+use storage::{Incoming, Origin};
+use uuid::Uuid;
+use wire::batch::{Batch, BatchHeader};
+use wire::ids::{LeaderEpoch, TopicId, TopicPartition};
+
+use super::framing;
+use crate::api::broker::Broker;
+use crate::api::broker::transaction::verification::Verified;
+use crate::coordinators::internal_topics::is_internal;
+use crate::network::RequestContext;
+use crate::replica::{Acks, Appending, Partition, ReplicaError};
+
+/// The client id that Kafka allows to write to internal topics, for repair tools.
+const ADMIN_CLIENT_ID: &str = "__admin_client";
+
+/// One topic of the request, with each partition's index and progress.
+pub(super) struct Topic<T> {
+    pub(super) name: TopicName,
+    pub(super) id: Uuid,
+    pub(super) partitions: Vec<(i32, Result<T, ApiError>)>,
+}
+
+/// The reason that a partition takes no records.
+pub(super) enum ApiError {
+    Refused(ResponseError, &'static str),
+    Replica(ReplicaError),
+}
+
+/// A batch that is ready for its log.
+pub(super) struct Write {
+    replica: Arc<Partition>,
+    batch: Batch,
+    acks: Acks,
+    pub(super) verified: Option<Verified>,
+}
+
+/// A batch in its log's queue.
+pub(super) struct Queued {
+    pub(super) appending: Appending,
+    pub(super) rejected: RejectedRecords,
+}
+
+impl Write {
+    /// The partition and header of a batch that is part of a transaction.
+    pub(super) fn transactional(&self) -> Option<(&TopicPartition, &BatchHeader)> {
+        let header = &self.batch.header;
+        (header.attributes.is_transactional() && header.has_producer()).then(|| (self.replica.name(), header))
+    }
+
+    /// Returns once the batch has its place in the log. Only then may its transaction's marker follow.
+    async fn queue(self, request_bytes: usize, request_batches: usize) -> Result<Queued, ApiError> {
+        let rejected = RejectedRecords::default();
+        let mut incoming = Incoming::in_request(self.batch.bytes, request_bytes)
+            .one_of(request_batches)
+            .reporting_to(&rejected);
+        if let Some(verified) = &self.verified {
+            incoming = incoming.starting_by(verified.first_sequence_max);
+        }
+        let appending = self.replica.queue(incoming, Origin::Client, self.acks).await;
+        Ok(Queued { appending: appending.map_err(ApiError::Replica)?, rejected })
+    }
+}
+
+/// Checks all that needs neither a log nor a coordinator. `acks` is `None` if the request's value is invalid.
+pub(super) fn resolve(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &ProduceRequest,
+    acks: Option<Acks>,
+) -> Vec<Topic<Write>> {
+    let lacks_id = request.transactional_id.is_none() && has_transactional_batch(request);
+    let write = |topic: &TopicProduceData, data: &PartitionProduceData| {
+        if lacks_id {
+            let reason = "a request with a transactional batch must have a transactional id";
+            return Err(ApiError::Refused(ResponseError::TransactionalIdAuthorizationFailed, reason));
+        }
+        let is_internal =
+            look_up(broker, context.api_version, topic, data.index).map_err(ApiError::Replica)?;
+        let batch = framing::only_batch(data.records.as_ref(), context.api_version)?;
+        let acks =
+            acks.ok_or(ApiError::Refused(ResponseError::InvalidRequiredAcks, "acks must be -1, 0 or 1"))?;
+        if is_internal && context.client_id.as_deref() != Some(ADMIN_CLIENT_ID) {
+            let reason = "clients may not write to an internal topic";
+            return Err(ApiError::Refused(ResponseError::InvalidTopicException, reason));
+        }
+        // The partition exists, so a broker without a replica of it is not its leader.
+        let replica = broker.replicas.find(&topic.name, topic.topic_id, data.index);
+        let replica = replica.map_err(|_| ApiError::Replica(ReplicaError::NotLeader))?;
+        if batch.header.attributes.is_transactional() {
+            // Only the leader may add the partition to the transaction.
+            replica.check_epoch(LeaderEpoch::NONE, true).map_err(ApiError::Replica)?;
+        }
+        Ok(Write { replica, batch, acks, verified: None })
+    };
+    let topic = |topic: &TopicProduceData| Topic {
+        name: topic.name.clone(),
+        id: topic.topic_id,
+        partitions: topic.partition_data.iter().map(|data| (data.index, write(topic, data))).collect(),
+    };
+    request.topic_data.iter().map(topic).collect()
+}
+
+fn has_transactional_batch(request: &ProduceRequest) -> bool {
+    let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    let is_transactional = |records: &Bytes| {
+        Batch::split_from(&mut records.clone()).is_ok_and(|batch| batch.header.attributes.is_transactional())
+    };
+    partitions.filter_map(|partition| partition.records.as_ref()).any(is_transactional)
+}
+
+/// Finds a partition in the metadata; true if it belongs to an internal topic.
+fn look_up(
+    broker: &Broker,
+    version: i16,
+    topic: &TopicProduceData,
+    index: i32,
+) -> Result<bool, ReplicaError> {
+    /// The first version of Produce that names topics by id.
+    const TOPIC_ID_VERSION: i16 = 13;
+    let metadata = broker.metadata.borrow();
+    let topic = if version >= TOPIC_ID_VERSION {
+        metadata.image.topic_by_id(TopicId(topic.topic_id)).ok_or(ReplicaError::UnknownTopicId)?
+    } else {
+        metadata.image.topic(&topic.name).ok_or(ReplicaError::UnknownPartition)?
+    };
+    topic.partitions.get(&index).ok_or(ReplicaError::UnknownPartition)?;
+    Ok(is_internal(topic.name.as_str()))
+}
+
+/// Queues the batches in the order of the request.
+pub(super) async fn queue(topics: Vec<Topic<Write>>) -> Vec<Topic<Queued>> {
+    let writes =
+        topics.iter().flat_map(|topic| &topic.partitions).filter_map(|(_, write)| write.as_ref().ok());
+    let (count, bytes) =
+        writes.fold((0, 0), |(count, bytes), write| (count + 1, bytes + write.batch.bytes.len()));
+    let mut queued = Vec::with_capacity(topics.len());
+    for topic in topics {
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for (index, write) in topic.partitions {
+            partitions.push((index, async { write?.queue(bytes, count).await }.await));
+        }
+        queued.push(Topic { name: topic.name, id: topic.id, partitions });
+    }
+    queued
+}

@@ -1,0 +1,181 @@
+//! The transactions that were verified for local partitions, and the ordering of their writes and markers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use coordinator::journal::Producer;
+use kafka_protocol::ResponseError;
+use parking_lot::Mutex;
+use tokio::sync::{OwnedRwLockReadGuard, RwLock};
+use wire::ids::{LeaderEpoch, ProducerId, TopicId, TopicPartition};
+
+/// More are not remembered: their coordinators are asked again.
+const KNOWN_MAX: usize = 1 << 16;
+
+/// Where a transaction stands with one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VerificationState {
+    /// Its coordinator is being asked.
+    Asking,
+    /// It may write.
+    Admitted,
+    /// It has ended here, or is about to.
+    Over,
+}
+
+/// A partition's topic id and leader epoch. After either changes, this broker may have missed a marker.
+pub(super) type Leadership = Option<(TopicId, LeaderEpoch)>;
+
+/// One transaction in one partition.
+#[derive(Debug)]
+struct Verification {
+    leadership: Leadership,
+    lowest_sequence: i32,
+    state: Arc<RwLock<VerificationState>>,
+}
+
+/// The right to write to a partition in a transaction: its end does not overtake who has one. To be given up
+/// as soon as what is written has its place in the log.
+pub type VerificationGuard = OwnedRwLockReadGuard<VerificationState>;
+
+/// The transactions that write here and have not ended, by partition, producer id and producer epoch.
+#[derive(Debug, Default)]
+pub(in crate::coordinators) struct Admitted(Mutex<BTreeMap<(TopicPartition, ProducerId, i16), Verification>>);
+
+impl Admitted {
+    /// Notes that a transaction wants to write. It must be known from before its coordinator is asked, or the
+    /// transaction could end between the response and the write.
+    pub(super) fn entry(
+        &self,
+        partition: &TopicPartition,
+        producer: Producer,
+        leadership: Leadership,
+    ) -> Arc<RwLock<VerificationState>> {
+        self.with(partition, producer, leadership, |entry| Arc::clone(&entry.state))
+    }
+
+    /// Returns the lowest of the sequences noted for a transaction.
+    pub(super) fn note_sequence(
+        &self,
+        partition: &TopicPartition,
+        producer: Producer,
+        leadership: Leadership,
+        sequence: i32,
+    ) -> i32 {
+        self.with(partition, producer, leadership, |entry| {
+            // A negative sequence is refused by the log, and is never sent again.
+            if sequence >= 0 {
+                entry.lowest_sequence = entry.lowest_sequence.min(sequence);
+            }
+            entry.lowest_sequence
+        })
+    }
+
+    fn with<T>(
+        &self,
+        partition: &TopicPartition,
+        producer: Producer,
+        leadership: Leadership,
+        access: impl FnOnce(&mut Verification) -> T,
+    ) -> T {
+        let is_in_use = |entry: &Verification| Arc::strong_count(&entry.state) > 1;
+        let mut entries = self.0.lock();
+        // Not on every call: one large request may keep more than the limit in use.
+        if entries.len() >= KNOWN_MAX && entries.len().is_multiple_of(KNOWN_MAX) {
+            entries.retain(|_, entry| is_in_use(entry));
+        }
+        let new = || Verification {
+            leadership,
+            lowest_sequence: i32::MAX,
+            state: Arc::new(RwLock::new(VerificationState::Asking)),
+        };
+        let entry = entries.entry((partition.clone(), producer.id, producer.epoch.0)).or_insert_with(new);
+        // An entry in use stays, so that a marker still waits for its guards.
+        if entry.leadership != leadership && !is_in_use(entry) {
+            *entry = new();
+        }
+        access(entry)
+    }
+
+    /// Ends a producer's transaction in a partition, once all that may still write have their place in the
+    /// log.
+    pub(super) async fn end(&self, partition: &TopicPartition, producer: ProducerId) {
+        let ended: Vec<_> = {
+            let mut entries = self.0.lock();
+            let epochs = (partition.clone(), producer, i16::MIN)..=(partition.clone(), producer, i16::MAX);
+            let keys: Vec<_> = entries.range(epochs).map(|(key, _)| key.clone()).collect();
+            keys.iter().filter_map(|key| entries.remove(key)).collect()
+        };
+        for entry in ended {
+            *entry.state.write().await = VerificationState::Over;
+        }
+    }
+}
+
+/// Notes the coordinator's word, unless the transaction has ended while it was asked.
+pub(super) async fn note_admitted(state: &RwLock<VerificationState>) {
+    let mut state = state.write().await;
+    if *state == VerificationState::Asking {
+        *state = VerificationState::Admitted;
+    }
+}
+
+/// Lets a transaction write that was admitted and has not ended since.
+pub(super) async fn enter(state: Arc<RwLock<VerificationState>>) -> Result<VerificationGuard, ResponseError> {
+    let guard = state.read_owned().await;
+    if *guard == VerificationState::Admitted { Ok(guard) } else { Err(ResponseError::ConcurrentTransactions) }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use wire::ids::ProducerEpoch;
+
+    use super::*;
+
+    const PRODUCER: Producer = Producer { id: ProducerId(7), epoch: ProducerEpoch(1) };
+
+    #[tokio::test]
+    async fn the_end_of_a_transaction_waits_for_who_may_write() {
+        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
+        let state = admitted.entry(&partition, PRODUCER, None);
+        note_admitted(&state).await;
+        let guard = enter(state).await.unwrap();
+        let mut end = Box::pin(admitted.end(&partition, PRODUCER.id));
+        assert!((&mut end).now_or_never().is_none());
+        drop(guard);
+        end.await;
+        let state = admitted.entry(&partition, PRODUCER, None);
+        assert_eq!(*state.read().await, VerificationState::Asking, "the next write must be admitted anew");
+    }
+
+    #[tokio::test]
+    async fn who_was_admitted_while_the_transaction_ended_cannot_write() {
+        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
+        let asking = admitted.entry(&partition, PRODUCER, None);
+        admitted.end(&partition, PRODUCER.id).await;
+        note_admitted(&asking).await;
+        assert_eq!(enter(asking).await.unwrap_err(), ResponseError::ConcurrentTransactions);
+    }
+
+    #[tokio::test]
+    async fn a_new_leader_epoch_needs_a_new_verification() {
+        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
+        let in_epoch = |epoch| {
+            admitted.entry(&partition, PRODUCER, Some((TopicId(uuid::Uuid::max()), LeaderEpoch(epoch))))
+        };
+        note_admitted(&in_epoch(1)).await;
+        assert_eq!(*in_epoch(1).read().await, VerificationState::Admitted);
+        assert_eq!(*in_epoch(3).read().await, VerificationState::Asking);
+    }
+
+    #[tokio::test]
+    async fn another_producer_epoch_does_not_release_the_marker_early() {
+        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
+        let state = admitted.entry(&partition, PRODUCER, None);
+        note_admitted(&state).await;
+        let _guard = enter(state).await.unwrap();
+        admitted.entry(&partition, Producer { epoch: ProducerEpoch(0), ..PRODUCER }, None);
+        assert!(admitted.end(&partition, PRODUCER.id).now_or_never().is_none());
+    }
+}
