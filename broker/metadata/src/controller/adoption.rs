@@ -9,7 +9,7 @@ use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicName};
 use wire::records::metadata::{PartitionRecord, TopicRecord};
 
 use super::draft::{ApiError, Draft};
-use super::topics::check_name;
+use super::topic_names::check_name;
 use crate::image::{BrokerImage, ConfigResource};
 
 /// The tagged field of a CreateTopics topic that holds an [`Adoption`]; far above Kafka's own tags.

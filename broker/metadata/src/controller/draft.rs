@@ -11,6 +11,8 @@ use super::sessions::Sessions;
 use crate::hold::{Holds, Movement};
 use crate::image::{ConfigResource, MetadataImage};
 
+const MESSAGE_CHARS_MAX: usize = 1000;
+
 /// Why a request is not carried out: Kafka's error, which says what a client does, and a text for people.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -27,10 +29,15 @@ impl ApiError {
         Self { error, message: message.into() }
     }
 
+    pub(super) fn repeated_topic() -> Self {
+        Self::new(ResponseError::InvalidRequest, "the request names this topic more than once")
+    }
+
     /// The message as responses have it.
     #[must_use]
     pub fn text(&self) -> Option<StrBytes> {
-        Some(StrBytes::from_string(self.message.clone()))
+        // It may quote the request, and must fit a string of any version.
+        Some(StrBytes::from_string(self.message.chars().take(MESSAGE_CHARS_MAX).collect()))
     }
 }
 
@@ -51,10 +58,54 @@ pub trait Rules: Send + Sync + 'static {
     /// The number of partitions and of replicas of a topic whose creator names none.
     fn topic_size(&self) -> (i32, i16);
 
+    /// The error code for a value that [`check`](Self::check) refuses.
+    fn error_for(&self, _resource: &ConfigResource, _key: &str, _value: &str) -> ResponseError {
+        ResponseError::InvalidConfig
+    }
+
+    /// Checks a resource's configs against each other. `image` has the new values of the `changed` keys.
+    ///
+    /// # Errors
+    /// When a changed value conflicts with another.
+    fn check_together(
+        &self,
+        _image: &MetadataImage,
+        _resource: &ConfigResource,
+        _changed: &[&str],
+    ) -> Result<(), ApiError> {
+        Ok(())
+    }
+
+    /// Whether APPEND and SUBTRACT apply to a key.
+    fn is_list(&self, _resource: &ConfigResource, _key: &str) -> bool {
+        true
+    }
+
+    /// All configs of a topic, for the response to its creation.
+    fn effective_topic_configs(&self, image: &MetadataImage, topic: &str) -> Vec<EffectiveConfig> {
+        let own = |(name, value): (&str, &str)| EffectiveConfig {
+            name: name.to_owned(),
+            value: Some(value.to_owned()),
+            source: 1,
+        };
+        image.topic_configs(topic).map(own).collect()
+    }
+
     /// The time of day.
     fn time(&self) -> SystemTime {
         SystemTime::now()
     }
+}
+
+/// A config's value in effect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EffectiveConfig {
+    /// The key.
+    pub name: String,
+    /// The value.
+    pub value: Option<String>,
+    /// The protocol's number of the level that sets it.
+    pub source: i8,
 }
 
 /// A batch in the making. Each record shows in the image at once, so that what follows is decided with it in

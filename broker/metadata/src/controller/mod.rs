@@ -5,10 +5,12 @@ mod active;
 mod adoption;
 mod alter_partition;
 mod brokers;
+mod config_requests;
 mod configs;
 mod controllers;
 mod directories;
 mod draft;
+mod duplicates;
 mod elect_leaders;
 mod eligibility;
 mod features;
@@ -21,16 +23,19 @@ mod producer_ids;
 mod reassignments;
 mod recovery;
 mod sessions;
+mod topic_deletion;
+mod topic_names;
 mod topics;
 
 pub use active::{Controller, ControllerConfig, NotController};
 pub use adoption::Adoption;
 pub use alter_partition::alter_partition;
 pub use brokers::{heartbeat, register, unregister};
-pub use configs::{alter_configs, incremental_alter_configs};
+pub use config_requests::{alter_configs, incremental_alter_configs};
 pub use controllers::{register_controller, unregister_controller};
 pub use directories::assign_replicas;
-pub use draft::{ApiError, Draft, Rules};
+pub use draft::{ApiError, Draft, EffectiveConfig, Rules};
+pub use duplicates::duplicates;
 pub use elect_leaders::elect_leaders;
 pub use features::{bootstrap, update_features, update_features_of};
 pub use log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
@@ -38,7 +43,8 @@ pub use partitions::create_partitions;
 pub use producer_ids::allocate_producer_ids;
 pub use reassignments::{alter_reassignments, list_reassignments};
 pub use sessions::Sessions;
-pub use topics::{create_topics, delete_topics};
+pub use topic_deletion::delete_topics;
+pub use topics::create_topics;
 
 /// The former name of [`ApiError`].
 #[deprecated(note = "renamed to `ApiError`")]

@@ -7,16 +7,39 @@ use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse
 use wire::ids::BrokerId;
 
 use super::draft::{ApiError, Draft};
+use super::duplicates::distinct;
+
+/// The most partitions that one request may create, as in Kafka.
+const PARTITIONS_MAX: i64 = 10_000;
+
+/// Refuses a request whose partition counts add up to more than the limit.
+pub(super) fn check_total(counts: impl Iterator<Item = i32>) -> Result<(), ApiError> {
+    let total: i64 = counts.map(|count| i64::from(count.max(0))).sum();
+    if total <= PARTITIONS_MAX {
+        return Ok(());
+    }
+    let message = format!("one request may create {PARTITIONS_MAX} partitions, and this one has {total}");
+    Err(ApiError::new(ResponseError::PolicyViolation, message))
+}
 
 /// Adds partitions to topics, to each wholly or not at all.
 pub fn create_partitions(
     draft: &mut Draft<'_>,
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
-    let validate_only = request.validate_only;
-    let results = request.topics.into_iter().map(|topic| {
-        let created =
-            draft.validate_only(validate_only, |draft| draft.attempt(|draft| create(draft, &topic)));
+    let topics = distinct(request.topics, |topic| topic.name.clone());
+    let added = topics.iter().filter(|(_, is_repeated)| !is_repeated).filter_map(|(wanted, _)| {
+        let present = draft.image().topic(&wanted.name)?.partitions.len();
+        Some(wanted.count.saturating_sub(i32::try_from(present).unwrap_or(i32::MAX)))
+    });
+    let within_limit = check_total(added);
+    let results = topics.into_iter().map(|(topic, is_repeated)| {
+        let created = within_limit.clone().and_then(|()| {
+            if is_repeated {
+                return Err(ApiError::repeated_topic());
+            }
+            draft.validate_only(request.validate_only, |draft| draft.attempt(|draft| create(draft, &topic)))
+        });
         let result = CreatePartitionsTopicResult::default().with_name(topic.name);
         match created {
             Ok(()) => result,

@@ -1,0 +1,76 @@
+//! The rules for the name of a new topic.
+
+use kafka_protocol::ResponseError;
+use wire::ids::TopicName;
+
+use super::draft::{ApiError, Draft};
+use crate::image::MetadataImage;
+
+/// The longest name that still leaves room for the partition in its directory's name.
+const NAME_BYTES_MAX: usize = 249;
+/// The metadata log's own name. A topic of that name would share its directory.
+const METADATA_TOPIC: &str = "__cluster_metadata";
+/// Kafka's metric names have `_` for `.`, so topics that differ only in these would share their metrics.
+const SEPARATORS: [char; 2] = ['.', '_'];
+
+/// Checks the characters and the length.
+pub(super) fn check_form(name: &str) -> Result<(), ApiError> {
+    if TopicName::is_valid(name) {
+        return Ok(());
+    }
+    let message = format!(
+        "`{name}` is not a valid topic name: use up to {NAME_BYTES_MAX} of a-z, A-Z, 0-9, `.`, `_` and `-`"
+    );
+    Err(ApiError::new(ResponseError::InvalidTopicException, message))
+}
+
+pub(super) fn check_name(draft: &Draft<'_>, name: &str) -> Result<(), ApiError> {
+    check_form(name)?;
+    if name == METADATA_TOPIC {
+        return Err(ApiError::new(ResponseError::InvalidRequest, format!("the name {name} is reserved")));
+    }
+    if draft.image().topic(name).is_some() {
+        return Err(ApiError::new(ResponseError::TopicAlreadyExists, format!("topic {name} exists already")));
+    }
+    match colliding(draft.image(), "", name) {
+        Some(other) => {
+            let message = format!("topic {name} differs from {other} only by `.` and `_`");
+            Err(ApiError::new(ResponseError::InvalidTopicException, message))
+        }
+        None => Ok(()),
+    }
+}
+
+/// A topic named `prefix` and then `rest` with any separators. Only prefixes of existing names are followed,
+/// so the search does not visit every topic.
+fn colliding(image: &MetadataImage, prefix: &str, rest: &str) -> Option<String> {
+    let Some((word, rest)) = rest.split_once(SEPARATORS) else {
+        return Some(format!("{prefix}{rest}")).filter(|name| image.topic(name).is_some());
+    };
+    let is_used = |prefix: &String| {
+        image.topics_from(prefix).next().is_some_and(|topic| topic.name.as_str().starts_with(prefix.as_str()))
+    };
+    let prefixes = SEPARATORS.map(|separator| format!("{prefix}{word}{separator}"));
+    prefixes.into_iter().filter(is_used).find_map(|prefix| colliding(image, &prefix, rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use wire::ids::TopicId;
+    use wire::records::metadata::TopicRecord;
+
+    use super::*;
+
+    #[test]
+    fn only_names_that_differ_in_separators_collide() {
+        let mut image = MetadataImage::default();
+        for name in ["a.b_c", "a_b", "a_b_d"] {
+            image.apply(TopicRecord { name: name.into(), topic_id: TopicId::random() }.into());
+        }
+        assert_eq!(colliding(&image, "", "a_b.c").as_deref(), Some("a.b_c"));
+        assert_eq!(colliding(&image, "", "a.b").as_deref(), Some("a_b"));
+        for name in ["a-b", "a_b_", "a.b.e", "ab", &"_".repeat(249)] {
+            assert_eq!(colliding(&image, "", name), None, "{name}");
+        }
+    }
+}
