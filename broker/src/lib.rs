@@ -12,6 +12,7 @@ pub mod node;
 pub mod program_files;
 pub mod replica;
 pub mod share;
+mod telemetry;
 
 /// The former location of [`api::broker::Broker`].
 #[deprecated(note = "moved to `api::broker`")]

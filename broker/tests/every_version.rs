@@ -124,7 +124,7 @@ async fn every_version_is_answered() {
         AlterShareGroupOffsetsRequest DeleteShareGroupOffsetsRequest InitializeShareGroupStateRequest
         ReadShareGroupStateRequest WriteShareGroupStateRequest DeleteShareGroupStateRequest
         ReadShareGroupStateSummaryRequest AddRaftVoterRequest RemoveRaftVoterRequest
-        UnregisterControllerRequest
+        UnregisterControllerRequest GetTelemetrySubscriptionsRequest PushTelemetryRequest
         LogDirsReportRequest RestoreLogDirsRequest DropDamagedRequest StraysRequest
     }
     assert_eq!(caller.failed, [""; 0]);

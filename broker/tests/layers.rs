@@ -4,12 +4,13 @@
 use std::path::{Path, PathBuf};
 
 /// Each module may use only those after it.
-const LAYERS: [&str; 12] = [
+const LAYERS: &[&str] = &[
     "cli",
     "node",
     "metrics",
     "api",
     "share",
+    "telemetry",
     "coordinators",
     "replica",
     "lifecycle",

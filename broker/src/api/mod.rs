@@ -1,7 +1,10 @@
 //! The request handlers of the broker and controller listeners.
 
 pub mod broker;
+mod configs;
 pub mod controller;
+mod describe_cluster;
+mod loggers;
 mod versions;
 
 #[deprecated(note = "moved to `api::broker`")]

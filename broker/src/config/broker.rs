@@ -32,11 +32,11 @@ keys! {
 
     /// Comma-separated listeners, as NAME://host:port. An empty host binds all addresses; port 0 picks a free
     /// port.
-    listeners: Vec<String> = "listeners", List, Some("PLAINTEXT://:9092"), ReadOnly;
+    listeners: Vec<String> = "listeners", List, Some("PLAINTEXT://:9092"), PerBroker;
     /// Addresses published to clients and brokers, if they differ from listeners.
     advertised_listeners: Option<Vec<String>> = "advertised.listeners", List, None, ReadOnly;
     /// Security protocol of each listener name.
-    listener_security_protocol_map: Vec<String> = "listener.security.protocol.map", List, Some(PROTOCOL_MAP), ReadOnly;
+    listener_security_protocol_map: Vec<String> = "listener.security.protocol.map", List, Some(PROTOCOL_MAP), PerBroker;
     /// Listener for connections between brokers.
     inter_broker_listener_name: Option<String> = "inter.broker.listener.name", Text, None, ReadOnly;
     /// Names of the controller listeners. Brokers connect to the first.
@@ -74,7 +74,7 @@ keys! {
     /// Milliseconds between the end of one scrubber skip a log directory and the start of the next.
     log_scrub_interval_ms: i64 = "log.scrub.interval.ms", Long(0), Some("86400000"), ClusterWide;
     /// Threads that open and recover the logs of one directory at start-up.
-    num_recovery_threads_per_data_dir: i32 = "num.recovery.threads.per.data.dir", Int(1), Some("2"), ReadOnly;
+    num_recovery_threads_per_data_dir: i32 = "num.recovery.threads.per.data.dir", Int(1), Some("2"), ClusterWide;
 
     /// Default number of partitions of a new topic.
     num_partitions: i32 = "num.partitions", Int(1), Some("1"), ReadOnly;
@@ -126,7 +126,7 @@ keys! {
     /// Retention time, if neither log.retention.ms nor log.retention.minutes is set.
     log_retention_hours: i32 = "log.retention.hours", Int(-1), Some("168"), ReadOnly;
     /// Partition size above which the oldest segments are deleted; -1 for no limit.
-    log_retention_bytes: i64 = "log.retention.bytes", Long(-1), Some(defaults::RETENTION_BYTES.text), ClusterWide;
+    log_retention_bytes: i64 = "log.retention.bytes", Long(i64::MIN), Some(defaults::RETENTION_BYTES.text), ClusterWide;
     /// Interval between retention checks.
     log_retention_check_interval_ms: i64 = "log.retention.check.interval.ms", Long(1), Some("300000"), ReadOnly;
     /// Delay before the files of a deleted segment are removed.
@@ -150,7 +150,7 @@ keys! {
     /// Whether logs are compacted.
     log_cleaner_enable: bool = "log.cleaner.enable", Boolean, Some("true"), ReadOnly;
     /// Time that the cleaner sleeps when no log needs compaction.
-    log_cleaner_backoff_ms: i64 = "log.cleaner.backoff.ms", Long(0), Some("15000"), ReadOnly;
+    log_cleaner_backoff_ms: i64 = "log.cleaner.backoff.ms", Long(0), Some("15000"), ClusterWide;
     /// Time for which compaction retains tombstones.
     log_cleaner_delete_retention_ms: i64 = "log.cleaner.delete.retention.ms", Long(0), Some(defaults::DELETE_RETENTION_MS.text), ClusterWide;
     /// Minimum uncompacted fraction of a log before it is compacted.
@@ -160,7 +160,7 @@ keys! {
     /// Records older than this are compacted, whatever the ratio.
     log_cleaner_max_compaction_lag_ms: i64 = "log.cleaner.max.compaction.lag.ms", Long(1), Some(defaults::MAX_COMPACTION_LAG_MS.text), ClusterWide;
     /// Time after which the state of an inactive producer expires.
-    producer_id_expiration_ms: i32 = "producer.id.expiration.ms", Int(1), Some("86400000"), ReadOnly;
+    producer_id_expiration_ms: i32 = "producer.id.expiration.ms", Int(1), Some("86400000"), ClusterWide;
 
     /// Maximum request size. A larger request closes its connection.
     socket_request_max_bytes: i32 = "socket.request.max.bytes", Int(1), Some("104857600"), ReadOnly;
@@ -175,9 +175,13 @@ keys! {
     /// Time after which an idle connection is closed.
     connections_max_idle_ms: i64 = "connections.max.idle.ms", Long(1), Some("600000"), ReadOnly;
     /// Maximum number of connections to this node.
-    max_connections: i32 = "max.connections", Int(0), Some("2147483647"), ReadOnly;
+    max_connections: i32 = "max.connections", Int(0), Some("2147483647"), ClusterWide;
     /// Maximum number of connections from one IP address.
-    max_connections_per_ip: i32 = "max.connections.per.ip", Int(0), Some("2147483647"), ReadOnly;
+    max_connections_per_ip: i32 = "max.connections.per.ip", Int(0), Some("2147483647"), ClusterWide;
+    /// Connection limits for single hosts, as comma-separated host:count.
+    max_connections_per_ip_overrides: String = "max.connections.per.ip.overrides", Text, Some(""), ClusterWide;
+    /// Maximum number of connections accepted per second. Further ones wait.
+    max_connection_creation_rate: i32 = "max.connection.creation.rate", Int(0), Some("2147483647"), ClusterWide;
     /// Maximum bytes in a fetch response. The first batch is returned even if it is larger.
     fetch_max_bytes: i32 = "fetch.max.bytes", Int(1024), Some("57671680"), ReadOnly;
     /// Maximum number of incremental fetch sessions.
@@ -186,6 +190,10 @@ keys! {
     max_request_partition_size_limit: i32 = "max.request.partition.size.limit", Int(1), Some("2000"), ReadOnly;
     /// HTTP address of /metrics and /health, as host:port. If not set, they are not served.
     metrics_listener: Option<String> = "metrics.listener", Text, None, ReadOnly;
+    /// URL of an OTLP/HTTP receiver for the metrics that clients push. Without it, clients are not asked for any.
+    client_telemetry_otlp_endpoint: Option<String> = "client.telemetry.otlp.endpoint", Text, None, ReadOnly;
+    /// Maximum size of the metrics that a client pushes at once, before and after decompression.
+    telemetry_max_bytes: i32 = "telemetry.max.bytes", Int(1), Some("1048576"), ReadOnly;
 
     /// Interval between a broker's heartbeats to the controller.
     broker_heartbeat_interval_ms: i32 = "broker.heartbeat.interval.ms", Int(1), Some("2000"), ReadOnly;

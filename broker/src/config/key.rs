@@ -1,6 +1,6 @@
 //! The definition of one configuration key, at any level.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Keys and values as an operator wrote them.
 pub type Properties = BTreeMap<String, String>;
@@ -39,7 +39,7 @@ pub enum Kind {
     OneOf(&'static [&'static str]),
     /// Texts with commas between them.
     List,
-    /// Some of these words with commas between them, at least one.
+    /// Some of these words with commas between them, or none.
     SomeOf(&'static [&'static str]),
 }
 
@@ -89,11 +89,29 @@ impl Key {
             Kind::Text | Kind::List => true,
             Kind::OneOf(words) => words.contains(&value),
             Kind::SomeOf(words) => {
-                let mut given = items(value).peekable();
-                given.peek().is_some() && given.all(|item| words.contains(&item))
+                value.is_empty() || value.split(',').all(|item| words.contains(&item.trim()))
             }
         };
-        if valid { Ok(()) } else { Err(ConfigError::new(self.name, value, self.kind.allowed())) }
+        let checked = if valid { super::formats::check(self.name, value) } else { Err(self.kind.allowed()) };
+        checked.map_err(|allowed| ConfigError::new(self.name, value, allowed))
+    }
+
+    /// A valid value as Kafka prints it after parsing.
+    pub(crate) fn canonical(&self, value: &str) -> String {
+        let value = value.trim();
+        let parsed = match self.kind {
+            Kind::Boolean => Some(value.to_ascii_lowercase()),
+            Kind::Int(_) | Kind::Between(..) | Kind::Long(_) => {
+                value.parse().ok().map(|number: i64| number.to_string())
+            }
+            Kind::Ratio => value.parse().ok().map(|number: f64| format!("{number:?}")),
+            Kind::List | Kind::SomeOf(_) => {
+                let mut seen = BTreeSet::new();
+                Some(items(value).filter(|item| seen.insert(*item)).collect::<Vec<_>>().join(","))
+            }
+            Kind::Text | Kind::OneOf(_) => None,
+        };
+        parsed.unwrap_or_else(|| value.to_owned())
     }
 }
 
@@ -103,11 +121,12 @@ impl Kind {
             Self::Boolean => "true or false is expected".to_owned(),
             Self::Int(min) => format!("a whole number from {min} to {} is expected", i32::MAX),
             Self::Between(min, max) => format!("a whole number from {min} to {max} is expected"),
+            Self::Long(i64::MIN) => "a whole number is expected".to_owned(),
             Self::Long(min) => format!("a whole number from {min} is expected"),
             Self::Ratio => "a number from 0 to 1 is expected".to_owned(),
             Self::Text | Self::List => "text is expected".to_owned(),
             Self::OneOf(words) => format!("one of {} is expected", words.join(", ")),
-            Self::SomeOf(words) => format!("one or more of {} are expected, with commas", words.join(", ")),
+            Self::SomeOf(words) => format!("some of {} are expected, with commas", words.join(", ")),
         }
     }
 }

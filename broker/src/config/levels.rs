@@ -1,6 +1,11 @@
 //! The levels at which a key can be set, and which of them wins.
 
+use metadata::MetadataImage;
+use metadata::image::ConfigResource;
+use wire::ids::BrokerId;
+
 use super::broker::{BROKER, BrokerConfig};
+use super::inert::INERT;
 use super::key::{ConfigError, Key, Properties, Update};
 use super::topic::{TOPIC, TopicKey};
 
@@ -53,6 +58,16 @@ pub struct Levels {
 }
 
 impl Levels {
+    /// The levels of a node with these static properties. Without `node`, only the cluster-wide ones.
+    pub(crate) fn of(file: &Properties, image: &MetadataImage, node: Option<BrokerId>) -> Self {
+        let configs = |id| {
+            let resource = ConfigResource::Broker(id);
+            image.configs(&resource).map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+        };
+        let broker = if node.is_some() { configs(node) } else { Properties::new() };
+        Self { file: file.clone(), cluster: configs(None), broker }
+    }
+
     /// The broker's configuration in effect.
     ///
     /// # Errors
@@ -101,7 +116,7 @@ impl Levels {
         let settings: Vec<(i64, Setting)> = own.into_iter().chain(inherited).collect();
         let value = match settings.first() {
             Some((factor, setting)) => {
-                setting.value.as_deref().map(|value| TopicKey::convert(value, *factor))
+                setting.value.as_deref().map(|value| key.key.canonical(&TopicKey::convert(value, *factor)))
             }
             None => key.key.default.map(str::to_owned),
         };
@@ -143,7 +158,7 @@ fn setting(key: &'static str, value: &str, source: Source) -> Setting {
 /// The broker's key of that name.
 #[must_use]
 pub fn broker_key(name: &str) -> Option<&'static Key> {
-    BROKER.iter().find(|key| key.name == name)
+    BROKER.iter().chain(INERT).find(|key| key.name == name)
 }
 
 #[cfg(test)]

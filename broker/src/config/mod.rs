@@ -4,10 +4,13 @@
 //! is changed while it runs comes through the metadata, and [`Levels`] says which level wins.
 
 mod broker;
+mod client_metrics;
 mod directories;
 mod file;
+mod formats;
 mod group;
 mod groups;
+mod inert;
 mod key;
 mod levels;
 mod node;
@@ -17,10 +20,14 @@ mod table;
 mod topic;
 
 pub use broker::{BROKER, BrokerConfig};
+pub use client_metrics::CLIENT_METRICS;
+pub(crate) use client_metrics::{CLIENT_PROPERTIES, client_conditions, client_metrics_key};
 pub(crate) use directories::{is_cordoned, log_dirs, metadata_dir, not_a_directory};
 pub use file::{FileError, load, without_effect};
+pub(crate) use formats::host_limits;
 pub use group::{GROUP, check_group, duration_of, group_key};
 pub use groups::GroupsConfig;
+pub use inert::INERT;
 pub use key::{ConfigError, Key, Kind, Properties, Update};
 pub use levels::{Entry, Levels, Setting, Source, broker_key};
 pub use node::{Endpoint, NodeConfig, Voter};

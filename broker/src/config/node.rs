@@ -127,6 +127,25 @@ impl NodeConfig {
             controllers,
         })
     }
+
+    /// Refuses a dynamic change of the listeners that other nodes depend on, or that removes an advertised one.
+    pub(crate) fn check_change(&self, changed: &Self) -> Result<(), ConfigError> {
+        let is_kept = |endpoint: &&Endpoint| {
+            let kept = changed.listeners.iter().find(|new| new.listener == endpoint.listener);
+            kept.is_some_and(|kept| kept == *endpoint || endpoint.listener != self.inter_broker_listener)
+        };
+        let controller =
+            self.controller_listeners.iter().find(|old| !changed.controller_listeners.contains(old));
+        match self.listeners.iter().find(|endpoint| !is_kept(endpoint)).or(controller) {
+            None => Ok(()),
+            Some(endpoint) => {
+                let given =
+                    changed.listeners.iter().chain(&changed.controller_listeners).map(Endpoint::to_string);
+                let allowed = format!("this change of {endpoint} needs a restart");
+                Err(ConfigError::new("listeners", &given.collect::<Vec<_>>().join(","), allowed))
+            }
+        }
+    }
 }
 
 fn endpoints(key: &str, given: &[String]) -> Result<Vec<Endpoint>, ConfigError> {

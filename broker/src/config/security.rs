@@ -15,7 +15,6 @@ const UNENFORCED: &[(&str, &str, &[&str])] = &[
     ("create.topic.policy.class.name", "topic creation policies", &[]),
     ("alter.config.policy.class.name", "config change policies", &[]),
     ("client.quota.callback.class", "client quotas", &[]),
-    ("max.connections.per.ip.overrides", "connection limits for single hosts", &[]),
 ];
 
 /// Fails at the first restriction that would be ignored.

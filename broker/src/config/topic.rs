@@ -41,7 +41,7 @@ pub(super) const GZIP_LEVELS: &[&str] = &["-1", "1", "2", "3", "4", "5", "6", "7
 keys! {
     /// Every key that topics can set. All take effect at once.
     TOPIC:
-    /// Cleanup policy: delete old segments, compact to the last record of each key, or both.
+    /// Cleanup policy: delete old segments, compact to the last record of each key, both, or neither.
     "cleanup.policy", SomeOf(&["compact", "delete"]), defaults::CLEANUP_POLICY.text, &[("log.cleanup.policy", 1)];
     /// Compression level if compression.type is gzip; -1 for the codec's default.
     "compression.gzip.level", OneOf(GZIP_LEVELS), defaults::COMPRESSION_GZIP_LEVEL.text, &[("compression.gzip.level", 1)];
@@ -67,6 +67,10 @@ keys! {
     "index.interval.bytes", Int(0), defaults::INDEX_INTERVAL_BYTES.text, &[("log.index.interval.bytes", 1)];
     /// Replicas throttled as leaders: comma-separated partition:broker, or *.
     "leader.replication.throttled.replicas", List, "", &[];
+    /// No effect, because tiered storage is not implemented.
+    "local.retention.bytes", Long(-2), "-2", &[("log.local.retention.bytes", 1)];
+    /// No effect, because tiered storage is not implemented.
+    "local.retention.ms", Long(-2), "-2", &[("log.local.retention.ms", 1)];
     /// Records older than this are compacted, whatever the ratio.
     "max.compaction.lag.ms", Long(1), defaults::MAX_COMPACTION_LAG_MS.text, &[("log.cleaner.max.compaction.lag.ms", 1)];
     /// Maximum size of one record of a compressed batch, after decompression.
@@ -87,10 +91,18 @@ keys! {
     "min.insync.replicas", Int(1), defaults::MIN_INSYNC_REPLICAS.text, &[("min.insync.replicas", 1)];
     /// Whether disk space for a new segment is reserved in advance, if it is available.
     "preallocate", Boolean, defaults::PREALLOCATE.text, &[("log.preallocate", 1)];
+    /// No effect, because tiered storage is not implemented.
+    "remote.copy.lag.bytes", Long(-1), "-1", &[("log.remote.copy.lag.bytes", 1)];
+    /// No effect, because tiered storage is not implemented.
+    "remote.copy.lag.ms", Long(-1), "0", &[("log.remote.copy.lag.ms", 1)];
+    /// No effect, because tiered storage is not implemented.
+    "remote.log.copy.disable", Boolean, "false", &[];
+    /// No effect, because tiered storage is not implemented.
+    "remote.log.delete.on.disable", Boolean, "false", &[];
     /// Whether the topic uses tiered storage, which is not implemented.
-    "remote.storage.enable", OneOf(&["false"]), "false", &[];
+    "remote.storage.enable", Boolean, "false", &[];
     /// Partition size above which the oldest segments are deleted; -1 for no limit.
-    "retention.bytes", Long(-1), defaults::RETENTION_BYTES.text, &[("log.retention.bytes", 1)];
+    "retention.bytes", Long(i64::MIN), defaults::RETENTION_BYTES.text, &[("log.retention.bytes", 1)];
     /// Retention time; -1 for no limit.
     "retention.ms", Long(-1), defaults::RETENTION_MS.text,
         &[("log.retention.ms", 1), ("log.retention.minutes", MINUTE_MS), ("log.retention.hours", HOUR_MS)];

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+use super::connection_limits::ConnectionLimits;
 
 /// The limits of a node, over all its listeners.
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +44,8 @@ impl Default for Limits {
 #[derive(Debug)]
 pub struct Admission {
     limits: Limits,
+    /// The dynamic limits, and the time at which the last connection was due under them.
+    dynamic: Mutex<Option<(ConnectionLimits, Instant)>>,
     connections: Mutex<HashMap<IpAddr, usize>>,
     queued_bytes: AtomicUsize,
     /// Rung when the queued bytes are no longer too many.
@@ -70,6 +75,7 @@ impl Admission {
     pub fn new(limits: Limits) -> Arc<Self> {
         Arc::new(Self {
             limits,
+            dynamic: Mutex::default(),
             connections: Mutex::default(),
             queued_bytes: AtomicUsize::new(0),
             has_room: Notify::new(),
@@ -81,12 +87,26 @@ impl Admission {
         &self.limits
     }
 
+    /// Replaces the static connection limits. Open connections stay.
+    pub(crate) fn limit_connections(&self, limits: ConnectionLimits) {
+        *self.dynamic.lock() = Some((limits, Instant::now()));
+    }
+
+    /// The time that a new connection must wait to keep to the creation rate.
+    pub(super) fn delay(&self, listener: &str) -> Duration {
+        let mut dynamic = self.dynamic.lock();
+        dynamic.as_mut().map_or(Duration::ZERO, |(limits, turn)| limits.delay(listener, turn, Instant::now()))
+    }
+
     /// A place for a connection from `ip`, if there is one.
-    pub(super) fn admit(self: &Arc<Self>, ip: IpAddr) -> Option<Place> {
+    pub(super) fn admit(self: &Arc<Self>, listener: &str, ip: IpAddr) -> Option<Place> {
+        let dynamic = self.dynamic.lock().as_ref().and_then(|(limits, _)| limits.counts(listener, ip));
+        let (total_max, per_ip_max) =
+            dynamic.unwrap_or((self.limits.connections_max, self.limits.connections_per_ip_max));
         let mut connections = self.connections.lock();
         let total: usize = connections.values().sum();
         let from_ip = connections.get(&ip).copied().unwrap_or_default();
-        if total >= self.limits.connections_max || from_ip >= self.limits.connections_per_ip_max {
+        if total >= total_max || from_ip >= per_ip_max {
             return None;
         }
         connections.insert(ip, from_ip + 1);

@@ -114,7 +114,11 @@ impl Listener {
                     continue;
                 }
             };
-            let Some(place) = server.admission.admit(address.ip()) else {
+            let delay = server.admission.delay(&self.name);
+            if !delay.is_zero() {
+                stop.run_until_cancelled(tokio::time::sleep(delay)).await;
+            }
+            let Some(place) = server.admission.admit(&self.name, address.ip()) else {
                 tracing::warn!(listener = %self.name, peer = %address, "closed a connection: connection limit reached");
                 continue;
             };

@@ -3,6 +3,7 @@
 mod admission;
 mod backoff;
 mod connection;
+mod connection_limits;
 pub(crate) mod connector;
 mod listener;
 mod metrics;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 pub use admission::{Admission, Limits};
 pub(crate) use backoff::Backoff;
 pub(crate) use connection::advertised;
+pub(crate) use connection_limits::ConnectionLimits;
 pub use listener::{Listener, ListenerError, SocketOptions};
 pub use metrics::ServerMetrics;
 pub(crate) use opaque::opaque_message;

@@ -3,6 +3,7 @@
 mod controller;
 mod health;
 mod known_directories;
+mod listeners;
 mod metrics;
 mod settings;
 mod settings_watch;
@@ -31,9 +32,11 @@ use crate::metrics::BrokerCollector;
 use crate::network::{Admission, Listener, ListenerError, Server, ServerMetrics, Service as _};
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
+use crate::telemetry::Telemetry;
 pub use controller::InitialVotersError;
 use controller::RunningController;
 pub(crate) use controller::quorum_folder;
+use listeners::Listeners;
 use metrics::ServedMetrics;
 
 /// The timeout of a controlled shutdown.
@@ -261,6 +264,7 @@ impl RunningBroker {
             metadata: running.lifecycle.metadata(),
             controllers: running.lifecycle.controllers(),
             fetch_sessions: Sessions::new(sessions),
+            telemetry: Telemetry::start(&config),
             config,
             node,
             properties,
@@ -281,9 +285,7 @@ impl RunningBroker {
         let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
         let addresses =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
-        for listener in listeners {
-            running.connections.spawn(listener.serve(Arc::clone(&server), running.stop.clone()));
-        }
+        Listeners::start(server, listeners, running.stop.clone(), running.connections.clone()).await;
         Ok((addresses, running))
     }
 

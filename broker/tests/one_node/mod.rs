@@ -26,6 +26,11 @@ pub(crate) fn format(directory: &Path) {
 
 /// Starts the node whose log directory this is.
 pub(crate) async fn start(directory: &Path) -> (Node, Client) {
+    start_with(directory, &[]).await
+}
+
+/// The same, with properties that override the usual ones.
+pub(crate) async fn start_with(directory: &Path, extra: &[(&str, &str)]) -> (Node, Client) {
     let directory = directory.to_str().unwrap();
     let properties: Properties = [
         ("process.roles", "broker,controller"),
@@ -44,8 +49,10 @@ pub(crate) async fn start(directory: &Path) -> (Node, Client) {
         ("share.coordinator.state.topic.num.partitions", "2"),
         ("share.coordinator.state.topic.min.isr", "1"),
     ]
-    .map(|(key, value)| (key.to_owned(), value.to_owned()))
-    .into();
+    .iter()
+    .chain(extra)
+    .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+    .collect();
     let node = Node::start(properties).await.unwrap();
     let client = Client::connect(node.addresses()[0].1, "test").await.unwrap();
     (node, client)

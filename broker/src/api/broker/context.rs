@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use metadata::MetadataImage;
-use metadata::image::ConfigResource;
 use storage::LogManager;
 use tokio::sync::watch;
 use wire::ids::BrokerId;
@@ -13,6 +12,7 @@ use crate::coordinators::Coordinators;
 use crate::lifecycle::{Controllers, Metadata};
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
+use crate::telemetry::Telemetry;
 
 /// One running broker. Handlers get it as an `Arc`; its parts have their own owners and locks.
 #[derive(Debug)]
@@ -39,6 +39,8 @@ pub struct Broker {
     pub coordinators: Arc<Coordinators>,
     /// The share partitions that this broker leads.
     pub shares: Arc<Shares>,
+    /// The metrics that clients push.
+    pub(crate) telemetry: Telemetry,
     /// The consumers' fetch sessions.
     pub fetch_sessions: Sessions,
     /// The followers' fetch sessions.
@@ -55,14 +57,6 @@ impl Broker {
     /// This broker's current configs at every level.
     #[must_use]
     pub fn levels(&self, image: &MetadataImage) -> Levels {
-        Levels {
-            file: self.properties.clone(),
-            cluster: configs(image, &ConfigResource::Broker(None)),
-            broker: configs(image, &ConfigResource::Broker(Some(self.node_id))),
-        }
+        Levels::of(&self.properties, image, Some(self.node_id))
     }
-}
-
-fn configs(image: &MetadataImage, resource: &ConfigResource) -> Properties {
-    image.configs(resource).map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }

@@ -2,17 +2,18 @@
 //! have it too, so the next leader does not serve the records either. A saturated directory with the only
 //! in-sync replica accepts it without a leader, because it frees space.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::join_all;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
 use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
-use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse, TopicName};
 use tokio::time::Instant;
 use uuid::Uuid;
 use wire::ids::{LeaderEpoch, Offset};
@@ -34,27 +35,39 @@ pub(super) async fn handle(
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
     let deadline = Instant::now() + timeout;
     let deleted = async move {
-        let topics = request.topics.into_iter().map(|topic| delete_from(&broker, topic, deadline));
+        let topics = last_offsets(request)
+            .into_iter()
+            .map(|(name, offsets)| delete_from(&broker, name, offsets, deadline));
         DeleteRecordsResponse::default().with_topics(join_all(topics).await)
     };
     Answer::Later(deleted.boxed())
 }
 
+/// The offsets by topic and partition. As in Kafka, the last entry for a partition counts.
+fn last_offsets(request: DeleteRecordsRequest) -> BTreeMap<TopicName, BTreeMap<i32, DeleteRecordsPartition>> {
+    let mut topics: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
+        let partitions = topic.partitions.into_iter().map(|asked| (asked.partition_index, asked));
+        topics.entry(topic.name).or_default().extend(partitions);
+    }
+    topics
+}
+
 async fn delete_from(
     broker: &Broker,
-    topic: DeleteRecordsTopic,
+    name: TopicName,
+    offsets: BTreeMap<i32, DeleteRecordsPartition>,
     deadline: Instant,
 ) -> DeleteRecordsTopicResult {
-    let name = &topic.name.0;
-    let partitions = topic.partitions.iter().map(async |asked| {
+    let partitions = offsets.values().map(async |asked| {
         let result = DeleteRecordsPartitionResult::default().with_partition_index(asked.partition_index);
-        match delete(broker, name, asked, deadline).await {
+        match delete(broker, &name, asked, deadline).await {
             Ok(start) => result.with_low_watermark(start.0),
             Err(error) => result.with_low_watermark(-1).with_error_code(error.code()),
         }
     });
     let partitions = join_all(partitions).await;
-    DeleteRecordsTopicResult::default().with_name(topic.name.clone()).with_partitions(partitions)
+    DeleteRecordsTopicResult::default().with_name(name).with_partitions(partitions)
 }
 
 async fn delete(
@@ -65,9 +78,15 @@ async fn delete(
 ) -> Result<Offset, ResponseError> {
     let partition = broker.replicas.find(topic, Uuid::nil(), asked.partition_index);
     let partition = partition.map_err(|error| error.response_error())?;
+    if super::topics::is_internal(topic) {
+        return Err(ResponseError::InvalidTopicException);
+    }
     let is_alone = is_last_in_sync(broker, topic, asked.partition_index);
     if !is_alone {
         partition.check_epoch(LeaderEpoch::NONE, true).map_err(|error| error.response_error())?;
+    }
+    if is_only_compacted(broker, topic) {
+        return Err(ResponseError::PolicyViolation);
     }
     let log = partition.log();
     let committed = log.high_watermark();
@@ -90,6 +109,11 @@ async fn delete(
         tokio::time::sleep(PAUSE).await;
     }
     Ok(log.start_offset())
+}
+
+fn is_only_compacted(broker: &Broker, topic: &str) -> bool {
+    let (config, _) = broker.replicas.topic_config(topic, &broker.image());
+    config.compact && !config.delete
 }
 
 /// Whether nobody leads the partition because only this broker could.

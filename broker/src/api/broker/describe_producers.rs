@@ -1,5 +1,6 @@
 //! DescribeProducers: who writes to a partition, and whose transaction is open (KIP-664).
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use kafka_protocol::messages::describe_producers_response::{
@@ -20,10 +21,15 @@ pub(super) async fn handle(
     _context: &RequestContext,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
+    // A repeated partition is skipped, because each result can be large.
+    let mut seen = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
         for index in topic.partition_indexes {
+            if !seen.insert((topic.name.clone(), index)) {
+                continue;
+            }
             let response = PartitionResponse::default().with_partition_index(index);
             partitions.push(match producers(broker, &topic.name.0, index).await {
                 Ok(producers) => response.with_active_producers(producers),
@@ -39,7 +45,7 @@ pub(super) async fn handle(
 
 async fn producers(broker: &Broker, topic: &str, index: i32) -> Result<Vec<ProducerState>, ReplicaError> {
     let partition = broker.replicas.find(topic, Uuid::nil(), index)?;
-    partition.check_epoch(LeaderEpoch::NONE, true)?;
+    partition.check_epoch(LeaderEpoch::NONE, false)?;
     let producers = partition.log().active_producers().await?;
     let state = |(id, producer): (ProducerId, Producer)| {
         ProducerState::default()

@@ -32,6 +32,14 @@ pub(super) async fn handle(
     } else {
         request.topics.iter().map(|topic| topic.name.to_string()).filter(|name| *name >= first).collect()
     };
+    if request.cursor.is_some()
+        && (first_partition < 0 || !request.topics.is_empty() && !names.contains(&first))
+    {
+        let refused = DescribeTopicPartitionsResponseTopic::default()
+            .with_error_code(ResponseError::InvalidRequest.code());
+        let topics = request.topics.into_iter().map(|topic| refused.clone().with_name(Some(topic.name)));
+        return DescribeTopicPartitionsResponse::default().with_topics(topics.collect());
+    }
     let limit = request.response_partition_limit.clamp(1, broker.config.max_request_partition_size_limit);
     let mut room = usize::try_from(limit).unwrap_or(1);
     let mut response = DescribeTopicPartitionsResponse::default();

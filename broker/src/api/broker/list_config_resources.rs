@@ -1,14 +1,16 @@
 //! ListConfigResources: what can have configs of its own (KIP-1142).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_config_resources_response::ConfigResource as Listed;
 use kafka_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 use kafka_protocol::protocol::StrBytes;
 use metadata::image::ConfigResource;
 
-use super::describe_configs::BROKER_LOGGER;
 use crate::api::broker::Broker;
+use crate::api::loggers::BROKER_LOGGER;
 use crate::network::RequestContext;
 
 const CLIENT_METRICS: i8 = 16;
@@ -18,6 +20,11 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
+    let is_known = |kind: &i8| *kind == BROKER_LOGGER || ConfigResource::new(*kind, "").is_some();
+    if !request.resource_types.iter().all(is_known) {
+        return ListConfigResourcesResponse::default()
+            .with_error_code(ResponseError::UnsupportedVersion.code());
+    }
     let image = broker.image();
     let mut found: Vec<(i8, String)> = Vec::new();
     found.extend(image.topics().map(|topic| (2, topic.name.to_string())));
@@ -30,6 +37,7 @@ pub(super) async fn handle(
     found.extend(configured.map(|resource| (resource.kind(), resource.name())));
     // Version 0 was ListClientMetricsResources.
     let asked = if context.api_version == 0 { vec![CLIENT_METRICS] } else { request.resource_types };
+    let asked = BTreeSet::from_iter(asked);
     let listed =
         found.into_iter().filter(|(kind, _)| asked.is_empty() || asked.contains(kind)).map(|(kind, name)| {
             Listed::default().with_resource_type(kind).with_resource_name(StrBytes::from_string(name))

@@ -1,10 +1,12 @@
 //! ListOffsets: where a partition begins and ends, and where a time is in it.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
+use metadata::controller::duplicates;
 use uuid::Uuid;
-use wire::ids::{LeaderEpoch, Offset, TopicName};
+use wire::ids::{BrokerId, LeaderEpoch, Offset, TopicName};
 use wire::messages::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
@@ -26,22 +28,37 @@ const LATEST_TIERED: i64 = -5;
 /// The first offset that is not in tiered storage yet (KIP-1023).
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
+/// The replica id of a debugging client, which a follower answers too.
+const ANY_REPLICA: BrokerId = BrokerId(-2);
+
 pub(super) async fn handle(
     broker: &Arc<Broker>,
     context: &RequestContext,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
-    let consumer = request.replica_id.0 < 0;
-    let committed = request.isolation_level == 1;
+    let named = request
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|asked| (&topic.name, asked.partition_index)));
+    let (repeated, mut answered) = (duplicates(named), HashSet::new());
     let mut topics = Vec::with_capacity(request.topics.len());
-    for topic in request.topics {
+    for topic in &request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for asked in topic.partitions {
+        for asked in &topic.partitions {
+            let key = (&topic.name, asked.partition_index);
+            let found = match asked.timestamp {
+                _ if repeated.contains(&key) && !answered.insert(key) => continue,
+                _ if repeated.contains(&key) => Err(ResponseError::InvalidRequest),
+                timestamp if context.api_version < first_version(timestamp) => {
+                    Err(ResponseError::UnsupportedVersion)
+                }
+                _ => find(broker, &request, &topic.name, asked).await,
+            };
             let response = ListOffsetsPartitionResponse {
                 partition_index: asked.partition_index,
                 ..ListOffsetsPartitionResponse::default()
             };
-            partitions.push(match find(broker, &topic.name, &asked, consumer, committed).await {
+            partitions.push(match found {
                 Ok((timestamp, offset, leader_epoch)) => {
                     ListOffsetsPartitionResponse { timestamp, offset, leader_epoch, ..response }
                 }
@@ -57,21 +74,35 @@ pub(super) async fn handle(
                 }
             });
         }
-        topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
+        if !partitions.is_empty() {
+            topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
+        }
     }
     ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }
 }
 
+/// The request version that introduced a timestamp with a special meaning.
+fn first_version(timestamp: i64) -> i16 {
+    match timestamp {
+        EARLIEST.. => 1,
+        MAX_TIMESTAMP => 7,
+        EARLIEST_LOCAL => 8,
+        LATEST_TIERED => 9,
+        EARLIEST_PENDING_UPLOAD => 11,
+        _ => i16::MAX,
+    }
+}
+
 async fn find(
     broker: &Broker,
+    request: &ListOffsetsRequest,
     topic: &TopicName,
     asked: &ListOffsetsPartition,
-    consumer: bool,
-    committed: bool,
 ) -> Result<(i64, Offset, LeaderEpoch), ResponseError> {
+    let (consumer, committed) = (request.replica_id == BrokerId::NONE, request.isolation_level == 1);
     let partition = broker.replicas.find(topic.as_str(), Uuid::nil(), asked.partition_index);
     let partition = partition.map_err(|error| error.response_error())?;
-    let checked = partition.check_epoch(asked.current_leader_epoch, true);
+    let checked = partition.check_epoch(asked.current_leader_epoch, request.replica_id != ANY_REPLICA);
     checked.map_err(|error| error.response_error())?;
     let (log, reached) = (partition.log(), partition.reached());
     let end = match (consumer, committed) {
@@ -87,11 +118,10 @@ async fn find(
     let found = match asked.timestamp {
         LATEST if !end_is_known => return Err(ResponseError::OffsetNotAvailable),
         LATEST => return Ok((-1, end, log.latest_epoch().unwrap_or(LeaderEpoch::NONE))),
-        EARLIEST | EARLIEST_LOCAL | EARLIEST_PENDING_UPLOAD => return Ok(at(log.start_offset())),
-        LATEST_TIERED => return Ok(nothing),
+        EARLIEST | EARLIEST_LOCAL => return Ok(at(log.start_offset())),
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(nothing),
         MAX_TIMESTAMP => log.max_timestamp().await,
-        timestamp_ms if timestamp_ms >= 0 => log.offset_for_timestamp(timestamp_ms).await,
-        _ => return Err(ResponseError::UnsupportedVersion),
+        timestamp_ms => log.offset_for_timestamp(timestamp_ms).await,
     };
     let found = found.map_err(|error| error.response_error())?;
     match found {

@@ -1,5 +1,6 @@
 //! Metadata: the brokers, and where each partition's leader is.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
@@ -24,6 +25,13 @@ pub(super) async fn handle(
 ) -> MetadataResponse {
     // Version 0 has no null: there an empty list asks for all topics.
     let asked = request.topics.filter(|topics| context.api_version > 0 || !topics.is_empty());
+    let is_malformed = |topic: &MetadataRequestTopic| topic.name.is_none() || !topic.topic_id.is_nil();
+    if let Some(asked) =
+        asked.as_ref().filter(|asked| context.api_version < 12 && asked.iter().any(is_malformed))
+    {
+        return refused(asked);
+    }
+    let asked = asked.map(distinct);
     if request.allow_auto_topic_creation && broker.config.auto_create_topics_enable {
         let missing = missing(&broker.image(), asked.as_deref().unwrap_or_default());
         topic_creation::create_missing(broker, missing).await;
@@ -32,6 +40,7 @@ pub(super) async fn handle(
     let view = View {
         image: &image,
         listener: &context.listener,
+        version: context.api_version,
         operations: if request.include_topic_authorized_operations {
             TOPIC_OPERATIONS
         } else {
@@ -68,6 +77,28 @@ pub(super) async fn handle(
         .with_topics(topics)
 }
 
+/// Topic ids came with version 10, but may be used only from version 12.
+fn refused(asked: &[MetadataRequestTopic]) -> MetadataResponse {
+    let topics = asked.iter().map(|topic| {
+        MetadataResponseTopic::default()
+            .with_error_code(ResponseError::InvalidRequest.code())
+            .with_name(Some(topic.name.clone().unwrap_or_default()))
+            .with_topic_id(topic.topic_id)
+    });
+    MetadataResponse::default().with_topics(topics.collect())
+}
+
+/// Each topic once. As in Kafka, a request with any topic id is only about its ids.
+fn distinct(mut asked: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopic> {
+    if asked.iter().any(|topic| !topic.topic_id.is_nil()) {
+        asked.retain(|topic| !topic.topic_id.is_nil());
+        asked.iter_mut().for_each(|topic| topic.name = None);
+    }
+    let mut seen = HashSet::new();
+    asked.retain(|topic| seen.insert((topic.name.clone(), topic.topic_id)));
+    asked
+}
+
 fn missing(image: &MetadataImage, asked: &[MetadataRequestTopic]) -> Vec<String> {
     let names = asked.iter().filter(|topic| topic.topic_id.is_nil()).filter_map(|topic| topic.name.as_ref());
     names.filter(|name| image.topic(name).is_none()).map(|name| name.to_string()).collect()
@@ -77,6 +108,7 @@ fn missing(image: &MetadataImage, asked: &[MetadataRequestTopic]) -> Vec<String>
 struct View<'a> {
     image: &'a MetadataImage,
     listener: &'a str,
+    version: i16,
     operations: i32,
 }
 
@@ -96,9 +128,14 @@ impl View<'_> {
         };
         MetadataResponseTopic::default()
             .with_error_code(error.code())
+            .with_is_internal(asked.name.as_ref().is_some_and(|name| topics::is_internal(name)))
             .with_name(asked.name)
             .with_topic_id(asked.topic_id)
-            .with_topic_authorized_operations(self.operations)
+            .with_topic_authorized_operations(if asked.topic_id.is_nil() {
+                self.operations
+            } else {
+                OPERATIONS_OMITTED
+            })
     }
 
     fn topic(&self, topic: &TopicImage) -> MetadataResponseTopic {
@@ -116,7 +153,11 @@ impl View<'_> {
         let error = match leader {
             None => Some(ResponseError::LeaderNotAvailable),
             Some(leader) if self.image.endpoint(leader, self.listener).is_none() => {
-                Some(ResponseError::ListenerNotFound)
+                Some(if self.version >= 6 {
+                    ResponseError::ListenerNotFound
+                } else {
+                    ResponseError::LeaderNotAvailable
+                })
             }
             Some(_) => None,
         };

@@ -1,5 +1,8 @@
 //! The broker listener's APIs: one module each, and the dispatch table.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
+
 use kafka_protocol::messages::*;
 use wire::messages::{
     AddRaftVoterRequest, ApiVersionsRequest, DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest,
@@ -11,6 +14,7 @@ use self::log_dirs::{DropDamagedRequest, LogDirsReportRequest, RestoreLogDirsReq
 use self::strays::StraysRequest;
 use crate::network::{RequestContext, apis};
 
+mod alter_configs;
 mod alter_replica_log_dirs;
 mod api_versions;
 mod context;
@@ -30,17 +34,19 @@ mod list_offsets;
 pub mod log_dirs;
 mod metadata;
 mod offset_for_leader_epoch;
+mod own_configs;
 mod produce;
 mod share;
 mod share_state;
 pub mod strays;
+mod telemetry;
 pub mod topic_creation;
 mod topics;
 mod transaction;
 
 pub use context::Broker;
 
-apis! { Broker, permits, share::left:
+apis! { Broker, permits, left:
     ProduceRequest 3..=13 => produce,
     FetchRequest 4..=18 => fetch,
     ListOffsetsRequest 1..=11 => list_offsets,
@@ -55,6 +61,8 @@ apis! { Broker, permits, share::left:
     DescribeClusterRequest 0..=2 => describe_cluster,
     ListConfigResourcesRequest 0..=1 => list_config_resources,
     DescribeTopicPartitionsRequest 0..=0 => describe_topic_partitions,
+    GetTelemetrySubscriptionsRequest 0..=0 => telemetry::subscribe,
+    PushTelemetryRequest 0..=0 => telemetry::push,
 
     FindCoordinatorRequest 0..=6 => find_coordinator,
     JoinGroupRequest 0..=9 => group::join,
@@ -96,7 +104,7 @@ apis! { Broker, permits, share::left:
     IncrementalAlterConfigsRequest 0..=1 => incremental_alter_configs,
     CreateTopicsRequest 2..=7 => forward,
     DeleteTopicsRequest 1..=6 => forward,
-    AlterConfigsRequest 0..=2 => forward,
+    AlterConfigsRequest 0..=2 => alter_configs,
     CreatePartitionsRequest 0..=3 => forward,
     ElectLeadersRequest 0..=2 => forward,
     AlterPartitionReassignmentsRequest 0..=1 => forward,
@@ -117,4 +125,10 @@ apis! { Broker, permits, share::left:
 /// No authorizer is configured: everyone may do everything, as in Kafka.
 fn permits(_broker: &Broker, _context: &RequestContext) -> bool {
     true
+}
+
+/// Releases the state of a closed connection.
+fn left(broker: &Arc<Broker>, peer: SocketAddr) {
+    broker.telemetry.disconnected(peer);
+    share::left(broker, peer);
 }

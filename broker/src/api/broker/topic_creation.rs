@@ -75,8 +75,12 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
             config.share_coordinator_state_topic_replication_factor,
             Some(config.share_coordinator_state_topic_segment_bytes),
         ),
-        // The controller's own defaults.
-        _ => (-1, -1, None),
+        // The controller's defaults apply unless this broker's file has its own.
+        _ => {
+            let own = |key, value| if broker.properties.contains_key(key) { value } else { -1 };
+            let replicas = own("default.replication.factor", config.default_replication_factor);
+            (own("num.partitions", config.num_partitions), replicas, None)
+        }
     };
     let mut configs = Vec::new();
     if let Some(bytes) = segment_bytes {

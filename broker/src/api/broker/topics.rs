@@ -6,17 +6,14 @@ use metadata::{BrokerImage, MetadataImage, PartitionImage};
 use wire::ids::{BrokerId, TopicName};
 use wire::records::metadata::Endpoint;
 
+pub(super) use crate::api::describe_cluster::{CLUSTER_OPERATIONS, OPERATIONS_OMITTED};
+
 /// The topics that coordinators keep their state in.
-const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
 /// The authorized topic operations without an authorizer: one bit each for READ, WRITE, CREATE, DELETE,
 /// ALTER, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
 pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
-/// The same for the cluster: CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and
-/// IDEMPOTENT_WRITE.
-pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
-/// Stands for "not asked for".
-pub(super) const OPERATIONS_OMITTED: i32 = i32::MIN;
 
 /// Whether clients leave the topic alone unless they ask for it.
 pub(super) fn is_internal(topic: &str) -> bool {

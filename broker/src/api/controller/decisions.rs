@@ -8,7 +8,7 @@ use kafka_protocol::protocol::Request;
 use metadata::controller::{self, ApiError, Draft};
 use wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 
-use super::ControllerNode;
+use super::{ControllerNode, not_controller};
 use crate::network::{Answer, RequestContext};
 
 /// A request that the active controller decides on.
@@ -16,8 +16,14 @@ pub(super) trait Decision: Request + Send + 'static {
     /// The response, and records in the draft.
     fn decide(self, draft: &mut Draft<'_>) -> Self::Response;
 
-    /// The response of a controller that is not the active one, where the response has a place for it.
-    fn elsewhere() -> Option<Self::Response>;
+    /// The response of a controller that is not the active one.
+    fn elsewhere(&self) -> Self::Response;
+
+    /// The response when leadership is lost before the records are committed. Without one the connection is
+    /// closed, because the outcome is unknown.
+    fn interrupted() -> Option<Self::Response> {
+        None
+    }
 }
 
 pub(super) async fn handle<R: Decision>(
@@ -28,22 +34,31 @@ pub(super) async fn handle<R: Decision>(
 where
     R::Response: Send,
 {
+    if !node.member.leadership().borrow().active {
+        return Answer::Now(request.elsewhere());
+    }
     match node.controller.decide(|draft| request.decide(draft)).await {
         Ok(response) => Answer::Now(response),
-        Err(error) => R::elsewhere().map_or_else(|| Answer::Disconnect(error.to_string()), Answer::Now),
+        Err(error) => R::interrupted().map_or_else(|| Answer::Disconnect(error.to_string()), Answer::Now),
     }
+}
+
+macro_rules! refused {
+    ($response:ident) => {
+        $response::default().with_error_code(ResponseError::NotController.code())
+    };
 }
 
 /// Requests whose response has an error for each of their parts.
 macro_rules! by_part {
-    ($($request:ident -> $response:ident: $decide:expr;)*) => {$(
+    ($($request:ident -> $response:ident: $decide:expr, $elsewhere:expr;)*) => {$(
         impl Decision for $request {
             fn decide(self, draft: &mut Draft<'_>) -> $response {
                 $decide(draft, self)
             }
 
-            fn elsewhere() -> Option<$response> {
-                None
+            fn elsewhere(&self) -> $response {
+                $elsewhere(self)
             }
         }
     )*};
@@ -60,23 +75,35 @@ macro_rules! as_a_whole {
                 })
             }
 
-            fn elsewhere() -> Option<$response> {
-                Some($response::default().with_error_code(ResponseError::NotController.code()))
+            fn elsewhere(&self) -> $response {
+                refused!($response)
+            }
+
+            fn interrupted() -> Option<$response> {
+                Some(refused!($response))
             }
         }
     )*};
 }
 
 by_part! {
-    CreateTopicsRequest -> CreateTopicsResponse: controller::create_topics;
-    DeleteTopicsRequest -> DeleteTopicsResponse: controller::delete_topics;
-    CreatePartitionsRequest -> CreatePartitionsResponse: controller::create_partitions;
-    AlterConfigsRequest -> AlterConfigsResponse: controller::alter_configs;
-    IncrementalAlterConfigsRequest -> IncrementalAlterConfigsResponse: controller::incremental_alter_configs;
-    ElectLeadersRequest -> ElectLeadersResponse: controller::elect_leaders;
-    AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse: controller::alter_reassignments;
+    CreateTopicsRequest -> CreateTopicsResponse:
+        controller::create_topics, not_controller::create_topics;
+    DeleteTopicsRequest -> DeleteTopicsResponse:
+        controller::delete_topics, not_controller::delete_topics;
+    CreatePartitionsRequest -> CreatePartitionsResponse:
+        controller::create_partitions, not_controller::create_partitions;
+    AlterConfigsRequest -> AlterConfigsResponse:
+        controller::alter_configs, not_controller::alter_configs;
+    IncrementalAlterConfigsRequest -> IncrementalAlterConfigsResponse:
+        controller::incremental_alter_configs, not_controller::incremental_alter_configs;
+    ElectLeadersRequest -> ElectLeadersResponse:
+        controller::elect_leaders, |_| refused!(ElectLeadersResponse);
+    AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse:
+        controller::alter_reassignments, |_| refused!(AlterPartitionReassignmentsResponse);
     ListPartitionReassignmentsRequest -> ListPartitionReassignmentsResponse:
-        |draft: &mut Draft<'_>, request| controller::list_reassignments(draft.image(), &request);
+        |draft: &mut Draft<'_>, request| controller::list_reassignments(draft.image(), &request),
+        |_| refused!(ListPartitionReassignmentsResponse);
 }
 
 as_a_whole! {
@@ -102,10 +129,7 @@ impl Decision for UnregisterControllerRequest {
         UnregisterControllerResponse { error_code, error_message, ..Default::default() }
     }
 
-    fn elsewhere() -> Option<UnregisterControllerResponse> {
-        Some(UnregisterControllerResponse {
-            error_code: ResponseError::NotController.code(),
-            ..Default::default()
-        })
+    fn elsewhere(&self) -> UnregisterControllerResponse {
+        UnregisterControllerResponse { error_code: ResponseError::NotController.code(), ..Default::default() }
     }
 }

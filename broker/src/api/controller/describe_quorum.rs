@@ -30,11 +30,18 @@ pub(super) struct Observer {
     caught_up_at_ms: i64,
 }
 
+const METADATA_TOPIC: StrBytes = StrBytes::from_static_str("__cluster_metadata");
+
 pub(super) async fn handle(
     node: &Arc<ControllerNode>,
     context: &RequestContext,
     request: DescribeQuorumRequest,
 ) -> Answer<DescribeQuorumResponse> {
+    let is_metadata_log = matches!(request.topics.as_slice(), [topic] if *topic.topic_name == METADATA_TOPIC
+        && matches!(topic.partitions.as_slice(), [partition] if partition.partition_index == 0));
+    if !is_metadata_log {
+        return Answer::Now(unknown_partitions(request));
+    }
     let leadership = node.member.leadership().borrow().clone();
     let Some((leader, _)) = leadership.leader.filter(|_| leadership.active) else {
         let error = ResponseError::NotLeaderOrFollower.code();
@@ -51,12 +58,20 @@ pub(super) async fn handle(
         .with_high_watermark(end)
         .with_current_voters(known(voters.iter().map(|state| voter(state, end)).collect()))
         .with_observers(known(node.observers(&voters)));
-    let topics = request.topics.into_iter().map(|topic| {
-        TopicData::default().with_topic_name(topic.topic_name).with_partitions(vec![partition.clone()])
-    });
-    let topics = topics.collect();
+    let topics =
+        vec![TopicData::default().with_topic_name(METADATA_TOPIC.into()).with_partitions(vec![partition])];
     let nodes = voters.into_iter().filter(|_| version >= 2).map(described);
     Answer::Now(DescribeQuorumResponse::default().with_topics(topics).with_nodes(nodes.collect()))
+}
+
+fn unknown_partitions(request: DescribeQuorumRequest) -> DescribeQuorumResponse {
+    let unknown = PartitionData::default().with_error_code(ResponseError::UnknownTopicOrPartition.code());
+    let topics = request.topics.into_iter().map(|topic| {
+        let partitions =
+            topic.partitions.iter().map(|asked| unknown.clone().with_partition_index(asked.partition_index));
+        TopicData::default().with_partitions(partitions.collect()).with_topic_name(topic.topic_name)
+    });
+    DescribeQuorumResponse::default().with_topics(topics.collect())
 }
 
 /// Leaves out what came with later versions.

@@ -8,12 +8,15 @@ mod broker_registration;
 mod checkpoint;
 mod decisions;
 mod describe_cluster;
+mod describe_configs;
 mod describe_quorum;
 mod envelope;
 mod failure_detector;
 mod fetch;
 mod fetch_snapshot;
 mod health;
+mod incremental_alter_configs;
+mod not_controller;
 mod own_address;
 mod own_registration;
 mod prior_state;
@@ -54,10 +57,10 @@ const HEARTBEATS: u32 = 10;
 apis! { ControllerNode, permits:
     ApiVersionsRequest 0..=5 => api_versions,
     QuorumCallRequest 0..=1 => quorum_call,
-    FetchRequest 12..=18 => fetch,
+    FetchRequest 4..=18 => fetch,
     FetchSnapshotRequest 0..=1 => fetch_snapshot,
     EnvelopeRequest 0..=0 => envelope,
-    BrokerRegistrationRequest 2..=4 => broker_registration,
+    BrokerRegistrationRequest 0..=4 => broker_registration,
     BrokerHeartbeat 0..=2 => broker_heartbeat,
     AlterPartitionRequest 2..=3 => decisions,
     AssignReplicasToDirsRequest 0..=0 => decisions,
@@ -69,7 +72,8 @@ apis! { ControllerNode, permits:
     DeleteTopicsRequest 1..=6 => decisions,
     CreatePartitionsRequest 0..=3 => decisions,
     AlterConfigsRequest 0..=2 => decisions,
-    IncrementalAlterConfigsRequest 0..=1 => decisions,
+    IncrementalAlterConfigsRequest 0..=1 => incremental_alter_configs,
+    DescribeConfigsRequest 1..=4 => describe_configs,
     ElectLeadersRequest 0..=2 => decisions,
     AlterPartitionReassignmentsRequest 0..=1 => decisions,
     ListPartitionReassignmentsRequest 0..=0 => decisions,
@@ -90,6 +94,8 @@ fn permits(_node: &ControllerNode, _context: &RequestContext) -> bool {
 pub struct ControllerNode {
     id: NodeId,
     cluster_id: String,
+    /// The static configuration.
+    properties: Properties,
     has_dynamic_quorum: bool,
     replica_key: ReplicaKey,
     member: Arc<Member>,
@@ -149,7 +155,7 @@ impl ControllerNode {
             session_timeout: milliseconds(config.broker_session_timeout_ms.into()),
             balance_interval: config.auto_leader_rebalance_enable.then_some(balance),
         };
-        let rules = ConfigRules::new(config, settings.properties);
+        let rules = ConfigRules::new(config, settings.properties.clone());
         let controller = Controller::start(Arc::clone(&member), Arc::new(rules), controller);
         let (cluster_id, observers) = (settings.cluster_id, Mutex::default());
         let stop = CancellationToken::new();
@@ -164,6 +170,7 @@ impl ControllerNode {
         let node = Arc::new(Self {
             id: NodeId(config.node_id),
             cluster_id,
+            properties: settings.properties,
             has_dynamic_quorum: settings.own.is_some(),
             replica_key,
             member,

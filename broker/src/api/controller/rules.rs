@@ -1,10 +1,22 @@
 //! The controller's config rules: the table of keys and this node's static configuration.
 
-use metadata::controller::Rules;
+use kafka_protocol::ResponseError;
+use metadata::controller::{ApiError, EffectiveConfig, Rules};
 use metadata::image::ConfigResource;
 use metadata::{Holds, MetadataImage};
 
-use crate::config::{BrokerConfig, Properties, TopicKey, Update, broker_key, check_group};
+use crate::config::{
+    BrokerConfig, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey, Update, broker_key, check_group,
+    client_conditions, client_metrics_key, group_key,
+};
+
+/// The keys for the shortest and the longest compaction lag, of topics and of brokers.
+const COMPACTION_LAGS: [&str; 4] = [
+    "min.compaction.lag.ms",
+    "max.compaction.lag.ms",
+    "log.cleaner.min.compaction.lag.ms",
+    "log.cleaner.max.compaction.lag.ms",
+];
 
 /// The table, the file, and the size of topics.
 #[derive(Debug)]
@@ -26,32 +38,101 @@ impl ConfigRules {
     }
 }
 
+/// The definition of a key for this kind of resource.
+fn definition(resource: &ConfigResource, key: &str) -> Option<&'static Key> {
+    let found = match resource {
+        ConfigResource::Broker(_) => return broker_key(key),
+        ConfigResource::Topic(_) => TopicKey::find(key),
+        ConfigResource::Group(_) => group_key(key),
+        ConfigResource::ClientMetrics(_) => client_metrics_key(key),
+    };
+    found.map(|found| &found.key)
+}
+
+fn check_broker_level(key: &Key, is_default: bool, value: &str) -> Result<(), String> {
+    let place = match key.update {
+        Update::ReadOnly => "in server.properties",
+        Update::PerBroker if is_default => "for individual brokers",
+        _ if key.name == Holds::KEY && !is_default => "cluster-wide",
+        _ if key.name == Holds::KEY => {
+            return Holds::parse(value).map(drop).map_err(|error| error.to_string());
+        }
+        _ => return Ok(()),
+    };
+    Err(format!("{} can only be set {place}", key.name))
+}
+
+fn check_compaction_lags(
+    levels: &Levels,
+    image: &MetadataImage,
+    resource: &ConfigResource,
+) -> Result<(), String> {
+    let lag = |name| {
+        let entry = levels.topic_entry(TopicKey::find(name)?, image.config(resource, name));
+        entry.value?.parse::<i64>().ok()
+    };
+    match (lag("min.compaction.lag.ms"), lag("max.compaction.lag.ms")) {
+        (Some(min), Some(max)) if min > max => {
+            Err(format!("min.compaction.lag.ms ({min}) must not exceed max.compaction.lag.ms ({max})"))
+        }
+        _ => Ok(()),
+    }
+}
+
 impl Rules for ConfigRules {
     fn check(&self, resource: &ConfigResource, key: &str, value: &str) -> Result<(), String> {
-        let unknown = || format!("there is no config {key} of this kind");
-        let key = match resource {
-            ConfigResource::Topic(_) => TopicKey::find(key).map(|found| found.key).ok_or_else(unknown)?,
+        let key =
+            definition(resource, key).ok_or_else(|| format!("there is no config {key} of this kind"))?;
+        let checked = match resource {
             ConfigResource::Broker(id) => {
-                let found = *broker_key(key).ok_or_else(unknown)?;
-                let one_only = found.update == Update::PerBroker && id.is_none();
-                if found.update == Update::ReadOnly || one_only {
-                    let place = if one_only { "for individual brokers" } else { "in server.properties" };
-                    return Err(format!("{key} can only be set {place}"));
-                }
-                if key == Holds::KEY {
-                    if id.is_some() {
-                        return Err(format!("{key} can only be set cluster-wide"));
-                    }
-                    Holds::parse(value).map_err(|error| error.to_string())?;
-                }
-                found
+                check_broker_level(key, id.is_none(), value)?;
+                key.check(value)
             }
-            ConfigResource::Group(_) => {
-                return check_group(key, value).map_err(|error| error.to_string());
-            }
-            ConfigResource::ClientMetrics(_) => return Ok(()),
+            ConfigResource::Group(_) => check_group(key.name, value),
+            ConfigResource::ClientMetrics(_) if key.name == "match" => client_conditions(value).map(drop),
+            _ => key.check(value),
         };
-        key.check(value).map_err(|error| error.to_string())
+        checked.map_err(|error| error.to_string())
+    }
+
+    fn error_for(&self, resource: &ConfigResource, key: &str, value: &str) -> ResponseError {
+        let is_out_of_range = key == "interval.ms" && value.trim().parse::<i32>().is_ok();
+        match resource {
+            ConfigResource::Broker(_) => ResponseError::InvalidRequest,
+            ConfigResource::ClientMetrics(_) if is_out_of_range || client_metrics_key(key).is_none() => {
+                ResponseError::InvalidRequest
+            }
+            _ => ResponseError::InvalidConfig,
+        }
+    }
+
+    /// Only conflicts of changed keys count, so that an old conflict cannot block a change that frees space.
+    fn check_together(
+        &self,
+        image: &MetadataImage,
+        resource: &ConfigResource,
+        changed: &[&str],
+    ) -> Result<(), ApiError> {
+        let node = if let ConfigResource::Broker(id) = resource { *id } else { None };
+        let mut checked = Ok(());
+        if changed.iter().any(|key| COMPACTION_LAGS.contains(key)) {
+            checked = check_compaction_lags(&Levels::of(&self.file, image, node), image, resource);
+        }
+        checked.map_err(|message| ApiError::new(self.error_for(resource, "", ""), message))
+    }
+
+    fn is_list(&self, resource: &ConfigResource, key: &str) -> bool {
+        definition(resource, key).is_some_and(|key| matches!(key.kind, Kind::List | Kind::SomeOf(_)))
+    }
+
+    fn effective_topic_configs(&self, image: &MetadataImage, topic: &str) -> Vec<EffectiveConfig> {
+        let (levels, resource) = (Levels::of(&self.file, image, None), ConfigResource::Topic(topic.into()));
+        let configs = TOPIC.iter().map(|key| {
+            let entry = levels.topic_entry(key, image.config(&resource, key.key.name));
+            let source = entry.settings.first().map_or(Source::Default, |setting| setting.source);
+            EffectiveConfig { name: key.key.name.to_owned(), value: entry.value, source: source as i8 }
+        });
+        configs.collect()
     }
 
     fn topic_config(&self, image: &MetadataImage, topic: &str, key: &str) -> Option<String> {

@@ -189,13 +189,18 @@ impl ReplicaManager {
         assigned.filter(may_be).map_or(Placement::Any, Placement::Directory)
     }
 
-    pub(in crate::replica) fn topic_config(&self, topic: &str, image: &MetadataImage) -> (LogConfig, usize) {
+    pub(crate) fn topic_config(&self, topic: &str, image: &MetadataImage) -> (LogConfig, usize) {
         let (mut config, mut min_isr) = (self.config.log_defaults.clone(), self.config.min_isr);
         // Dynamic broker configs override the file, and topic configs override both.
         let dynamic = |key: &str| {
             let mine = ConfigResource::Broker(Some(self.config.node_id));
             image.config(&mine, key).or_else(|| image.config(&ConfigResource::Broker(None), key))
         };
+        if let Some(time_ms) =
+            dynamic("producer.id.expiration.ms").and_then(|value| value.trim().parse().ok())
+        {
+            config.producer_id_expiration_ms = time_ms;
+        }
         let mut settings: Vec<(&str, String)> = inherited(dynamic).collect();
         settings.extend(image.topic_configs(topic).map(|(name, value)| (name, value.to_owned())));
         for (name, value) in settings {

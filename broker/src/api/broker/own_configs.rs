@@ -1,0 +1,44 @@
+//! Checks the broker configs that depend on a broker's own directories and listeners.
+
+use metadata::controller::ApiError;
+use metadata::image::ConfigResource;
+
+use crate::api::broker::Broker;
+use crate::api::loggers::{check_node, invalid};
+use crate::config::{NodeConfig, broker_key, not_a_directory};
+
+const CORDONED: &str = "cordoned.log.dirs";
+const LISTENER_KEYS: [&str; 2] = ["listeners", "listener.security.protocol.map"];
+
+/// `added` has each key with its value, and whether the value is appended to the present one.
+pub(super) fn check<'a>(
+    broker: &Broker,
+    kind: i8,
+    name: &str,
+    added: impl Iterator<Item = (&'a str, &'a str, bool)>,
+) -> Result<(), ApiError> {
+    let Some(ConfigResource::Broker(Some(id))) = ConfigResource::new(kind, name) else { return Ok(()) };
+    let image = broker.image();
+    let added: Vec<_> = added.collect();
+    let changes_listeners = added.iter().any(|(key, ..)| LISTENER_KEYS.contains(key));
+    if id != broker.node_id {
+        // Kafka refuses every other id. Here a broker that is down can be configured through another.
+        let is_forwardable = image.broker(id).is_some() && !changes_listeners;
+        return if is_forwardable { Ok(()) } else { check_node(broker.node_id, name) };
+    }
+    let mut cordoned = added.iter().filter(|(key, ..)| *key == CORDONED);
+    if let Some(unknown) = cordoned.find_map(|(_, value, _)| not_a_directory(&broker.config, value)) {
+        return Err(invalid(format!("{CORDONED} takes entries of log.dirs, or *: {unknown} is neither")));
+    }
+    if !changes_listeners {
+        return Ok(());
+    }
+    let mut levels = broker.levels(&image);
+    for (key, value, is_appended) in added.into_iter().filter(|(key, ..)| LISTENER_KEYS.contains(key)) {
+        let present = broker_key(key).and_then(|key| levels.broker_entry(key).value);
+        let present = present.filter(|_| is_appended).map(|present| present + ",").unwrap_or_default();
+        levels.broker.insert(key.to_owned(), present + value);
+    }
+    let changed = levels.effective().and_then(|config| NodeConfig::read(&config));
+    changed.and_then(|changed| broker.node.check_change(&changed)).map_err(|error| invalid(error.to_string()))
+}

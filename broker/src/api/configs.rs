@@ -1,0 +1,202 @@
+//! DescribeConfigs on both listeners: values in effect, where they come from, and what they override.
+
+use std::collections::HashSet;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use kafka_protocol::protocol::StrBytes;
+use metadata::MetadataImage;
+use metadata::controller::ApiError;
+use metadata::image::ConfigResource;
+use wire::ids::{BrokerId, TopicName};
+
+use super::loggers::{BROKER_LOGGER, check_node};
+use crate::config::{
+    BROKER, CLIENT_METRICS, Entry, GROUP, INERT, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey,
+    Update,
+};
+use crate::log_levels;
+
+/// The source of a logger's level.
+const LOGGER_SOURCE: i8 = 6;
+/// The source of a value that a client metrics subscription sets.
+const CLIENT_METRICS_SOURCE: i8 = 7;
+/// The resources that one request may describe in addition to every topic. A result is a thousand times as
+/// large as its name, and a group need not exist to have configs.
+const EXTRA_RESOURCES_MAX: usize = 2_000;
+
+/// Describes resources as the node with this id and these static properties sees them.
+pub(super) fn describe(
+    node_id: BrokerId,
+    file: &Properties,
+    image: &MetadataImage,
+    request: &DescribeConfigsRequest,
+) -> DescribeConfigsResponse {
+    let view = View { node_id, image, levels: Levels::of(file, image, Some(node_id)), request };
+    let (mut topics, mut extra) = (HashSet::new(), 0);
+    let results = request.resources.iter().map(|resource| {
+        let described = view.resource(resource, || {
+            let is_topic =
+                matches!(ConfigResource::new(resource.resource_type, ""), Some(ConfigResource::Topic(_)));
+            extra += usize::from(!(is_topic && topics.insert(&resource.resource_name)));
+            extra <= EXTRA_RESOURCES_MAX
+        });
+        let result = DescribeConfigsResult::default()
+            .with_resource_type(resource.resource_type)
+            .with_resource_name(resource.resource_name.clone());
+        match described {
+            Ok(mut configs) => {
+                // An empty list of keys means all, as no list does.
+                let keys: HashSet<_> = resource.configuration_keys.iter().flatten().collect();
+                configs.retain(|config| keys.is_empty() || keys.contains(&config.name));
+                result.with_configs(configs)
+            }
+            Err(refusal) => result.with_error_code(refusal.error.code()).with_error_message(refusal.text()),
+        }
+    });
+    DescribeConfigsResponse::default().with_results(results.collect())
+}
+
+struct View<'a> {
+    node_id: BrokerId,
+    image: &'a MetadataImage,
+    levels: Levels,
+    request: &'a DescribeConfigsRequest,
+}
+
+impl View<'_> {
+    /// `admit` is asked once the resource is known to exist.
+    fn resource(
+        &self,
+        asked: &DescribeConfigsResource,
+        admit: impl FnOnce() -> bool,
+    ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
+        let resource = self.find(asked.resource_type, &asked.resource_name)?;
+        if !admit() {
+            let message =
+                format!("one request may describe each topic once and {EXTRA_RESOURCES_MAX} other resources");
+            return Err(ApiError::new(ResponseError::PolicyViolation, message));
+        }
+        let Some(resource) = resource else { return Ok(loggers()) };
+        let own = |key: &TopicKey| self.image.config(&resource, key.key.name);
+        Ok(match &resource {
+            ConfigResource::Topic(_) => self.each(TOPIC, |key| self.levels.topic_entry(key, own(key))),
+            ConfigResource::Group(_) => self.each(GROUP, |key| self.levels.group_entry(key, own(key))),
+            ConfigResource::ClientMetrics(_) => {
+                as_subscription(self.each(CLIENT_METRICS, |key| self.levels.group_entry(key, own(key))))
+            }
+            ConfigResource::Broker(Some(_)) => BROKER
+                .iter()
+                .chain(INERT)
+                .map(|key| self.result(key, self.levels.broker_entry(key)))
+                .collect(),
+            ConfigResource::Broker(None) => self.cluster_defaults(),
+        })
+    }
+
+    /// `None` stands for this node's loggers.
+    fn find(&self, kind: i8, name: &str) -> Result<Option<ConfigResource>, ApiError> {
+        if kind == BROKER_LOGGER {
+            return check_node(self.node_id, name).map(|()| None);
+        }
+        let (error, message) = match ConfigResource::new(kind, name) {
+            Some(ConfigResource::Topic(_)) if !TopicName::is_valid(name) => {
+                (ResponseError::InvalidTopicException, "the topic name is not valid".to_owned())
+            }
+            Some(ConfigResource::Topic(_)) if self.image.topic(name).is_none() => {
+                (ResponseError::UnknownTopicOrPartition, format!("there is no topic {name}"))
+            }
+            Some(ConfigResource::Group(_) | ConfigResource::ClientMetrics(_)) if name.is_empty() => {
+                (ResponseError::InvalidRequest, "the resource name is empty".to_owned())
+            }
+            Some(resource @ ConfigResource::Broker(Some(_))) => {
+                return check_node(self.node_id, name).map(|()| Some(resource));
+            }
+            Some(resource) => return Ok(Some(resource)),
+            None => {
+                (ResponseError::InvalidRequest, format!("there is no resource of type {kind} named `{name}`"))
+            }
+        };
+        Err(ApiError::new(error, message))
+    }
+
+    fn each(
+        &self,
+        keys: &'static [TopicKey],
+        entry: impl Fn(&'static TopicKey) -> Entry,
+    ) -> Vec<DescribeConfigsResourceResult> {
+        keys.iter().map(|key| self.result(&key.key, entry(key))).collect()
+    }
+
+    /// The default of all brokers has only the keys that are set for it, and no other level.
+    fn cluster_defaults(&self) -> Vec<DescribeConfigsResourceResult> {
+        let levels = Levels { cluster: self.levels.cluster.clone(), ..Levels::default() };
+        let set = BROKER.iter().chain(INERT).filter(|key| levels.cluster.contains_key(key.name));
+        let results = set.map(|key| {
+            let mut entry = levels.broker_entry(key);
+            entry.settings.retain(|setting| setting.source == Source::Cluster);
+            self.result(key, entry)
+        });
+        results.collect()
+    }
+
+    fn result(&self, key: &'static Key, entry: Entry) -> DescribeConfigsResourceResult {
+        let text = |value: Option<String>| value.map(StrBytes::from_string);
+        let source = entry.settings.first().map_or(Source::Default, |setting| setting.source);
+        let synonyms = entry.settings.into_iter().filter(|_| self.request.include_synonyms).map(|setting| {
+            DescribeConfigsSynonym::default()
+                .with_name(StrBytes::from_static_str(setting.key))
+                .with_value(text(setting.value))
+                .with_source(setting.source as i8)
+        });
+        let documentation = StrBytes::from_static_str(key.documentation.trim());
+        DescribeConfigsResourceResult::default()
+            .with_name(StrBytes::from_static_str(key.name))
+            .with_value(text(entry.value))
+            .with_read_only(key.update == Update::ReadOnly)
+            .with_config_source(source as i8)
+            .with_synonyms(synonyms.collect())
+            .with_config_type(type_number(key.kind))
+            .with_documentation(self.request.include_documentation.then_some(documentation))
+    }
+}
+
+/// A subscription's levels are those of a group, under another source, and without defaults as synonyms.
+fn as_subscription(mut results: Vec<DescribeConfigsResourceResult>) -> Vec<DescribeConfigsResourceResult> {
+    for result in &mut results {
+        result.synonyms.retain(|synonym| synonym.source == Source::Group as i8);
+        let synonyms = result.synonyms.iter_mut().map(|synonym| &mut synonym.source);
+        let own =
+            synonyms.chain([&mut result.config_source]).filter(|source| **source == Source::Group as i8);
+        own.for_each(|source| *source = CLIENT_METRICS_SOURCE);
+    }
+    results
+}
+
+fn loggers() -> Vec<DescribeConfigsResourceResult> {
+    let result = |(name, level): (String, String)| {
+        DescribeConfigsResourceResult::default()
+            .with_name(StrBytes::from_string(name))
+            .with_value(Some(StrBytes::from_string(level)))
+            .with_config_source(LOGGER_SOURCE)
+            .with_config_type(type_number(Kind::Text))
+    };
+    log_levels::current().into_iter().map(result).collect()
+}
+
+/// The protocol's number of a kind of value.
+fn type_number(kind: Kind) -> i8 {
+    match kind {
+        Kind::Boolean => 1,
+        Kind::OneOf(words) if words.iter().all(|word| word.parse::<i32>().is_ok()) => 3,
+        Kind::Text | Kind::OneOf(_) => 2,
+        Kind::Int(_) | Kind::Between(..) => 3,
+        Kind::Long(_) => 5,
+        Kind::Ratio => 6,
+        Kind::List | Kind::SomeOf(_) => 7,
+    }
+}

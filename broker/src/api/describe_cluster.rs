@@ -1,0 +1,54 @@
+//! DescribeCluster on both listeners.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::network::RequestContext;
+
+/// The endpoint type of brokers.
+pub(super) const BROKERS: i8 = 1;
+/// The endpoint type of controllers (KIP-919).
+pub(super) const CONTROLLERS: i8 = 2;
+
+/// The authorized cluster operations without an authorizer: one bit each for CREATE, ALTER, DESCRIBE,
+/// CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and IDEMPOTENT_WRITE.
+pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
+/// Stands for "not requested".
+pub(super) const OPERATIONS_OMITTED: i32 = i32::MIN;
+
+/// The nodes behind one kind of listener.
+pub(super) struct Cluster<'a> {
+    pub(super) id: &'a str,
+    pub(super) endpoint_type: i8,
+    pub(super) controller: BrokerId,
+    pub(super) nodes: Vec<DescribeClusterBroker>,
+}
+
+pub(super) fn describe(
+    context: &RequestContext,
+    request: &DescribeClusterRequest,
+    cluster: Cluster<'_>,
+) -> DescribeClusterResponse {
+    if request.endpoint_type != cluster.endpoint_type {
+        let error = match request.endpoint_type {
+            _ if context.api_version == 0 => ResponseError::InvalidRequest,
+            BROKERS | CONTROLLERS => ResponseError::MismatchedEndpointType,
+            _ => ResponseError::UnsupportedEndpointType,
+        };
+        let own = if cluster.endpoint_type == BROKERS { "broker" } else { "controller" };
+        let message = format!("this is a {own} listener, which has endpoint type {}", cluster.endpoint_type);
+        return DescribeClusterResponse::default()
+            .with_error_code(error.code())
+            .with_error_message(Some(StrBytes::from_string(message)));
+    }
+    let operations =
+        if request.include_cluster_authorized_operations { CLUSTER_OPERATIONS } else { OPERATIONS_OMITTED };
+    DescribeClusterResponse::default()
+        .with_endpoint_type(cluster.endpoint_type)
+        .with_cluster_id(StrBytes::from_string(cluster.id.to_owned()))
+        .with_controller_id(cluster.controller)
+        .with_brokers(cluster.nodes)
+        .with_cluster_authorized_operations(operations)
+}

@@ -1,0 +1,39 @@
+//! Values whose format is narrower than the kind of their key.
+
+use super::key::items;
+
+/// Checks a value that is valid for its key's kind. The error says what is allowed.
+pub(super) fn check(key: &str, value: &str) -> Result<(), String> {
+    let (is_valid, allowed) = match key {
+        "process.roles" => (!value.is_empty(), "broker, controller or both are expected"),
+        "leader.replication.throttled.replicas" | "follower.replication.throttled.replicas" => {
+            (value == "*" || items(value).all(is_replica), "* or a list of partition:broker is expected")
+        }
+        "remote.storage.enable" => (value.eq_ignore_ascii_case("false"), "tiered storage is not implemented"),
+        "max.connections.per.ip.overrides" => {
+            (items(value).all(|item| host_limit(item).is_some()), "a list of host:count is expected")
+        }
+        "client.telemetry.otlp.endpoint" => {
+            let is_http = |url: hyper::Uri| url.scheme_str() == Some("http") && url.host().is_some();
+            (value.parse().is_ok_and(is_http), "a URL such as http://localhost:4318/v1/metrics is expected")
+        }
+        _ => return Ok(()),
+    };
+    if is_valid { Ok(()) } else { Err(allowed.to_owned()) }
+}
+
+fn is_replica(item: &str) -> bool {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    item.split_once(':').is_some_and(|(partition, broker)| is_number(partition) && is_number(broker))
+}
+
+fn host_limit(item: &str) -> Option<(&str, usize)> {
+    let (host, count) = item.rsplit_once(':')?;
+    let host = host.trim().trim_start_matches('[').trim_end_matches(']');
+    Some((host, count.trim().parse().ok()?)).filter(|_| !host.is_empty())
+}
+
+/// The hosts and counts in `max.connections.per.ip.overrides`.
+pub(crate) fn host_limits(value: &str) -> impl Iterator<Item = (&str, usize)> {
+    items(value).filter_map(host_limit)
+}

@@ -1,0 +1,118 @@
+//! Serves the broker's listeners, and follows the dynamic configs of listeners and connection limits.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::settings;
+use crate::api::broker::Broker;
+use crate::config::{BrokerConfig, Endpoint, Levels, NodeConfig, host_limits};
+use crate::network::{ConnectionLimits, Listener, ListenerError, Server};
+
+/// The delay before an address is tried again that could not be bound.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Listeners {
+    server: Arc<Server<Broker>>,
+    /// Each served endpoint, with the token that stops it.
+    served: Vec<(Endpoint, CancellationToken)>,
+    stop: CancellationToken,
+    connections: TaskTracker,
+}
+
+impl Listeners {
+    /// Serves `bound`, the listeners of the static config in their order, until `stop`.
+    pub(super) async fn start(
+        server: Arc<Server<Broker>>,
+        bound: Vec<Listener>,
+        stop: CancellationToken,
+        connections: TaskTracker,
+    ) {
+        let broker = Arc::clone(&server.service);
+        let config = broker.levels(&broker.image()).effective().unwrap_or_else(|_| broker.config.clone());
+        server.admission.limit_connections(connection_limits(&config, &broker.node).await);
+        let mut listeners =
+            Self { server, served: Vec::new(), stop: stop.clone(), connections: connections.clone() };
+        for (endpoint, listener) in broker.node.listeners.iter().zip(bound) {
+            listeners.serve(endpoint.clone(), listener);
+        }
+        connections.spawn(stop.run_until_cancelled_owned(listeners.follow()));
+    }
+
+    fn serve(&mut self, endpoint: Endpoint, listener: Listener) {
+        let stop = self.stop.child_token();
+        self.connections.spawn(listener.serve(Arc::clone(&self.server), stop.clone()));
+        self.served.push((endpoint, stop));
+    }
+
+    async fn follow(mut self) {
+        let broker = Arc::clone(&self.server.service);
+        let (mut metadata, mut applied) = (broker.metadata.clone(), None);
+        loop {
+            let levels = broker.levels(&broker.image());
+            if applied.as_ref() != Some(&levels) {
+                if let Err(error) = self.apply(&levels, &broker.node).await {
+                    tracing::warn!(%error, "cannot bind a dynamically configured listener; retrying");
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                    continue;
+                }
+                applied = Some(levels);
+            }
+            if metadata.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn apply(&mut self, levels: &Levels, node: &NodeConfig) -> Result<(), ListenerError> {
+        // An invalid value is reported by the task that follows the other settings.
+        let Ok(config) = levels.effective() else { return Ok(()) };
+        self.server.admission.limit_connections(connection_limits(&config, node).await);
+        let wanted = match NodeConfig::read(&config).and_then(|new| node.check_change(&new).map(|()| new)) {
+            Ok(new) => new.listeners,
+            Err(error) => {
+                tracing::warn!(%error, "ignoring the dynamic config of listeners");
+                return Ok(());
+            }
+        };
+        for (endpoint, stop) in self.served.extract_if(.., |(endpoint, _)| !wanted.contains(endpoint)) {
+            tracing::info!(%endpoint, "closing a listener");
+            stop.cancel();
+        }
+        for endpoint in wanted {
+            if self.served.iter().all(|(served, _)| *served != endpoint) {
+                let listener =
+                    Listener::bind(&endpoint.listener, &endpoint.address(), settings::sockets(&config))
+                        .await?;
+                tracing::info!(%endpoint, address = %listener.address(), "opened a listener");
+                self.serve(endpoint, listener);
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn connection_limits(config: &BrokerConfig, node: &NodeConfig) -> ConnectionLimits {
+    let mut overrides: HashMap<IpAddr, usize> = HashMap::new();
+    for (host, count) in host_limits(&config.max_connections_per_ip_overrides) {
+        match tokio::net::lookup_host((host, 0)).await {
+            Ok(addresses) => overrides.extend(addresses.map(|address| (address.ip().to_canonical(), count))),
+            Err(error) => {
+                tracing::warn!(host, %error, "cannot resolve a host in max.connections.per.ip.overrides")
+            }
+        }
+    }
+    let limits = settings::limits(config);
+    ConnectionLimits {
+        total: limits.connections_max,
+        per_ip: limits.connections_per_ip_max,
+        overrides,
+        per_second: config.max_connection_creation_rate.unsigned_abs(),
+        controller_listeners: config.controller_listener_names.clone(),
+        inter_broker_listener: Some(node.inter_broker_listener.clone()).filter(|_| node.listeners.len() > 1),
+    }
+}
