@@ -18,9 +18,9 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use uuid::Uuid;
 use wire::client::{CallError, Client};
 use wire::messages::{
-    AddRaftVoterRequest, ApiVersionsRequest, DescribeLogDirsRequest, ListOffsetsPartition,
-    ListOffsetsRequest, ListOffsetsTopic, OffsetCommitRequest, OffsetFetchRequest,
-    UnregisterControllerRequest, WriteTxnMarkersRequest,
+    AddRaftVoterRequest, ApiVersionsRequest, DeleteGroupsRequest, DescribeLogDirsRequest,
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, OffsetCommitRequest, OffsetFetchRequest,
+    TxnOffsetCommitRequest, UnregisterControllerRequest, WriteTxnMarkersRequest,
 };
 use wire::request::CodecError;
 use wire::share::{ShareAcknowledgeRequest, ShareFetchRequest};

@@ -1,8 +1,8 @@
 //! The newest metadata as groups see it.
 
-use coordinator::group::{GroupConfig, Topic, Topics};
+use coordinator::group::{GroupConfig, ProtocolSettings, Topic, Topics};
 use metadata::image::ConfigResource;
-use metadata::{MetadataImage, TopicImage};
+use metadata::{BrokerImage, MetadataImage, TopicImage};
 use tokio::sync::watch;
 use wire::ids::{TopicId, TopicName};
 
@@ -51,7 +51,21 @@ impl Topics for LiveTopics {
         own
     }
 
+    fn protocol_settings(&self, _group_id: &str) -> ProtocolSettings {
+        let mut settings = ProtocolSettings::default();
+        settings.has_first_release_brokers = self.0.borrow().image.brokers().any(is_of_first_release);
+        settings
+    }
+
     fn names(&self) -> Vec<TopicName> {
         self.0.borrow().image.topics().map(|topic| topic.name.clone()).collect()
     }
+}
+
+/// The first release is the only broker, of Plimsoll or Kafka, that registers with this range.
+fn is_of_first_release(broker: &BrokerImage) -> bool {
+    broker.features.iter().any(|feature| {
+        feature.name == "metadata.version"
+            && (feature.min_supported_version, feature.max_supported_version) == (25, 30)
+    })
 }

@@ -9,8 +9,8 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Message, Request};
 use proptest::prelude::*;
 use wire::messages::{
-    DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest,
-    WriteTxnMarkersRequest,
+    DeleteGroupsRequest, DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest,
+    TxnOffsetCommitRequest, WriteTxnMarkersRequest,
 };
 use wire::request::{RequestHeader, decode, decode_response};
 

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use wire::messages::{
-    DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest,
-    WriteTxnMarkersRequest,
+    DeleteGroupsRequest, DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest,
+    TxnOffsetCommitRequest, WriteTxnMarkersRequest,
 };
 use wire::request::{RequestHeader, decode, decode_response, encode, encode_response};
 

@@ -13,6 +13,10 @@ use crate::journal::{Appended, Content, Entry, Millis, Producer, Reply, owned_te
 use super::kind::{Group, Kind};
 use super::{CommittedOffset, Groups, PostCommit, Step, entry};
 
+/// The first versions of OffsetCommit and TxnOffsetCommit that know the errors of member epochs.
+const COMMIT_WITH_EPOCHS: i16 = 9;
+const TXN_COMMIT_WITH_EPOCHS: i16 = 6;
+
 /// Offsets that a consumer, or a transaction on its behalf, wants to keep.
 #[derive(Clone, Debug)]
 pub struct Commit {
@@ -38,9 +42,21 @@ impl Commit {
 }
 
 impl Groups {
-    /// OffsetCommit and TxnOffsetCommit. The response comes when the log has the offsets.
+    /// OffsetCommit and TxnOffsetCommit, with the errors of their newest versions.
     pub fn commit(&mut self, commit: Commit, reply: Reply<Result<(), ResponseError>>, now: Millis) {
-        let allowed = self.may_commit(&commit, now);
+        self.commit_with_version(commit, i16::MAX, reply, now);
+    }
+
+    /// OffsetCommit, or TxnOffsetCommit if there is a producer. The response comes when the log has the
+    /// offsets.
+    pub fn commit_with_version(
+        &mut self,
+        commit: Commit,
+        version: i16,
+        reply: Reply<Result<(), ResponseError>>,
+        now: Millis,
+    ) {
+        let allowed = self.may_commit(&commit, version, now);
         if allowed.is_err() || commit.offsets.is_empty() {
             return reply.send(allowed);
         }
@@ -48,20 +64,25 @@ impl Groups {
         let record = |(partition, committed): &(TopicPartition, CommittedOffset)| {
             GroupRecord::OffsetCommit(offset_key(&group_id, partition), Some(committed.into()))
         };
-        let records = commit.offsets.iter().map(record).collect();
+        let records: Vec<_> = commit.offsets.iter().map(record).collect();
         let producer = commit.producer.map(|producer| producer.id);
         let step = Step::Committed { group_id, offsets: commit.offsets, producer, reply };
         self.entries.push(entry(commit.producer, records, step));
     }
 
-    fn may_commit(&mut self, commit: &Commit, now: Millis) -> Result<(), ResponseError> {
-        if commit.group_id.is_empty() {
-            return Err(ResponseError::InvalidGroupId);
-        }
-        match self.groups.get_mut(&commit.group_id) {
-            Some(group) => group.may_commit(commit, now),
-            None if commit.names_member() => Err(ResponseError::IllegalGeneration),
-            None => Ok(()),
+    fn may_commit(&mut self, commit: &Commit, version: i16, now: Millis) -> Result<(), ResponseError> {
+        let is_transactional = commit.producer.is_some();
+        let knows_errors =
+            version >= if is_transactional { TXN_COMMIT_WITH_EPOCHS } else { COMMIT_WITH_EPOCHS };
+        let allowed = match self.groups.get_mut(&commit.group_id) {
+            Some(group) => group.may_commit(commit, knows_errors || is_transactional, &*self.topics, now),
+            None if commit.generation < 0 => Ok(()),
+            None if knows_errors => Err(ResponseError::GroupIdNotFound),
+            None => Err(ResponseError::IllegalGeneration),
+        };
+        match allowed {
+            Err(ResponseError::StaleMemberEpoch) if !knows_errors => Err(ResponseError::IllegalGeneration),
+            allowed => allowed,
         }
     }
 
@@ -128,11 +149,10 @@ impl Groups {
         member_id: Option<&StrBytes>,
         member_epoch: i32,
     ) -> Result<(), ResponseError> {
-        match (self.groups.get(group_id).map(|group| &group.kind), member_id) {
-            (Some(Kind::Consumer(group)), Some(member_id)) if member_epoch >= 0 => {
-                group.may_commit(member_id, member_epoch)
-            }
-            _ => Ok(()),
+        match self.groups.get(group_id).map(|group| &group.kind) {
+            _ if member_id.is_none() && member_epoch < 0 => Ok(()),
+            Some(Kind::Consumer(group)) => group.may_fetch(member_id, member_epoch),
+            Some(Kind::Classic(_) | Kind::Share(_)) | None => Ok(()),
         }
     }
 
@@ -141,7 +161,8 @@ impl Groups {
     /// # Errors
     /// When there is no such group, or nobody but its members knows what they read.
     pub fn topics_in_use(&self, group_id: &StrBytes) -> Result<BTreeSet<String>, ResponseError> {
-        let group = self.groups.get(group_id).ok_or(ResponseError::GroupIdNotFound)?;
+        let group = self.groups.get(group_id).filter(|group| !matches!(group.kind, Kind::Share(_)));
+        let group = group.ok_or(ResponseError::GroupIdNotFound)?;
         group.subscribed_topics().ok_or(ResponseError::NonEmptyGroup)
     }
 
@@ -149,9 +170,11 @@ impl Groups {
     pub fn delete_offsets(
         &mut self,
         group_id: &StrBytes,
-        partitions: Vec<TopicPartition>,
+        mut partitions: Vec<TopicPartition>,
         reply: Reply<Result<(), ResponseError>>,
     ) {
+        partitions.sort_unstable();
+        partitions.dedup();
         if partitions.is_empty() {
             return reply.send(Ok(()));
         }
@@ -167,7 +190,7 @@ impl Groups {
             None => reply.send(Err(ResponseError::GroupIdNotFound)),
             Some(group) if !group.has_no_members() => reply.send(Err(ResponseError::NonEmptyGroup)),
             Some(group) => {
-                let (offsets, tombstones) = (group.offsets.partitions(), group.tombstones());
+                let (offsets, tombstones) = (group.offsets.all_partitions(), group.tombstones());
                 self.forget(group_id, offsets, tombstones, Some(reply));
             }
         }
@@ -184,7 +207,7 @@ impl Groups {
         let group_id = owned_text(group_id);
         let tombstone = |partition| GroupRecord::OffsetCommit(offset_key(&group_id, partition), None);
         let with_group = !others.is_empty();
-        let records = offsets.iter().map(tombstone).chain(others).collect();
+        let records: Vec<_> = offsets.iter().map(tombstone).chain(others).collect();
         self.entries.push(entry(None, records, Step::Forgotten { group_id, offsets, with_group, reply }));
     }
 

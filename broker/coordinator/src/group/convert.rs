@@ -16,7 +16,9 @@ impl ClassicGroup {
     /// The group for a first member that speaks the newer protocol. `None` where the members are no
     /// consumers, or not such that the coordinator understands them.
     pub(super) fn upgrade(&mut self, context: &Context<'_>) -> Option<ConsumerGroup> {
-        if self.protocol_type.as_deref() != Some(CONSUMER) {
+        if self.protocol_type.as_deref() != Some(CONSUMER)
+            || self.members.len() > context.config.consumer_group_size_max
+        {
             return None;
         }
         let mut state =
@@ -45,6 +47,7 @@ impl ClassicGroup {
             let topic = topics.by_name(&name)?.id;
             Some(partitions.into_iter().map(move |partition| (topic, partition)))
         });
+        let assigned: BTreeSet<(TopicId, i32)> = partitions.flatten().collect();
         Some(consumer::Member {
             instance_id: member.instance_id.clone(),
             client: member.client.clone(),
@@ -56,7 +59,8 @@ impl ClassicGroup {
             }),
             epoch: self.generation,
             former_epoch: self.generation,
-            assigned: partitions.flatten().collect::<BTreeSet<(TopicId, i32)>>(),
+            assignment_epochs: assigned.iter().map(|partition| (*partition, self.generation)).collect(),
+            assigned,
             ..consumer::Member::default()
         })
     }

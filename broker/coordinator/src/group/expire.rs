@@ -37,7 +37,9 @@ impl Group {
         let is_expired = |(partition, offset): &(&TopicPartition, &CommittedOffset)| {
             let unused_since = offset.committed_at.max(left_at);
             let expires_at = offset.expires_at.unwrap_or(unused_since + config.offsets_retention_ms);
-            expires_at <= now && !in_use.contains(partition.topic.as_str())
+            expires_at <= now
+                && !in_use.contains(partition.topic.as_str())
+                && !self.offsets.is_open(partition)
         };
         self.offsets.iter().filter(is_expired).map(|(partition, _)| partition.clone()).collect()
     }

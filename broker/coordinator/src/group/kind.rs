@@ -11,7 +11,7 @@ use super::classic::{ClassicGroup, State};
 use super::consumer::{ConsumerGroup, GroupState};
 use super::offsets::Offsets;
 use super::share::{ShareGroup, ShareGroupState};
-use super::{Commit, Context, Step};
+use super::{Commit, Context, Step, Topics};
 
 /// The group's type, which decides where partitions are assigned.
 #[derive(Debug)]
@@ -29,11 +29,18 @@ pub(crate) struct Group {
     pub(crate) id: StrBytes,
     pub(crate) kind: Kind,
     pub(crate) offsets: Offsets,
+    /// The empty classic group that a first heartbeat has replaced, in case that heartbeat is refused.
+    replaced: Option<Box<ClassicGroup>>,
 }
 
 impl Group {
     pub(crate) fn new(id: StrBytes, now: Millis) -> Self {
-        Self { kind: Kind::Classic(ClassicGroup::new(id.clone(), now)), offsets: Offsets::default(), id }
+        Self {
+            kind: Kind::Classic(ClassicGroup::new(id.clone(), now)),
+            offsets: Offsets::default(),
+            id,
+            replaced: None,
+        }
     }
 
     /// An empty group changes to the protocol of who joins.
@@ -45,8 +52,12 @@ impl Group {
     }
 
     /// The group for who joins by the consumer protocol, unless the members that it has cannot follow.
-    pub(crate) fn as_consumer(&mut self, context: &mut Context<'_>) -> Option<&mut ConsumerGroup> {
-        if let Kind::Classic(group) = &mut self.kind {
+    pub(crate) fn as_consumer(
+        &mut self,
+        joins: bool,
+        context: &mut Context<'_>,
+    ) -> Option<&mut ConsumerGroup> {
+        if joins && let Kind::Classic(group) = &mut self.kind {
             let upgraded = if group.state == State::Empty && group.protocol_type.is_none() {
                 ConsumerGroup::new(self.id.clone(), GroupState::default())
             } else if group.members.is_empty() {
@@ -54,11 +65,28 @@ impl Group {
             } else {
                 group.upgrade(context)?
             };
-            self.kind = Kind::Consumer(upgraded);
+            self.replace(Kind::Consumer(upgraded));
         }
         match &mut self.kind {
             Kind::Consumer(group) => Some(group),
             Kind::Classic(_) | Kind::Share(_) => None,
+        }
+    }
+
+    fn replace(&mut self, kind: Kind) {
+        if let Kind::Classic(group) = std::mem::replace(&mut self.kind, kind) {
+            self.replaced = group.members.is_empty().then(|| Box::new(group));
+        }
+    }
+
+    /// A refused first heartbeat must not change the group's type.
+    pub(crate) fn restore_if_unwritten(&mut self) {
+        let is_unwritten = match &self.kind {
+            Kind::Consumer(group) => group.is_unwritten(),
+            Kind::Classic(_) | Kind::Share(_) => false,
+        };
+        if is_unwritten && let Some(group) = self.replaced.take() {
+            self.kind = Kind::Classic(*group);
         }
     }
 
@@ -98,7 +126,7 @@ impl Group {
     /// Whether the log has nothing of it.
     pub(crate) fn is_unheard_of(&self) -> bool {
         let is_new = match &self.kind {
-            Kind::Classic(group) => group.protocol_type.is_none(),
+            Kind::Classic(group) => group.protocol_type.is_none() && group.expected.is_empty(),
             Kind::Consumer(_) => false,
             Kind::Share(group) => group.is_gone(),
         };
@@ -138,21 +166,23 @@ impl Group {
         }
     }
 
-    pub(crate) fn may_commit(&mut self, commit: &Commit, now: Millis) -> Result<(), ResponseError> {
-        if commit.names_member() {
-            return match &mut self.kind {
-                Kind::Classic(group) => group.may_commit(commit, now),
-                Kind::Consumer(group) => group.may_commit(&commit.member_id, commit.generation),
-                Kind::Share(_) => Err(ResponseError::GroupIdNotFound),
-            };
-        }
+    /// `has_member_epochs` is false for an OffsetCommit version from before KIP-848.
+    pub(crate) fn may_commit(
+        &mut self,
+        commit: &Commit,
+        has_member_epochs: bool,
+        topics: &dyn Topics,
+        now: Millis,
+    ) -> Result<(), ResponseError> {
         // A consumer with manual assignment has no membership, and an older client's transaction names no
         // member.
-        let allowed = commit.producer.is_some() || self.has_no_members();
-        match self.kind {
+        let needs_no_member = (commit.generation < 0 && self.has_no_members())
+            || (commit.producer.is_some() && !commit.names_member());
+        match &mut self.kind {
             Kind::Share(_) => Err(ResponseError::GroupIdNotFound),
-            _ if allowed => Ok(()),
-            _ => Err(ResponseError::UnknownMemberId),
+            _ if needs_no_member => Ok(()),
+            Kind::Classic(group) => group.may_commit(commit, now),
+            Kind::Consumer(group) => group.may_commit(commit, has_member_epochs, topics),
         }
     }
 }

@@ -12,11 +12,13 @@ mod expire;
 mod kind;
 mod offsets;
 mod replay;
+mod sessions;
+mod settings;
 mod share;
 mod shared;
 mod subscription;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
@@ -27,7 +29,7 @@ use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{HeartbeatRequest, JoinGroupResponse, SyncGroupRequest, SyncGroupResponse};
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, ProducerId, TopicName, TopicPartition};
-use wire::records::group::GroupRecord;
+use wire::records::group::{GroupRecord, ObsoleteGroupRecord};
 
 use crate::journal::{
     Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply, owned_text,
@@ -39,10 +41,14 @@ pub use commit::Commit;
 pub use config::GroupConfig;
 pub use consumer::{Heartbeat as ConsumerHeartbeat, Topic, Topics};
 pub use offsets::CommittedOffset;
+pub use settings::ProtocolSettings;
 pub use share::{Heartbeat as ShareHeartbeat, PersisterOperation, PersisterRequest};
 
 use classic::{Assignments, ClassicGroup};
 use kind::{Group, Kind};
+
+/// The epoch of a new group with server-side assignment, before any member has subscribed.
+const FIRST_EPOCH: i32 = 1;
 
 /// The action to take once a group's records are committed. It is opaque outside [`Groups`].
 #[derive(Debug)]
@@ -94,21 +100,30 @@ impl Context<'_> {
     }
 
     /// Asks for records to be appended; `step` continues from there.
-    pub(crate) fn append(&mut self, records: Vec<GroupRecord>, step: Step) {
+    pub(crate) fn append(&mut self, records: Vec<impl Into<Record>>, step: Step) {
         self.entries.push(entry(None, records, step));
     }
 }
 
-fn entry(producer: Option<Producer>, records: Vec<GroupRecord>, step: Step) -> Entry<PostCommit> {
-    let record = |record: &GroupRecord| {
-        let (key, value) = record.encode();
-        Record { key, value }
-    };
+fn entry(producer: Option<Producer>, records: Vec<impl Into<Record>>, step: Step) -> Entry<PostCommit> {
     Entry {
-        content: Content::Records(producer, records.iter().map(record).collect()),
+        content: Content::Records(producer, records.into_iter().map(Into::into).collect()),
         then: PostCommit(step),
     }
 }
+
+macro_rules! into_records {
+    ($($type:ty),*) => {$(
+        impl From<$type> for Record {
+            fn from(record: $type) -> Self {
+                let (key, value) = record.encode();
+                Self { key, value }
+            }
+        }
+    )*};
+}
+
+into_records!(GroupRecord, ObsoleteGroupRecord);
 
 /// The groups of one partition of `__consumer_offsets`.
 #[derive(Debug)]
@@ -121,6 +136,8 @@ pub struct Groups {
     expiry_at: Millis,
     entries: Vec<Entry<PostCommit>>,
     persister_requests: Vec<PersisterRequest>,
+    /// The groups that have an obsolete record in the log, while it is replayed.
+    obsolete: BTreeSet<StrBytes>,
 }
 
 impl Groups {
@@ -136,6 +153,7 @@ impl Groups {
             expiry_at,
             entries: Vec::new(),
             persister_requests: Vec::new(),
+            obsolete: BTreeSet::new(),
         }
     }
 
@@ -223,12 +241,14 @@ impl Groups {
         if heartbeat.request.member_epoch == 0 {
             self.group(&group_id, now);
         } else if !self.groups.contains_key(&group_id) {
-            return heartbeat.refuse(ResponseError::UnknownMemberId, "there is no such group");
+            return heartbeat.refuse(ResponseError::GroupIdNotFound, "there is no such group");
         }
-        self.step(&group_id, now, |group, context| match group.as_consumer(context) {
+        let joins = heartbeat.request.member_epoch == 0;
+        self.step(&group_id, now, |group, context| match group.as_consumer(joins, context) {
             Some(group) => group.heartbeat(heartbeat, context),
-            None => heartbeat.refuse(ResponseError::GroupIdNotFound, "the group uses the classic protocol"),
+            None => heartbeat.refuse(ResponseError::GroupIdNotFound, "the group is not a consumer group"),
         });
+        self.remove_if_unheard_of(&group_id);
     }
 
     /// DescribeGroups, for one group.
@@ -254,8 +274,9 @@ impl Groups {
     /// A topic was deleted: what was committed for it means nothing to one that is recreated under its name.
     pub fn forget_topic(&mut self, topic: &TopicName) {
         for group_id in self.groups.keys().cloned().collect::<Vec<_>>() {
-            let partitions = self.committed_partitions(&group_id);
-            let gone: Vec<_> = partitions.into_iter().filter(|partition| partition.topic == *topic).collect();
+            let partitions = self.groups.get(&group_id).map(|group| group.offsets.all_partitions());
+            let gone: Vec<_> =
+                partitions.into_iter().flatten().filter(|partition| partition.topic == *topic).collect();
             if !gone.is_empty() {
                 self.forget(&group_id, gone, Vec::new(), None);
             }
@@ -264,6 +285,12 @@ impl Groups {
 
     fn group(&mut self, group_id: &StrBytes, now: Millis) -> &mut Group {
         self.groups.entry(owned_text(group_id)).or_insert_with_key(|id| Group::new(id.clone(), now))
+    }
+
+    fn remove_if_unheard_of(&mut self, group_id: &StrBytes) {
+        if self.groups.get(group_id).is_some_and(Group::is_unheard_of) {
+            self.groups.remove(group_id);
+        }
     }
 
     fn classic(&self, group_id: &StrBytes) -> Option<&ClassicGroup> {
@@ -294,6 +321,7 @@ impl Groups {
         let (entries, persister_requests) = (&mut self.entries, &mut self.persister_requests);
         let mut context = Context { now, config, topics, entries, persister_requests };
         step(group, &mut context);
+        group.restore_if_unwritten();
         group.downgrade_if_all_classic(&mut context);
         if let Some(at) = group.deadline() {
             self.timers.set(&group.id, at);
@@ -305,10 +333,8 @@ impl CoordinatorShard for Groups {
     type Then = PostCommit;
 
     fn replay(&mut self, record: Record, at: Offset, producer: Option<ProducerId>, now: Millis) {
-        match GroupRecord::decode(&record.key, record.value.as_deref()) {
-            Ok(Some(record)) => self.replay_record(record, at, producer, now),
-            Ok(None) => tracing::debug!(%at, "skipping a group record of unknown type"),
-            Err(error) => tracing::error!(%at, %error, "skipping an unreadable group record"),
+        if let Err(error) = self.replay_bytes(&record, at, producer, now) {
+            tracing::error!(%at, %error, "skipping an unreadable group record");
         }
     }
 
@@ -358,9 +384,7 @@ impl CoordinatorShard for Groups {
             }),
             Step::Shared { group_id, change } => {
                 self.step_share(&group_id, now, |group, context| group.changed(change, appended, context));
-                if self.groups.get(&group_id).is_some_and(Group::is_unheard_of) {
-                    self.groups.remove(&group_id);
-                }
+                self.remove_if_unheard_of(&group_id);
             }
             Step::Committed { group_id, offsets, producer, reply } => {
                 reply.send(self.committed(&group_id, offsets, producer, appended, now));

@@ -1,6 +1,6 @@
 //! The offsets that a group has committed, in the log's terms and in memory's.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicPartition};
@@ -55,6 +55,12 @@ impl Offsets {
         self.committed.keys().cloned().collect()
     }
 
+    /// The partitions with a committed offset, or with one in an open transaction.
+    pub(crate) fn all_partitions(&self) -> Vec<TopicPartition> {
+        let open = self.open.values().flat_map(BTreeMap::keys);
+        self.committed.keys().chain(open).collect::<BTreeSet<_>>().into_iter().cloned().collect()
+    }
+
     pub(crate) fn has_open(&self) -> bool {
         !self.open.is_empty()
     }
@@ -78,9 +84,13 @@ impl Offsets {
         offsets.insert(partition, Recorded { at, committed });
     }
 
-    /// The log has a tombstone.
+    /// The log has a tombstone. It also covers earlier commits of open transactions, as compaction does.
     pub(crate) fn forget(&mut self, partition: &TopicPartition) {
         self.committed.remove(partition);
+        self.open.retain(|_, offsets| {
+            offsets.remove(partition);
+            !offsets.is_empty()
+        });
     }
 
     /// A transaction has ended.

@@ -1,25 +1,42 @@
 //! Rebuilds the groups from the log.
 
 use wire::ids::{Offset, ProducerId, TopicPartition};
-use wire::records::group::GroupRecord;
+use wire::records::group::{ConsumerGroupMetadataKey, GroupRecord, ObsoleteGroupRecord};
+use wire::records::schema::SchemaError;
 
-use crate::journal::Millis;
+use crate::journal::{Millis, Record};
 
-use super::Groups;
 use super::classic::ClassicGroup;
 use super::consumer::{ConsumerGroup, GroupState};
 use super::kind::Kind;
 use super::share::{ShareGroup, ShareGroupState};
+use super::{Groups, Step, entry};
 
 impl Groups {
     /// Applies a record that is in the log at `at`, written by `producer` where it is part of a transaction.
-    pub(super) fn replay_record(
+    pub(super) fn replay_bytes(
         &mut self,
-        record: GroupRecord,
+        record: &Record,
         at: Offset,
         producer: Option<ProducerId>,
         now: Millis,
-    ) {
+    ) -> Result<(), SchemaError> {
+        let (key, value) = (&record.key, record.value.as_deref());
+        if let Some(record) = GroupRecord::decode(key, value)? {
+            self.replay_record(record, at, producer, now);
+        } else if let Some(record) = ObsoleteGroupRecord::decode(key, value)? {
+            let ObsoleteGroupRecord::ConsumerGroupPartitionMetadata(key, value) = record;
+            match value {
+                Some(_) => self.obsolete.insert(key.group_id),
+                None => self.obsolete.remove(&key.group_id),
+            };
+        } else {
+            tracing::debug!(%at, "skipping a group record of unknown type");
+        }
+        Ok(())
+    }
+
+    fn replay_record(&mut self, record: GroupRecord, at: Offset, producer: Option<ProducerId>, now: Millis) {
         match record {
             GroupRecord::OffsetCommit(key, value) => {
                 let partition = TopicPartition::new(key.topic.as_str(), key.partition);
@@ -82,6 +99,12 @@ impl Groups {
 
     /// The whole log has been replayed: sessions begin to count.
     pub(super) fn begin(&mut self, now: Millis) {
+        // Left in the log, such a record would bring a deleted group back in Kafka's coordinator.
+        for group_id in std::mem::take(&mut self.obsolete) {
+            let key = ConsumerGroupMetadataKey { group_id };
+            let tombstone = ObsoleteGroupRecord::ConsumerGroupPartitionMetadata(key, None);
+            self.entries.push(entry(None, vec![tombstone], Step::Nothing));
+        }
         // Tombstones leave groups behind of which nothing is known.
         self.groups.retain(|_, group| !group.is_unheard_of());
         for group_id in self.groups.keys().cloned().collect::<Vec<_>>() {

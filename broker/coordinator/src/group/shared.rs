@@ -21,7 +21,7 @@ impl Groups {
         if heartbeat.request.member_epoch == 0 {
             self.group(&group_id, now);
         } else if !self.groups.contains_key(&group_id) {
-            return heartbeat.refuse(&ApiError(ResponseError::UnknownMemberId, "there is no such group"));
+            return heartbeat.refuse(&ApiError(ResponseError::GroupIdNotFound, "there is no such group"));
         }
         self.step(&group_id, now, |group, context| match group.as_share() {
             Some(group) => group.heartbeat(heartbeat, context),

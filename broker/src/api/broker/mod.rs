@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::*;
 use wire::messages::{
-    AddRaftVoterRequest, ApiVersionsRequest, DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest,
-    OffsetFetchRequest, UnregisterControllerRequest, WriteTxnMarkersRequest,
+    AddRaftVoterRequest, ApiVersionsRequest, DeleteGroupsRequest, DescribeLogDirsRequest, ListOffsetsRequest,
+    OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest, UnregisterControllerRequest,
+    WriteTxnMarkersRequest,
 };
 use wire::share::{ShareAcknowledgeRequest, ShareFetchRequest};
 
@@ -70,12 +71,11 @@ apis! { Broker, permits, left:
     HeartbeatRequest 0..=4 => group::heartbeat,
     LeaveGroupRequest 0..=5 => group::leave,
     OffsetCommitRequest 2..=10 => group::offset_commit,
-    // Version 1 cannot say that a group as a whole has no response: its clients would begin again.
-    OffsetFetchRequest 2..=10 => group::offset_fetch,
+    OffsetFetchRequest 1..=10 => group::offset_fetch,
     OffsetDeleteRequest 0..=0 => group::offset_delete,
     DescribeGroupsRequest 0..=6 => group::describe,
     ListGroupsRequest 0..=5 => group::list,
-    DeleteGroupsRequest 0..=2 => group::delete,
+    DeleteGroupsRequest 0..=3 => group::delete,
     ConsumerGroupHeartbeatRequest 0..=1 => group::consumer_heartbeat,
     ConsumerGroupDescribeRequest 0..=1 => group::consumer_describe,
 
@@ -96,7 +96,7 @@ apis! { Broker, permits, left:
     AddPartitionsToTxnRequest 0..=5 => transaction::add_partitions,
     AddOffsetsToTxnRequest 0..=4 => transaction::add_offsets,
     EndTxnRequest 0..=5 => transaction::end,
-    TxnOffsetCommitRequest 0..=5 => transaction::offset_commit,
+    TxnOffsetCommitRequest 0..=6 => transaction::offset_commit,
     WriteTxnMarkersRequest 1..=2 => transaction::write_markers,
     DescribeTransactionsRequest 0..=0 => transaction::describe,
     ListTransactionsRequest 0..=2 => transaction::list,

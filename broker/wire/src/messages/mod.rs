@@ -4,11 +4,13 @@
 
 mod api_versions;
 mod controllers;
+mod delete_groups;
 mod list_offsets;
 mod log_dirs;
 mod offset_commit;
 mod offset_fetch;
 mod txn_markers;
+mod txn_offset_commit;
 
 pub use api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
@@ -17,6 +19,7 @@ pub use controllers::{
     AddRaftVoterRequest, AddRaftVoterResponse, UnregisterControllerRequest, UnregisterControllerResponse,
     VoterListener,
 };
+pub use delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 pub use list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopic, ListOffsetsTopicResponse,
@@ -32,6 +35,10 @@ pub use offset_fetch::{
 pub use txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopic,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
+pub use txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+    TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 
 /// The maximum encoded size of such a message, enough for 800,000 partitions. Decoded, it takes up to 25

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 
+pub use super::classic_member::ClassicMemberMetadata;
 use super::coordinator::coordinator_records;
 use super::schema::schema;
 use super::share_group::*;
@@ -34,6 +35,13 @@ coordinator_records! {
         15 => ShareGroupStatePartitionMetadata(
             ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue),
         16 => ConsumerGroupRegularExpression(ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue),
+    }
+}
+
+coordinator_records! {
+    /// A record of `__consumer_offsets` that Kafka wrote up to 4.0, and that later coordinators only delete.
+    pub enum ObsoleteGroupRecord {
+        4 => ConsumerGroupPartitionMetadata(ConsumerGroupMetadataKey, ConsumerGroupPartitionMetadataValue),
     }
 }
 
@@ -181,6 +189,9 @@ schema! {
         metadata_hash: i64 [0.., tag 0],
     }
 
+    /// The subscribed topics' partition counts, replaced by the metadata hash. The content is not read.
+    pub struct ConsumerGroupPartitionMetadataValue(versions 0..=0) {}
+
     /// Which member of a consumer group.
     pub struct ConsumerGroupMemberMetadataKey(versions 0..=0) {
         /// Its group.
@@ -207,16 +218,8 @@ schema! {
         rebalance_timeout_ms: i32 [0..] = -1,
         /// The assignor that it asks for.
         server_assignor: Option<StrBytes> [0..],
-        /// Where it speaks the classic protocol.
-        classic_member_metadata: Option<ClassicMemberMetadata> [0.., tag 0],
-    }
-
-    /// The additional metadata of a classic-protocol member.
-    pub struct ClassicMemberMetadata {
-        /// The session timeout.
-        session_timeout_ms: i32 [0..],
-        /// The assignors that it knows, best first.
-        supported_protocols: Vec<ClassicProtocol> [0..],
+        /// Null for the consumer protocol. An absent tag reads as metadata without protocols, as in Kafka.
+        classic_member_metadata: Option<ClassicMemberMetadata> [0.., tag 0] = Some(ClassicMemberMetadata::default()),
     }
 
     /// An assignor, and a subscription in its terms.
@@ -277,7 +280,7 @@ schema! {
         member_epoch: i32 [0..],
         /// The one before.
         previous_member_epoch: i32 [0..],
-        /// 1 when all is as it should be, 2 while it releases partitions, 3 while others do.
+        /// 0 when stable, 1 while it revokes partitions, 2 while it waits for other members to revoke.
         state: i8 [0..],
         /// The assigned partitions.
         assigned_partitions: Vec<CurrentPartitions> [0..],

@@ -1,5 +1,6 @@
 //! The records that Kafka keeps in logs of its own: cluster metadata, groups and transactions.
 
+mod classic_member;
 mod coordinator;
 pub mod group;
 pub mod metadata;

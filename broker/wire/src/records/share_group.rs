@@ -83,7 +83,7 @@ schema! {
         member_epoch: i32 [0..],
         /// The one before.
         previous_member_epoch: i32 [0..],
-        /// Always 1: nobody waits for partitions that can be shared.
+        /// Always 0, stable: nobody waits for partitions that can be shared.
         state: i8 [0..],
         /// The assigned partitions.
         assigned_partitions: Vec<TargetPartitions> [0..],

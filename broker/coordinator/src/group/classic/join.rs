@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::group::{Context, Step};
 use crate::journal::{Millis, Reply, owned_text};
 
-use super::{ClassicGroup, Client, FirstRebalance, Member, Phase, State};
+use super::{ClassicGroup, Client, FirstRebalance, Member, Phase, State, common_protocols};
 
 /// A JoinGroup, and what its version says of the client.
 #[derive(Clone, Debug)]
@@ -44,6 +44,10 @@ enum Admission {
 impl ClassicGroup {
     pub(crate) fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         match self.admit(&join, context) {
+            Err(error @ ResponseError::GroupMaxSizeReached) => {
+                self.expected.remove(&join.request.member_id);
+                reply.send(refusal(StrBytes::default(), error));
+            }
             Err(error) => reply.send(refusal(join.request.member_id, error)),
             Ok(Admission::Expect) => {
                 let member_id = new_member_id(&join.client.id);
@@ -99,15 +103,18 @@ impl ClassicGroup {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
-        let known_to_all = |name| self.members.values().all(|member| member.supports(name));
         self.protocol_type.as_ref() == Some(protocol_type)
-            && protocols.iter().any(|protocol| known_to_all(&protocol.name))
+            && !common_protocols(self.offers().chain([protocols])).is_empty()
+    }
+
+    fn offers(&self) -> impl Iterator<Item = &[JoinGroupRequestProtocol]> {
+        self.members.values().map(|member| member.protocols.as_slice())
     }
 
     fn enter_member(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         let Join { request, client, .. } = join;
         let member_id = if request.member_id.is_empty() {
-            new_member_id(&client.id)
+            new_member_id(request.group_instance_id.as_ref().unwrap_or(&client.id))
         } else {
             owned_text(&request.member_id)
         };
@@ -153,7 +160,7 @@ impl ClassicGroup {
         context: &mut Context<'_>,
     ) {
         let Some(mut member) = self.members.remove(former_id) else { return };
-        let member_id = new_member_id(&join.client.id);
+        let member_id = new_member_id(join.request.group_instance_id.as_ref().unwrap_or(&join.client.id));
         tracing::info!(group = %self.id, former = %former_id, member = %member_id, "static member rejoined");
         std::mem::take(&mut member.phase).refuse(former_id, ResponseError::FencedInstanceId);
         member.adopt(&join.request);
@@ -265,7 +272,8 @@ impl ClassicGroup {
 
     /// Every member votes for the first of its assignors that all of them know.
     pub(crate) fn choose_protocol(&self) -> Option<StrBytes> {
-        let known_to_all = |name: &&StrBytes| self.members.values().all(|member| member.supports(name));
+        let common = common_protocols(self.offers());
+        let known_to_all = |name: &&StrBytes| common.contains(name);
         let mut votes = BTreeMap::<&StrBytes, usize>::new();
         for member in self.members.values() {
             let vote = member.protocols.iter().map(|protocol| &protocol.name).find(known_to_all);
@@ -314,5 +322,6 @@ pub fn refusal(member_id: StrBytes, error: ResponseError) -> JoinGroupResponse {
 
 /// An id that nobody has, by which people recognise the client.
 pub(crate) fn new_member_id(client_id: &StrBytes) -> StrBytes {
-    format!("{client_id}-{}", uuid::Uuid::new_v4()).into()
+    // The id must fit into a string of a record, however long the client's is.
+    format!("{:.1000}-{}", client_id.as_str(), uuid::Uuid::new_v4()).into()
 }

@@ -1,5 +1,7 @@
 //! One member of a classic group.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -21,6 +23,13 @@ pub struct Client {
     pub id: StrBytes,
     /// The address it is connected from.
     pub host: StrBytes,
+}
+
+impl Client {
+    /// A copy that does not keep the request in memory.
+    pub(crate) fn owned(&self) -> Self {
+        Self { id: owned_text(&self.id), host: owned_text(&self.host) }
+    }
 }
 
 /// A member's progress in a rebalance.
@@ -96,15 +105,20 @@ impl Member {
         matches!(self.phase, Phase::Joining(_))
     }
 
-    pub(crate) fn supports(&self, protocol: &StrBytes) -> bool {
-        self.protocols.iter().any(|known| known.name == *protocol)
-    }
-
     /// Its subscription in the terms of `protocol`.
     pub(crate) fn metadata(&self, protocol: Option<&StrBytes>) -> Bytes {
         let known = self.protocols.iter().find(|known| Some(&known.name) == protocol);
         known.map(|known| known.metadata.clone()).unwrap_or_default()
     }
+}
+
+/// The names of the assignors that are in every one of `offers`.
+pub(crate) fn common_protocols<'a>(
+    offers: impl Iterator<Item = &'a [JoinGroupRequestProtocol]>,
+) -> BTreeSet<&'a StrBytes> {
+    let names =
+        offers.map(|protocols| protocols.iter().map(|protocol| &protocol.name).collect::<BTreeSet<_>>());
+    names.reduce(|common, names| &common & &names).unwrap_or_default()
 }
 
 /// Copies of their own: see [`owned_text`].

@@ -16,7 +16,7 @@ pub(crate) use describe::tombstones;
 pub(crate) use join::new_member_id;
 pub use join::{Join, refusal};
 pub use member::Client;
-pub(crate) use member::{Member, Phase, owned_protocols, protocol};
+pub(crate) use member::{Member, Phase, common_protocols, owned_protocols, protocol};
 pub(crate) use sync::Assignments;
 
 use crate::journal::Millis;
@@ -119,8 +119,8 @@ impl ClassicGroup {
     pub(crate) fn may_commit(&mut self, commit: &Commit, now: Millis) -> Result<(), ResponseError> {
         self.member_of_generation(&commit.member_id, commit.instance_id.as_ref(), commit.generation)?;
         self.members.entry(commit.member_id.clone()).and_modify(|member| member.heard_of(now));
-        // The member does not know yet which partitions are its own.
-        if self.state == State::CompletingRebalance {
+        // The member does not know yet which partitions are its own. A transaction has no way to retry.
+        if self.state == State::CompletingRebalance && commit.producer.is_none() {
             Err(ResponseError::RebalanceInProgress)
         } else {
             Ok(())

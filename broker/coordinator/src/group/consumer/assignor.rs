@@ -56,7 +56,7 @@ impl GroupSpec {
         self.topics.iter().flat_map(|(topic, count)| (0..*count).map(|partition| (*topic, partition)))
     }
 
-    fn wants(&self, member: &StrBytes, topic: &TopicId) -> bool {
+    pub(super) fn wants(&self, member: &StrBytes, topic: &TopicId) -> bool {
         self.members.get(member).is_some_and(|topics| topics.contains(topic))
     }
 }

@@ -16,7 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::state::{Member, MemberState};
 use super::{ConsumerGroup, HeartbeatData, Listener, Topics};
 use crate::group::Context;
-use crate::group::classic::{Join, new_member_id, owned_protocols, refusal};
+use crate::group::classic::{Join, common_protocols, new_member_id, owned_protocols, refusal};
 use crate::group::subscription::{CONSUMER, Subscription, write_assignment};
 use crate::journal::{Millis, Reply};
 
@@ -40,12 +40,23 @@ impl ConsumerGroup {
         else {
             return reply.send(refusal(join.request.member_id, ResponseError::InconsistentGroupProtocol));
         };
+        let classic = self.state.members.values().filter_map(|member| member.terms.as_ref());
+        let offers = classic.map(|terms| terms.protocols.as_slice()).chain([request.protocols.as_slice()]);
+        if common_protocols(offers).is_empty() {
+            return reply.send(refusal(join.request.member_id, ResponseError::InconsistentGroupProtocol));
+        }
         let mut member_id = request.member_id.clone();
         if member_id.is_empty() {
             member_id = new_member_id(&join.client.id);
             if join.takes_id_first && request.group_instance_id.is_none() {
                 return reply.send(refusal(member_id, ResponseError::MemberIdRequired));
             }
+        }
+        if let Some(instance_id) =
+            request.group_instance_id.as_ref().filter(|_| !request.member_id.is_empty())
+            && let Err(error) = self.check_instance(&member_id, instance_id)
+        {
+            return reply.send(refusal(member_id, error));
         }
         let known = self.state.members.get(&member_id);
         let owned = subscription.owned.into_iter().filter_map(|(name, partitions)| {
@@ -60,6 +71,7 @@ impl ConsumerGroup {
             .with_instance_id(request.group_instance_id.clone())
             .with_rebalance_timeout_ms(request.rebalance_timeout_ms.max(0))
             .with_subscribed_topic_names(Some(names.collect()))
+            .with_subscribed_topic_regex(Some(StrBytes::default()))
             .with_topic_partitions(Some(owned.collect()));
         let terms = ClassicMetadata {
             session_timeout_ms: request.session_timeout_ms,
@@ -82,6 +94,11 @@ impl ConsumerGroup {
         let instance_id = request.group_instance_id.as_ref();
         let member = self.classic_member(&request.member_id, instance_id, request.generation_id)?;
         let protocol = member.terms.as_ref().and_then(|terms| terms.protocols.first());
+        let is_other_type = request.protocol_type.as_deref().is_some_and(|name| name != CONSUMER);
+        let is_other_name = |name: &StrBytes| protocol.is_none_or(|protocol| protocol.name != *name);
+        if is_other_type || request.protocol_name.as_ref().is_some_and(is_other_name) {
+            return Err(ResponseError::InconsistentGroupProtocol);
+        }
         Ok(SyncGroupResponse::default()
             .with_protocol_type(Some(CONSUMER.into()))
             .with_protocol_name(protocol.map(|protocol| protocol.name.clone()))
@@ -97,7 +114,7 @@ impl ConsumerGroup {
         self.advance(context);
         let instance_id = request.group_instance_id.as_ref();
         let member = self.classic_member(&request.member_id, instance_id, request.generation_id)?;
-        let must_join = member.epoch != self.state.target_epoch
+        let must_join = member.epoch != self.state.epoch
             || match member.state {
                 MemberState::Stable => false,
                 MemberState::Revoking => true,
@@ -113,6 +130,11 @@ impl ConsumerGroup {
         leaving: &MemberIdentity,
         context: &mut Context<'_>,
     ) -> Result<(), ResponseError> {
+        if let Some(instance_id) =
+            leaving.group_instance_id.as_ref().filter(|_| !leaving.member_id.is_empty())
+        {
+            self.check_instance(&leaving.member_id, instance_id)?;
+        }
         let by_instance = leaving.group_instance_id.as_ref().and_then(|id| self.state.static_member(id));
         let member_id = if leaving.member_id.is_empty() { by_instance } else { Some(&leaving.member_id) };
         let known = member_id.filter(|member_id| self.state.members.contains_key(*member_id));
@@ -126,16 +148,19 @@ impl ConsumerGroup {
         Ok(())
     }
 
+    fn check_instance(&self, member_id: &StrBytes, instance_id: &StrBytes) -> Result<(), ResponseError> {
+        let holder = self.state.static_member(instance_id).ok_or(ResponseError::UnknownMemberId)?;
+        if holder == member_id { Ok(()) } else { Err(ResponseError::FencedInstanceId) }
+    }
+
     fn classic_member(
         &self,
         member_id: &StrBytes,
         instance_id: Option<&StrBytes>,
         generation: i32,
     ) -> Result<&Member, ResponseError> {
-        if instance_id
-            .is_some_and(|id| self.state.static_member(id).is_some_and(|holder| holder != member_id))
-        {
-            return Err(ResponseError::FencedInstanceId);
+        if let Some(instance_id) = instance_id {
+            self.check_instance(member_id, instance_id)?;
         }
         let member = self.state.members.get(member_id).filter(|member| member.terms.is_some());
         let member = member.ok_or(ResponseError::UnknownMemberId)?;

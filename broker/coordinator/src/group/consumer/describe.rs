@@ -29,7 +29,7 @@ impl ConsumerGroup {
                 .with_client_id(member.client.id.clone())
                 .with_client_host(member.client.host.clone())
                 .with_subscribed_topic_names(member.topics.iter().map(|name| name.clone().into()).collect())
-                .with_subscribed_topic_regex(member.pattern.clone())
+                .with_subscribed_topic_regex(Some(member.pattern.clone().unwrap_or_default()))
                 .with_assignment(assignment(&member.assigned, topics))
                 .with_target_assignment(assignment(&target, topics))
                 .with_member_type(if member.terms.is_some() { CLASSIC_MEMBER } else { CONSUMER_MEMBER })

@@ -1,32 +1,34 @@
 //! ConsumerGroupHeartbeat: what a member says changes the group; what the group is then, the member is told.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
 use kafka_protocol::messages::consumer_group_heartbeat_response as response;
 use kafka_protocol::protocol::StrBytes;
-use regex::RegexBuilder;
-use wire::ids::TopicId;
+use wire::ids::{TopicId, TopicName};
 
 use crate::group::classic::Client;
+use crate::group::{Context, FIRST_EPOCH};
 use crate::journal::{Millis, owned_text};
 
-use super::assignor::{Assignor, Partitions};
+use super::assignor::{Assignor, GroupSpec, Partitions};
 use super::classic_member::ClassicMetadata;
-use super::state::{AWAY, GroupState, Matches, Member};
+use super::pattern;
+use super::state::{AWAY, GroupState, Matches, Member, MemberState};
 use super::topics::Topics;
 
 /// A member's epoch when it joins, and when it leaves permanently.
 const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
 
-/// Larger expressions are refused: every member could bring its own.
-const PATTERN_SIZE_MAX: usize = 1 << 20;
-
 /// Why a heartbeat is refused, and in words.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApiError(pub(crate) ResponseError, pub(crate) &'static str);
+
+const UNKNOWN_ASSIGNOR: ApiError =
+    ApiError(ResponseError::UnsupportedAssignor, "only `uniform` and `range` are supported");
 
 type Outcome<T> = Result<T, ApiError>;
 
@@ -46,16 +48,17 @@ impl GroupState {
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
         terms: Option<ClassicMetadata>,
-        topics: &dyn Topics,
-        now: Millis,
+        context: &Context<'_>,
     ) -> Outcome<HeartbeatResult> {
+        if let Some(name) = &request.server_assignor {
+            Assignor::from_name(name).ok_or(UNKNOWN_ASSIGNOR)?;
+        }
         match request.member_epoch {
-            JOINS => self.join(request, client, terms, topics, now).map(HeartbeatResult::Present),
+            JOINS => self.join(request, client, terms, context).map(HeartbeatResult::Present),
             LEAVES | AWAY => self.leave(request).map(|()| HeartbeatResult::Left(request.member_epoch)),
             _ => {
-                let member = self.current_member(request)?;
-                let updated = self.updated(member.clone(), request, client, terms)?;
-                self.adopt(owned_text(&request.member_id), updated, topics, now)?;
+                let updated = self.current_member(request)?.clone().updated(request, client, terms);
+                self.adopt(&request.member_id, owned_text(&request.member_id), updated, context)?;
                 Ok(HeartbeatResult::Present(request.member_id.clone()))
             }
         }
@@ -66,44 +69,43 @@ impl GroupState {
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
         terms: Option<ClassicMetadata>,
-        topics: &dyn Topics,
-        now: Millis,
+        context: &Context<'_>,
     ) -> Outcome<StrBytes> {
         let member_id = owned_text(&request.member_id);
-        let namesake =
-            request.instance_id.as_ref().and_then(|instance_id| self.static_member(instance_id).cloned());
-        let former_id = namesake.filter(|id| *id != member_id);
-        let former = match &former_id {
-            Some(id) => self.members.get(id),
-            None => self.members.get(&member_id),
-        };
+        let namesake = request.instance_id.as_ref().and_then(|instance_id| self.static_member(instance_id));
+        let former_id = namesake.unwrap_or(&member_id).clone();
+        let former = self.members.get(&former_id);
+        if former.is_none() && self.members.len() >= context.config.consumer_group_size_max {
+            return Err(ApiError(
+                ResponseError::GroupMaxSizeReached,
+                "the group has reached its maximum size",
+            ));
+        }
         // Members of the classic protocol do not say that they go for a while.
-        let is_held = |former: &Member| former.epoch != AWAY && terms.is_none();
-        if former_id.is_some() && former.is_some_and(is_held) {
+        let is_held = |former: &Member| former.epoch != AWAY && former.terms.is_none() && terms.is_none();
+        if former_id != member_id && former.is_some_and(is_held) {
             return Err(ApiError(
                 ResponseError::UnreleasedInstanceId,
                 "another member has this group.instance.id",
             ));
         }
-        let mut member = self.updated(former.cloned().unwrap_or_default(), request, client, terms)?;
+        let mut member = former.cloned().unwrap_or_default().updated(request, client, terms);
         member.epoch = JOINS;
         member.former_epoch = JOINS;
-        self.adopt(member_id.clone(), member, topics, now)?;
-        if let Some(former_id) = former_id {
-            self.members.remove(&former_id);
-            let target = self.target.remove(&former_id).unwrap_or_default();
-            self.target.insert(member_id.clone(), target);
-        }
+        self.adopt(&former_id, member_id.clone(), member, context)?;
         Ok(member_id)
     }
 
     fn leave(&mut self, request: &ConsumerGroupHeartbeatRequest) -> Outcome<()> {
         let member_id = self.identify(request)?.clone();
-        if request.member_epoch == AWAY {
+        match self.members.get_mut(&member_id) {
             // Its partitions wait for it until its session ends.
-            self.members.entry(member_id).and_modify(|member| member.epoch = AWAY);
-        } else {
-            self.remove(&member_id);
+            Some(member) if request.member_epoch == AWAY => {
+                (member.epoch, member.state) = (AWAY, MemberState::Stable);
+                member.revoking.clear();
+                member.assignment_epochs = member.assigned.iter().map(|partition| (*partition, 0)).collect();
+            }
+            _ => self.remove(&member_id),
         }
         Ok(())
     }
@@ -112,6 +114,9 @@ impl GroupState {
         if self.members.remove(member_id).is_some() {
             self.target.remove(member_id);
             self.epoch += 1;
+            if self.members.is_empty() {
+                (self.target_epoch, self.target_at) = (self.epoch, 0);
+            }
         }
     }
 
@@ -150,95 +155,113 @@ impl GroupState {
         }
     }
 
-    /// `member` with what the request changes.
-    fn updated(
-        &self,
-        mut member: Member,
-        request: &ConsumerGroupHeartbeatRequest,
-        client: &Client,
-        terms: Option<ClassicMetadata>,
-    ) -> Outcome<Member> {
-        member.terms = terms;
-        if let Some(names) = &request.subscribed_topic_names {
-            member.topics = names.iter().map(|name| owned_text(name)).collect();
-        }
-        if let Some(pattern) = &request.subscribed_topic_regex {
-            member.pattern = Some(owned_text(pattern)).filter(|pattern| !pattern.is_empty());
-        }
-        if let Some(name) = &request.server_assignor {
-            let unknown =
-                ApiError(ResponseError::UnsupportedAssignor, "only `uniform` and `range` are supported");
-            member.assignor = Some(Assignor::from_name(name).ok_or(unknown)?);
-        }
-        if request.rebalance_timeout_ms >= 0 {
-            member.rebalance_timeout_ms = request.rebalance_timeout_ms;
-        }
-        if request.member_epoch == JOINS {
-            member.instance_id = request.instance_id.as_ref().map(owned_text);
-            member.rack_id = request.rack_id.as_ref().map(owned_text);
-        }
-        member.client = Client { id: owned_text(&client.id), host: owned_text(&client.host) };
-        Ok(member)
-    }
-
+    /// Puts `member` in the place of `former_id`, which differs if a static member has restarted.
     fn adopt(
         &mut self,
+        former_id: &StrBytes,
         member_id: StrBytes,
         member: Member,
-        topics: &dyn Topics,
-        now: Millis,
+        context: &Context<'_>,
     ) -> Outcome<()> {
         if let Some(pattern) = &member.pattern
             && !self.patterns.contains_key(pattern)
         {
-            let matches = Matches::find(pattern, topics, now).ok_or(ApiError(
-                ResponseError::InvalidRegularExpression,
-                "the expression is not a valid RE2 pattern",
-            ))?;
+            let matches = Matches::find(pattern, &context.topics.names(), context.topics, context.now);
+            let invalid = "the expression is not a valid RE2 pattern, or is too large";
+            let matches = matches.ok_or(ApiError(ResponseError::InvalidRegularExpression, invalid))?;
             self.patterns.insert(pattern.clone(), matches);
         }
-        let interest = |member: &Member| (member.topics.clone(), member.pattern.clone(), member.assignor);
-        if self.members.get(&member_id).map(interest) != Some(interest(&member)) {
-            self.epoch += 1;
+        if self.epoch == 0 {
+            (self.epoch, self.target_epoch) = (FIRST_EPOCH, FIRST_EPOCH);
+        }
+        let assignor = self.assignor();
+        let former = self.members.remove(former_id).unwrap_or_default();
+        let is_same = former.topics == member.topics && former.pattern == member.pattern;
+        if let Some(target) = self.target.remove(former_id) {
+            self.target.insert(member_id.clone(), target);
         }
         self.members.insert(member_id, member);
+        if !is_same || self.assignor() != assignor {
+            self.epoch += 1;
+        }
         Ok(())
     }
 
-    /// Resolves the regular expressions again. An unchanged result needs no record.
-    pub(super) fn match_again(&mut self, topics: &dyn Topics, now: Millis) {
-        for (pattern, matches) in &mut self.patterns {
-            if let Some(found) = Matches::find(pattern, topics, now)
-                && found.topics != matches.topics
+    /// Resolves the regular expressions again if topic names have changed. An unchanged result needs no
+    /// record.
+    pub(super) fn match_again(&mut self, names_hash: &mut Option<u64>, topics: &dyn Topics, now: Millis) {
+        let used: BTreeSet<_> = self.members.values().filter_map(|member| member.pattern.clone()).collect();
+        if used.is_empty() {
+            return *names_hash = None;
+        }
+        let names = topics.names();
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&names);
+        if names_hash.replace(hash) == Some(hash) {
+            return;
+        }
+        // Kafka writes a member before it resolves the member's expression, so a result can be missing.
+        for pattern in used {
+            if let Some(found) = Matches::find(&pattern, &names, topics, now)
+                && self.patterns.get(&pattern).is_none_or(|known| known.topics != found.topics)
             {
-                *matches = found;
+                self.patterns.insert(pattern, found);
             }
         }
     }
 
-    /// Makes a new target where members, subscriptions or topics have changed.
-    pub(super) fn assign(&mut self, topics: &dyn Topics, now: Millis) {
+    /// Looks up the subscribed topics. If they have changed, the epoch is to be higher than `epoch`.
+    pub(super) fn update_subscriptions(&mut self, epoch: i32, topics: &dyn Topics) -> GroupSpec {
         let used: BTreeSet<_> = self.members.values().filter_map(|member| member.pattern.clone()).collect();
         self.patterns.retain(|pattern, _| used.contains(pattern));
         let spec = self.spec(topics);
         let topics_hash = spec.topics_hash();
         if self.topics_hash != topics_hash {
             self.topics_hash = topics_hash;
-            self.epoch += 1;
+            self.epoch = self.epoch.max(epoch + 1);
         }
+        spec
+    }
+
+    /// Makes a new target where members, subscriptions or topics have changed.
+    pub(super) fn assign(&mut self, spec: &GroupSpec, now: Millis) {
         if self.epoch > self.target_epoch {
-            self.target = self.assignor().assign(&spec, &self.target);
+            self.target = self.assignor().assign(spec, &self.target);
             self.target_epoch = self.epoch;
             self.target_at = now;
         }
     }
 }
 
+impl Member {
+    /// The member with what the request changes.
+    fn updated(
+        mut self,
+        request: &ConsumerGroupHeartbeatRequest,
+        client: &Client,
+        terms: Option<ClassicMetadata>,
+    ) -> Self {
+        self.terms = terms;
+        if let Some(names) = &request.subscribed_topic_names {
+            self.topics = names.iter().map(|name| owned_text(name)).collect();
+        }
+        if let Some(pattern) = &request.subscribed_topic_regex {
+            self.pattern = Some(owned_text(pattern)).filter(|pattern| !pattern.is_empty());
+        }
+        self.assignor = request.server_assignor.as_deref().and_then(Assignor::from_name).or(self.assignor);
+        if request.rebalance_timeout_ms >= 0 {
+            self.rebalance_timeout_ms = request.rebalance_timeout_ms;
+        }
+        self.instance_id = request.instance_id.as_ref().map(owned_text).or(self.instance_id);
+        self.rack_id = request.rack_id.as_ref().map(owned_text).or(self.rack_id);
+        self.client = client.owned();
+        self
+    }
+}
+
 impl Matches {
-    fn find(pattern: &str, topics: &dyn Topics, now: Millis) -> Option<Self> {
-        let whole_name = format!("^(?:{pattern})$");
-        let regex = RegexBuilder::new(&whole_name).size_limit(PATTERN_SIZE_MAX).build().ok()?;
-        let names = topics.names().into_iter().filter(|name| regex.is_match(name.as_str()));
+    fn find(pattern: &str, names: &[TopicName], topics: &dyn Topics, now: Millis) -> Option<Self> {
+        let regex = pattern::compile(pattern)?;
+        let names = names.iter().filter(|name| regex.is_match(name.as_str().as_bytes()));
         Some(Self {
             topics: names.map(|name| name.as_str().to_owned()).collect(),
             version: topics.version(),

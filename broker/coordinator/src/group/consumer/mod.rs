@@ -7,22 +7,27 @@ mod assignor;
 mod classic_member;
 mod describe;
 mod heartbeat;
+mod offsets;
+mod pattern;
 mod reconcile;
 mod record;
 mod state;
 mod topics;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, JoinGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use wire::records::group::GroupRecord;
 
 use crate::group::classic::{self, Client};
+use crate::group::sessions::{Sessions, Timeouts};
+use crate::group::settings::may_assign;
 use crate::group::subscription::CONSUMER;
-use crate::group::{Context, Step};
+use crate::group::{Context, FIRST_EPOCH, ProtocolSettings, Step};
 use crate::journal::{Appended, Millis, Reply};
 
 pub use topics::{Topic, Topics};
@@ -98,28 +103,12 @@ pub(crate) struct Change {
     answers: Vec<(Listener, ConsumerGroupHeartbeatResponse)>,
 }
 
-/// Member state that is kept only in memory.
-#[derive(Clone, Copy, Debug)]
-struct Session {
-    /// When the member is taken for dead.
-    expires_at: Millis,
-    /// The deadline for revoking its partitions.
-    revoked_by: Option<Millis>,
-}
-
-impl Session {
-    fn extend(&mut self, until: Millis) {
-        self.expires_at = self.expires_at.max(until);
-        self.revoked_by = self.revoked_by.map(|at| at.max(until));
-    }
-}
-
 /// A consumer group, without its offsets.
 #[derive(Debug)]
 pub(crate) struct ConsumerGroup {
     pub(crate) id: StrBytes,
     pub(crate) state: GroupState,
-    sessions: BTreeMap<StrBytes, Session>,
+    sessions: Sessions,
     /// Heartbeats that wait for the pending change.
     waiting: Vec<HeartbeatData>,
     /// Whether a change is on its way to the log.
@@ -131,6 +120,8 @@ pub(crate) struct ConsumerGroup {
     was_classic: bool,
     /// [`Topics::version`] when the subscriptions were last looked up.
     topics_version: i64,
+    /// The hash of the topic names that the regular expressions were last matched against.
+    names_hash: Option<u64>,
 }
 
 impl ConsumerGroup {
@@ -138,12 +129,13 @@ impl ConsumerGroup {
         Self {
             id,
             state,
-            sessions: BTreeMap::new(),
+            sessions: Sessions::default(),
             waiting: Vec::new(),
             writing: false,
             leaving: BTreeSet::new(),
             was_classic: false,
             topics_version: -1,
+            names_hash: None,
         }
     }
 
@@ -154,24 +146,30 @@ impl ConsumerGroup {
         group
     }
 
-    /// Gives every member a full session timeout.
+    /// Starts the deadlines of members that have none.
     pub(crate) fn begin_sessions(&mut self, context: &Context<'_>) {
-        for member_id in self.state.members.keys().cloned().collect::<Vec<_>>() {
-            self.sessions.insert(member_id.clone(), Session { expires_at: context.now, revoked_by: None });
-            self.alive(&member_id, context);
-        }
+        let timeouts = |member: &Member| Timeouts {
+            session_ms: member.session_timeout_ms().unwrap_or(context.config.consumer_session_timeout_ms),
+            revocation_ms: (member.state == MemberState::Revoking)
+                .then_some(member.rebalance_timeout_ms.into()),
+        };
+        self.sessions
+            .update(self.state.members.iter().map(|(id, member)| (id, timeouts(member))), context.now);
     }
 
     fn alive(&mut self, member_id: &StrBytes, context: &Context<'_>) {
         let own_timeout_ms = self.state.members.get(member_id).and_then(Member::session_timeout_ms);
-        if let Some(session) = self.sessions.get_mut(member_id) {
-            session.expires_at =
-                context.now + own_timeout_ms.unwrap_or(context.config.consumer_session_timeout_ms);
-        }
+        let timeout_ms = own_timeout_ms.unwrap_or(context.config.consumer_session_timeout_ms);
+        self.sessions.renew(member_id, context.now + timeout_ms);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.state.members.is_empty() && !self.writing
+    }
+
+    /// Whether the group has no record in the log, and none on its way there.
+    pub(crate) fn is_unwritten(&self) -> bool {
+        self.is_empty() && self.state.epoch == 0
     }
 
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
@@ -193,13 +191,6 @@ impl ConsumerGroup {
     }
 
     fn apply_heartbeat(&mut self, data: HeartbeatData, context: &mut Context<'_>) {
-        let is_new =
-            data.request.member_epoch == 0 && !self.state.members.contains_key(&data.request.member_id);
-        if is_new && self.state.members.len() >= context.config.consumer_group_size_max {
-            let refusal =
-                ApiError(ResponseError::GroupMaxSizeReached, "the group has reached its maximum size");
-            return data.listener.send(refused(&refusal));
-        }
         self.alive(&data.request.member_id, context);
         self.waiting.push(data);
         self.advance(context);
@@ -210,10 +201,12 @@ impl ConsumerGroup {
         let says_more = request.subscribed_topic_names.is_some()
             || request.subscribed_topic_regex.is_some()
             || request.server_assignor.is_some()
+            || request.rack_id.is_some()
+            || request.rebalance_timeout_ms >= 0
             || request.topic_partitions.is_some();
         let member = self.state.members.get(&request.member_id);
         let settled = member.is_some_and(|member| {
-            let up_to_date = member.epoch == self.state.target_epoch && member.epoch == request.member_epoch;
+            let up_to_date = member.epoch == self.state.epoch && member.epoch == request.member_epoch;
             up_to_date && member.state == MemberState::Stable && member.instance_id == request.instance_id
         });
         let leaves = self.leaving.contains(&request.member_id);
@@ -223,7 +216,7 @@ impl ConsumerGroup {
     /// Takes in what has been said, unless the last change is still on its way.
     pub(crate) fn advance(&mut self, context: &mut Context<'_>) {
         let topics = context.topics;
-        let expired = self.expired(context.now);
+        let expired = self.sessions.expired(context.now);
         let is_settled =
             self.waiting.is_empty() && expired.is_empty() && self.topics_version == topics.version();
         if self.writing || is_settled {
@@ -236,21 +229,28 @@ impl ConsumerGroup {
         }
         if self.topics_version != topics.version() {
             self.topics_version = topics.version();
-            next.match_again(topics, context.now);
+            next.match_again(&mut self.names_hash, topics, context.now);
         }
         let mut result = Vec::new();
         for data in std::mem::take(&mut self.waiting) {
-            match next.apply_heartbeat(&data.request, &data.client, data.terms, topics, context.now) {
+            match next.apply_heartbeat(&data.request, &data.client, data.terms, context) {
                 Ok(outcome) => result.push((data.request, data.listener, outcome)),
                 Err(refusal) => data.listener.send(refused(&refusal)),
             }
         }
-        next.assign(topics, context.now);
+        let settings = topics.protocol_settings(&self.id);
+        let spec = next.update_subscriptions(self.state.epoch.max(FIRST_EPOCH), topics);
+        // As in Kafka, only a heartbeat that can receive the new assignment computes it.
+        if result.iter().any(|(.., outcome)| matches!(outcome, HeartbeatResult::Present(_)))
+            && may_assign(next.target_at, settings.consumer_assignment_interval_ms, context.now)
+        {
+            next.assign(&spec, context.now);
+        }
         let answers = result.into_iter().map(|(request, listener, result)| {
             let answer = match result {
                 HeartbeatResult::Left(epoch) => left(&request.member_id, epoch),
                 HeartbeatResult::Present(member_id) => {
-                    next.reconcile(&member_id, owned_partitions(&request).as_ref());
+                    next.reconcile(&member_id, owned_partitions(&request).as_ref(), &spec);
                     let complete = request.member_epoch == 0 || is_complete(&request);
                     self.answer(&next, &member_id, complete, context)
                 }
@@ -258,14 +258,7 @@ impl ConsumerGroup {
             (listener, answer)
         });
         let answers: Vec<_> = answers.collect();
-        let records = if self.was_classic {
-            let all = changes(&self.id, &GroupState::default(), &next);
-            // The log may have refused to forget what the group was before it was classic.
-            let former = classic::tombstones(&self.id).into_iter().chain(tombstones(&self.id));
-            former.chain(all).collect()
-        } else {
-            changes(&self.id, &self.state, &next)
-        };
+        let records = self.records(&next, &settings);
         let leaving = self.state.members.keys().filter(|id| !next.members.contains_key(*id));
         let leaving = leaving.cloned().collect();
         let change = Change { next: Box::new(next), answers };
@@ -288,9 +281,9 @@ impl ConsumerGroup {
             Err(error) => {
                 let refusal = ApiError(error.into(), "the group's state could not be written");
                 change.answers.into_iter().for_each(|(listener, _)| listener.send(refused(&refusal)));
-                self.sessions.values_mut().for_each(|session| session.extend(context.now + RETRY_MS));
+                self.sessions.postpone(context.now + RETRY_MS);
                 // Topic changes that were not written are checked again at the next heartbeat.
-                self.topics_version = -1;
+                (self.topics_version, self.names_hash) = (-1, None);
             }
         }
         if !self.waiting.is_empty() {
@@ -300,33 +293,29 @@ impl ConsumerGroup {
 
     fn settle(&mut self, change: Change, context: &Context<'_>) {
         self.state = *change.next;
-        self.sessions.retain(|member_id, _| self.state.members.contains_key(member_id));
-        for (member_id, member) in &self.state.members {
-            let timeout_ms =
-                member.session_timeout_ms().unwrap_or(context.config.consumer_session_timeout_ms);
-            let expires_at = context.now + timeout_ms;
-            let session = self.sessions.entry(member_id.clone());
-            let session = session.or_insert(Session { expires_at, revoked_by: None });
-            let revoked_by = context.now + Millis::from(member.rebalance_timeout_ms);
-            session.revoked_by =
-                (member.state == MemberState::Revoking).then(|| session.revoked_by.unwrap_or(revoked_by));
-        }
+        self.begin_sessions(context);
         change.answers.into_iter().for_each(|(listener, answer)| listener.send(answer));
     }
 
     /// When [`Self::advance`] has something to do, if no member speaks before.
     pub(crate) fn deadline(&self) -> Option<Millis> {
-        let ends = self
-            .sessions
-            .values()
-            .map(|session| session.expires_at.min(session.revoked_by.unwrap_or(Millis::MAX)));
-        ends.min().filter(|_| !self.writing)
+        self.sessions.deadline().filter(|_| !self.writing)
     }
 
-    fn expired(&self, now: Millis) -> Vec<StrBytes> {
-        let is_over =
-            |session: &Session| session.expires_at <= now || session.revoked_by.is_some_and(|at| at <= now);
-        self.sessions.iter().filter(|(_, session)| is_over(session)).map(|(id, _)| id.clone()).collect()
+    fn records(&self, next: &GroupState, settings: &ProtocolSettings) -> Vec<GroupRecord> {
+        let mut records = if !self.was_classic {
+            changes(&self.id, &self.state, next)
+        } else if next.epoch == 0 && next.members.is_empty() {
+            Vec::new()
+        } else {
+            // The log may have refused to forget what the group was before it was classic.
+            let former = classic::tombstones(&self.id).into_iter().chain(tombstones(&self.id));
+            former.chain(changes(&self.id, &GroupState::default(), next)).collect()
+        };
+        if settings.has_first_release_brokers {
+            records.iter_mut().for_each(record::encode_for_first_release);
+        }
+        records
     }
 
     /// The heartbeat response. It includes the assignment only if that has changed.
@@ -347,16 +336,6 @@ impl ConsumerGroup {
             .with_member_epoch(member.epoch)
             .with_heartbeat_interval_ms(context.config.consumer_heartbeat_interval_ms)
             .with_assignment(news.then(|| assignment(&member.assigned)))
-    }
-
-    /// Whether offsets may be committed in a member's name.
-    pub(crate) fn may_commit(&self, member_id: &StrBytes, epoch: i32) -> Result<(), ResponseError> {
-        let member = self.state.members.get(member_id).ok_or(ResponseError::UnknownMemberId)?;
-        match member.terms {
-            _ if member.epoch == epoch => Ok(()),
-            Some(_) => Err(ResponseError::IllegalGeneration),
-            None => Err(ResponseError::StaleMemberEpoch),
-        }
     }
 }
 

@@ -24,11 +24,24 @@ use super::state::{GroupState, Matches, Member, MemberState};
 /// The records that lead from `former` to `next`.
 pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupState) -> Vec<GroupRecord> {
     let mut records = Vec::new();
+    // Kafka's loader demands this order of a removed member's tombstones.
+    for member_id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
+        let (group_id, member_id) = (|| group_id.clone(), || member_id.clone());
+        let current =
+            ConsumerGroupCurrentMemberAssignmentKey { group_id: group_id(), member_id: member_id() };
+        let target = ConsumerGroupTargetAssignmentMemberKey { group_id: group_id(), member_id: member_id() };
+        let metadata = ConsumerGroupMemberMetadataKey { group_id: group_id(), member_id: member_id() };
+        records.extend([
+            GroupRecord::ConsumerGroupCurrentMemberAssignment(current, None),
+            GroupRecord::ConsumerGroupTargetAssignmentMember(target, None),
+            GroupRecord::ConsumerGroupMemberMetadata(metadata, None),
+        ]);
+    }
     for (regular_expression, matches) in differences(&former.patterns, &next.patterns) {
         let key = ConsumerGroupRegularExpressionKey { group_id: group_id.clone(), regular_expression };
         records.push(GroupRecord::ConsumerGroupRegularExpression(key, matches.map(Into::into)));
     }
-    for (member_id, member) in differences(&former.members, &next.members) {
+    for (member_id, member) in differences(&former.members, &next.members).filter(|(_, now)| now.is_some()) {
         let before = former.members.get(&member_id);
         let key = ConsumerGroupMemberMetadataKey { group_id: group_id.clone(), member_id: member_id.clone() };
         let metadata = member.map(ConsumerGroupMemberMetadataValue::from);
@@ -46,6 +59,12 @@ pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupStat
         records.push(GroupRecord::ConsumerGroupMetadata(group_key(group_id), Some(value)));
     }
     for (member_id, partitions) in differences(&former.target, &next.target) {
+        if partitions.is_none()
+            && former.members.contains_key(&member_id)
+            && !next.members.contains_key(&member_id)
+        {
+            continue;
+        }
         let key = ConsumerGroupTargetAssignmentMemberKey { group_id: group_id.clone(), member_id };
         let value = partitions.map(|partitions| ConsumerGroupTargetAssignmentMemberValue {
             topic_partitions: by_topic(partitions, |topic_id, partitions| TargetPartitions {
@@ -98,12 +117,33 @@ pub(crate) fn by_topic<T>(partitions: &Partitions, of_topic: impl Fn(TopicId, Ve
     topics.into_iter().map(|(topic, partitions)| of_topic(topic, partitions)).collect()
 }
 
-fn current(partitions: &Partitions) -> Vec<CurrentPartitions> {
-    by_topic(partitions, |topic_id, partitions| CurrentPartitions {
-        topic_id,
-        partitions,
-        assignment_epochs: None,
+/// Converts a record to the encoding of the first release, which numbers member states from 1 and cannot read
+/// a null in the place of classic metadata.
+pub(super) fn encode_for_first_release(record: &mut GroupRecord) {
+    match record {
+        GroupRecord::ConsumerGroupMemberMetadata(_, Some(value)) => {
+            value.classic_member_metadata.get_or_insert_default();
+        }
+        GroupRecord::ConsumerGroupCurrentMemberAssignment(_, Some(value)) => value.state += 1,
+        _ => {}
+    }
+}
+
+fn current(partitions: &Partitions, member: &Member) -> Vec<CurrentPartitions> {
+    by_topic(partitions, |topic_id, partitions| {
+        let epoch = |partition: &i32| member.assignment_epochs.get(&(topic_id, *partition)).copied();
+        CurrentPartitions { topic_id, assignment_epochs: partitions.iter().map(epoch).collect(), partitions }
     })
+}
+
+/// Each partition with the epoch in which it was assigned. Records before KIP-1251 have only the member's.
+pub(crate) fn with_epochs<'a>(
+    partitions: &'a [i32],
+    epochs: Option<&'a [i32]>,
+    member_epoch: i32,
+) -> impl Iterator<Item = (i32, i32)> {
+    let epochs = epochs.filter(|epochs| epochs.len() == partitions.len()).into_iter().flatten().copied();
+    partitions.iter().copied().zip(epochs.chain(std::iter::repeat(member_epoch.max(0))))
 }
 
 fn from_current(topics: &[CurrentPartitions]) -> Partitions {
@@ -133,7 +173,7 @@ impl From<&Member> for ConsumerGroupMemberMetadataValue {
             client_id: member.client.id.clone(),
             client_host: member.client.host.clone(),
             subscribed_topic_names: member.topics.iter().cloned().collect(),
-            subscribed_topic_regex: member.pattern.clone(),
+            subscribed_topic_regex: Some(member.pattern.clone().unwrap_or_default()),
             rebalance_timeout_ms: member.rebalance_timeout_ms,
             server_assignor: member.assignor.map(|assignor| assignor.name().into()),
             classic_member_metadata: member.terms.as_ref().map(Into::into),
@@ -147,8 +187,8 @@ impl From<&Member> for ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: member.epoch,
             previous_member_epoch: member.former_epoch,
             state: member.state.code(),
-            assigned_partitions: current(&member.assigned),
-            partitions_pending_revocation: current(&member.revoking),
+            assigned_partitions: current(&member.assigned, member),
+            partitions_pending_revocation: current(&member.revoking, member),
         }
     }
 }
@@ -176,17 +216,18 @@ impl MemberState {
     /// Kafka's number for it.
     fn code(self) -> i8 {
         match self {
-            Self::Stable => 1,
-            Self::Revoking => 2,
-            Self::Waiting => 3,
+            Self::Stable => 0,
+            Self::Revoking => 1,
+            Self::Waiting => 2,
         }
     }
 
-    fn from_code(code: i8) -> Self {
-        match code {
-            2 => Self::Revoking,
-            3 => Self::Waiting,
-            _ => Self::Stable,
+    /// Reads Kafka's numbers, and those of the first release, which are one higher.
+    fn of(value: &ConsumerGroupCurrentMemberAssignmentValue) -> Self {
+        match value.state {
+            _ if !value.partitions_pending_revocation.is_empty() => Self::Revoking,
+            0 | 1 => Self::Stable,
+            _ => Self::Waiting,
         }
     }
 }
@@ -239,17 +280,24 @@ impl Member {
         self.rack_id = value.rack_id;
         self.client = Client { id: value.client_id, host: value.client_host };
         self.topics = value.subscribed_topic_names.into_iter().collect();
-        self.pattern = value.subscribed_topic_regex;
+        self.pattern = value.subscribed_topic_regex.filter(|pattern| !pattern.is_empty());
         self.rebalance_timeout_ms = value.rebalance_timeout_ms;
         self.assignor = value.server_assignor.and_then(|name| Assignor::from_name(&name));
-        self.terms = value.classic_member_metadata.map(Into::into);
+        let classic = value.classic_member_metadata.filter(|classic| !classic.supported_protocols.is_empty());
+        self.terms = classic.map(Into::into);
     }
 
     fn assign(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
         self.epoch = value.member_epoch;
         self.former_epoch = value.previous_member_epoch;
-        self.state = MemberState::from_code(value.state);
+        self.state = MemberState::of(value);
         self.assigned = from_current(&value.assigned_partitions);
         self.revoking = from_current(&value.partitions_pending_revocation);
+        self.assignment_epochs.clear();
+        for topic in value.assigned_partitions.iter().chain(&value.partitions_pending_revocation) {
+            let epochs = with_epochs(&topic.partitions, topic.assignment_epochs.as_deref(), self.epoch);
+            self.assignment_epochs
+                .extend(epochs.map(|(partition, epoch)| ((topic.topic_id, partition), epoch)));
+        }
     }
 }

@@ -78,6 +78,8 @@ pub(crate) struct Member {
     pub(crate) assigned: Partitions,
     /// The partitions pending revocation.
     pub(crate) revoking: Partitions,
+    /// The epoch in which each partition of `assigned` and `revoking` was assigned.
+    pub(crate) assignment_epochs: BTreeMap<(TopicId, i32), i32>,
 }
 
 /// The epoch of a static member that has left for a while.
@@ -110,16 +112,21 @@ impl GroupState {
         spec
     }
 
-    /// The owner of a partition, including one that is revoking it.
-    pub(crate) fn holder(&self, partition: &(TopicId, i32)) -> Option<&StrBytes> {
-        let holds =
-            |member: &Member| member.assigned.contains(partition) || member.revoking.contains(partition);
-        self.members.iter().find(|(_, member)| holds(member)).map(|(id, _)| id)
+    /// Those of `partitions` that no other member owns or is revoking.
+    pub(crate) fn released(&self, member_id: &StrBytes, mut partitions: Partitions) -> Partitions {
+        for (_, other) in self.members.iter().filter(|(id, _)| *id != member_id) {
+            for held in other.assigned.iter().chain(&other.revoking) {
+                partitions.remove(held);
+            }
+        }
+        partitions
     }
 
     /// Whether a partition that the member waits for has been released.
     pub(crate) fn can_take_more(&self, member_id: &StrBytes) -> bool {
-        self.target.get(member_id).into_iter().flatten().any(|partition| self.holder(partition).is_none())
+        let awaited = self.target.get(member_id).zip(self.members.get(member_id));
+        let awaited = awaited.map(|(target, member)| target - &member.assigned).unwrap_or_default();
+        !self.released(member_id, awaited).is_empty()
     }
 
     pub(crate) fn static_member(&self, instance_id: &StrBytes) -> Option<&StrBytes> {

@@ -2,7 +2,7 @@
 
 use wire::ids::{TopicId, TopicName};
 
-use crate::group::GroupConfig;
+use crate::group::{GroupConfig, ProtocolSettings};
 
 /// One topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,5 +29,10 @@ pub trait Topics: std::fmt::Debug + Send + Sync {
     /// The group's own settings applied over the `common` ones.
     fn settings_of(&self, _group_id: &str, _common: &GroupConfig) -> Option<GroupConfig> {
         None
+    }
+
+    /// The group's effective settings for server-side assignment.
+    fn protocol_settings(&self, _group_id: &str) -> ProtocolSettings {
+        ProtocolSettings::default()
     }
 }

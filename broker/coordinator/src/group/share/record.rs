@@ -10,7 +10,7 @@ use crate::group::consumer::{by_topic, differences, from_target};
 use super::state::{Kept, Member, ShareGroupState};
 
 /// Share group members are always stable.
-const STABLE: i8 = 1;
+const STABLE: i8 = 0;
 
 /// The records that lead from `former` to `next`. A state without anything is that of a group that does not
 /// exist.

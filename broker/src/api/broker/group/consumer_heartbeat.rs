@@ -7,7 +7,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::client;
+use super::{client, is_blank};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -38,11 +38,18 @@ fn fault(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Option<&'stat
     let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     let owns_nothing = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
     let joins = request.member_epoch == 0;
-    if request.group_id.is_empty() {
-        Some("GroupId can't be empty.")
-    } else if request.member_id.is_empty() && (version >= 1 || !joins) {
+    let needs_member_id = version >= 1 || request.member_epoch > 0 || request.member_epoch == -1;
+    if needs_member_id && is_blank(Some(&request.member_id)) {
         Some("MemberId can't be empty.")
-    } else if joins && request.rebalance_timeout_ms < 0 {
+    } else if is_blank(Some(&request.group_id)) {
+        Some("GroupId can't be empty.")
+    } else if is_blank(request.instance_id.as_ref()) {
+        Some("InstanceId can't be empty.")
+    } else if is_blank(request.rack_id.as_ref()) {
+        Some("RackId can't be empty.")
+    } else if request.member_epoch == -2 && request.instance_id.is_none() {
+        Some("InstanceId can't be null.")
+    } else if joins && request.rebalance_timeout_ms == -1 {
         Some("RebalanceTimeoutMs must be provided in first request.")
     } else if joins && !owns_nothing {
         Some("TopicPartitions must be empty when (re-)joining.")

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
-use kafka_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
+use kafka_protocol::protocol::StrBytes;
+use wire::messages::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 
+use super::{distinct, error_code};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -14,13 +15,13 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
-    let delete = async |group_id: GroupId| {
+    let delete = async |group_id: StrBytes| {
         let deleted = broker
             .coordinators
             .ask_groups(&group_id, |groups, reply, now| groups.delete(&group_id, reply, now))
             .await;
-        let error_code = deleted.flatten().map_or_else(|error| error.code(), |()| 0);
-        DeletableGroupResult::default().with_group_id(group_id).with_error_code(error_code)
+        DeletableGroupResult { group_id, error_code: error_code(deleted.flatten()), error_message: None }
     };
-    DeleteGroupsResponse::default().with_results(join_all(request.groups_names.into_iter().map(delete)).await)
+    let results = join_all(distinct(request.groups_names).map(delete)).await;
+    DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
 }

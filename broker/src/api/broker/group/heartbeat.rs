@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
+use super::{error_code, require_group_id};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -12,8 +14,12 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
-    let heard =
-        broker.coordinators.with_groups(&request.group_id, |groups, now| groups.heartbeat(&request, now));
-    let error_code = heard.flatten().map_or_else(|error| error.code(), |()| 0);
-    HeartbeatResponse::default().with_error_code(error_code)
+    let heard = require_group_id(&request.group_id).and_then(|()| {
+        broker.coordinators.with_groups(&request.group_id, |groups, now| groups.heartbeat(&request, now))
+    });
+    match heard {
+        // Sessions start when loading ends, so the member has nothing to do.
+        Err(ResponseError::CoordinatorLoadInProgress) => HeartbeatResponse::default(),
+        heard => HeartbeatResponse::default().with_error_code(error_code(heard.flatten())),
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use coordinator::group::{Join, refusal};
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
-use super::client;
+use super::{client, require_group_id};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -15,6 +15,9 @@ pub(in crate::api::broker) async fn handle(
     request: JoinGroupRequest,
 ) -> JoinGroupResponse {
     let (group_id, member_id) = (request.group_id.clone(), request.member_id.clone());
+    if let Err(error) = require_group_id(&group_id) {
+        return finish(refusal(member_id, error), context);
+    }
     let join = Join {
         request,
         client: client(context),
@@ -23,7 +26,10 @@ pub(in crate::api::broker) async fn handle(
     };
     let answer =
         broker.coordinators.ask_groups(&group_id, |groups, reply, now| groups.join(join, reply, now)).await;
-    let mut answer = answer.unwrap_or_else(|error| refusal(member_id, error));
+    finish(answer.unwrap_or_else(|error| refusal(member_id, error)), context)
+}
+
+fn finish(mut answer: JoinGroupResponse, context: &RequestContext) -> JoinGroupResponse {
     if context.api_version < 7 {
         // It could not be null yet.
         answer.protocol_name.get_or_insert_default();

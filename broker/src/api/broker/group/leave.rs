@@ -6,6 +6,7 @@ use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
+use super::require_group_id;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -20,6 +21,9 @@ pub(in crate::api::broker) async fn handle(
     let alone = MemberIdentity::default().with_member_id(request.member_id);
     let members = if context.api_version < BATCHED { vec![alone] } else { request.members };
     let group_id = &request.group_id;
+    if let Err(error) = require_group_id(group_id) {
+        return LeaveGroupResponse::default().with_error_code(error.code());
+    }
     let left = broker.coordinators.with_groups(group_id, |groups, now| {
         let leave = |member: MemberIdentity| {
             let error_code = groups.leave(group_id, &member, now).map_or_else(|error| error.code(), |()| 0);

@@ -1,5 +1,6 @@
 //! ListGroups: the groups that this broker coordinates.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kafka_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
@@ -13,12 +14,15 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     request: ListGroupsRequest,
 ) -> ListGroupsResponse {
-    let passes = |filters: &[StrBytes], value: &str| {
-        filters.is_empty() || filters.iter().any(|filter| filter.eq_ignore_ascii_case(value))
+    let set =
+        |filters: &[StrBytes]| filters.iter().map(|filter| filter.trim().to_ascii_lowercase()).collect();
+    let (states, types) = (set(&request.states_filter), set(&request.types_filter));
+    let passes = |filters: &BTreeSet<String>, value: &str| {
+        filters.is_empty() || filters.contains(&value.to_ascii_lowercase())
     };
     let listed = broker.coordinators.all_groups(|groups| {
-        let groups = groups.list().filter(|group| passes(&request.states_filter, &group.group_state));
-        groups.filter(|group| passes(&request.types_filter, &group.group_type)).collect()
+        let groups = groups.list().filter(|group| passes(&states, &group.group_state));
+        groups.filter(|group| passes(&types, &group.group_type)).collect()
     });
     match listed {
         Ok(groups) => ListGroupsResponse::default().with_groups(groups),

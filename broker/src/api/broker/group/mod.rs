@@ -13,6 +13,8 @@ pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
 pub(super) mod sync;
 
+use std::collections::BTreeSet;
+
 use coordinator::group::{Client, CommittedOffset};
 use coordinator::journal::{Millis, owned_text};
 use kafka_protocol::ResponseError;
@@ -31,6 +33,29 @@ pub(super) fn client(context: &RequestContext) -> Client {
 /// The name of the topic that has this id.
 pub(super) fn topic_name(broker: &Broker, id: TopicId) -> Option<TopicName> {
     Some(broker.metadata.borrow().image.topic_by_id(id)?.name.clone())
+}
+
+pub(super) fn error_code(outcome: Result<(), ResponseError>) -> i16 {
+    outcome.map_or_else(|error| error.code(), |()| 0)
+}
+
+/// The first of each id, in order.
+pub(super) fn distinct<T: Ord + Clone>(ids: Vec<T>) -> impl Iterator<Item = T> {
+    let mut seen = BTreeSet::new();
+    ids.into_iter().filter(move |id| seen.insert(id.clone()))
+}
+
+/// Whether a field is present and has nothing but white space, which Kafka takes for empty.
+pub(super) fn is_blank(text: Option<&StrBytes>) -> bool {
+    text.is_some_and(|text| text.chars().all(|character| character <= ' '))
+}
+
+fn require_group_id(group_id: &str) -> Result<(), ResponseError> {
+    if group_id.is_empty() { Err(ResponseError::InvalidGroupId) } else { Ok(()) }
+}
+
+fn partition_exists(broker: &Broker, topic: &str, partition: i32) -> bool {
+    broker.metadata.borrow().image.topic(topic).is_some_and(|topic| topic.partitions.contains_key(&partition))
 }
 
 /// An offset as a client wants to keep it.
@@ -55,10 +80,10 @@ pub(super) struct Committing<'a, T> {
 }
 
 impl<'a, T> Committing<'a, T> {
-    /// A negative retention time leaves it to the broker's configuration.
+    /// A retention time of -1 leaves it to the broker's configuration.
     pub(super) fn new(broker: &'a Broker, retention_time_ms: i64) -> Self {
         let now = broker.coordinators.now();
-        let expires_at = (retention_time_ms >= 0).then(|| now.saturating_add(retention_time_ms));
+        let expires_at = (retention_time_ms != -1).then(|| now.saturating_add(retention_time_ms));
         Self { broker, now, expires_at, offsets: Vec::new(), topics: Vec::new() }
     }
 
@@ -80,12 +105,12 @@ impl<'a, T> Committing<'a, T> {
     /// Takes an offset, unless the partition does not exist or the client's note is too long.
     fn check(&mut self, topic: &TopicName, given: &GivenOffset) -> Result<(), ResponseError> {
         let partition = given.partition;
-        let image = &self.broker.metadata.borrow().image;
-        if image.topic(topic.as_str()).is_none_or(|topic| !topic.partitions.contains_key(&partition)) {
+        if !partition_exists(self.broker, topic.as_str(), partition) {
             return Err(ResponseError::UnknownTopicOrPartition);
         }
         let metadata = given.metadata.as_ref().map(owned_text).unwrap_or_default();
-        if metadata.len() > self.broker.coordinators.group_config().offset_metadata_max_bytes {
+        if metadata.encode_utf16().count() > self.broker.coordinators.group_config().offset_metadata_max_bytes
+        {
             return Err(ResponseError::OffsetMetadataTooLarge);
         }
         let committed = CommittedOffset {
@@ -110,7 +135,9 @@ impl<'a, T> Committing<'a, T> {
         committed: Result<(), ResponseError>,
     ) -> impl Iterator<Item = (T, Vec<(i32, i16)>)> {
         let code = move |(partition, added): Checked| {
-            (partition, added.and(committed).map_or_else(|error| error.code(), |()| 0))
+            // As in Kafka, the topic is checked before the group, and the group before the metadata.
+            let is_too_large = added == Err(ResponseError::OffsetMetadataTooLarge);
+            (partition, error_code(if is_too_large { committed.and(added) } else { added.and(committed) }))
         };
         self.topics.into_iter().map(move |(topic, added)| (topic, added.into_iter().map(code).collect()))
     }

@@ -49,7 +49,9 @@ pub(in crate::api::broker) async fn handle(
     let group_id = commit.group_id.clone();
     let committed = broker
         .coordinators
-        .ask_groups(&group_id, |groups, reply, now| groups.commit(commit, reply, now))
+        .ask_groups(&group_id, |groups, reply, now| {
+            groups.commit_with_version(commit, context.api_version, reply, now)
+        })
         .await
         .flatten();
     let topics = committing.responses(committed).map(|((name, id), partitions)| {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use coordinator::group::Groups;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
@@ -9,6 +10,7 @@ use kafka_protocol::messages::offset_delete_response::{
 use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use wire::ids::TopicPartition;
 
+use super::{error_code, partition_exists, require_group_id};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -17,36 +19,37 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
-    let group_id = &request.group_id;
-    let in_use =
-        match broker.coordinators.with_groups(group_id, |groups, _| groups.topics_in_use(group_id)).flatten()
-        {
-            Ok(in_use) => in_use,
-            Err(error) => return OffsetDeleteResponse::default().with_error_code(error.code()),
-        };
-    let unused = request.topics.iter().filter(|topic| !in_use.contains(topic.name.as_str()));
-    let partitions = unused.flat_map(|topic| {
-        topic
-            .partitions
-            .iter()
-            .map(|partition| TopicPartition::new(topic.name.as_str(), partition.partition_index))
-    });
-    let partitions: Vec<_> = partitions.collect();
-    let deleted = broker
-        .coordinators
-        .ask_groups(group_id, |groups, reply, _| groups.delete_offsets(group_id, partitions, reply))
-        .await;
-    if let Err(error) = deleted.flatten() {
-        return OffsetDeleteResponse::default().with_error_code(error.code());
+    match delete(broker, request).await {
+        Ok(topics) => OffsetDeleteResponse::default().with_topics(topics),
+        Err(error) => OffsetDeleteResponse::default().with_error_code(error.code()),
     }
-    let topics = request.topics.into_iter().map(|topic| {
-        let refused = in_use.contains(topic.name.as_str());
-        let error_code = if refused { ResponseError::GroupSubscribedToTopic.code() } else { 0 };
-        let partition = |index| {
-            OffsetDeleteResponsePartition::default().with_partition_index(index).with_error_code(error_code)
-        };
-        let partitions = topic.partitions.iter().map(|deleted| partition(deleted.partition_index)).collect();
-        OffsetDeleteResponseTopic::default().with_name(topic.name).with_partitions(partitions)
-    });
-    OffsetDeleteResponse::default().with_topics(topics.collect())
+}
+
+async fn delete(
+    broker: &Broker,
+    request: OffsetDeleteRequest,
+) -> Result<Vec<OffsetDeleteResponseTopic>, ResponseError> {
+    let group_id = &request.group_id;
+    require_group_id(group_id)?;
+    let in_use = broker.coordinators.with_groups(group_id, |groups, _| groups.topics_in_use(group_id))??;
+    let (mut topics, mut deleted) = (Vec::new(), Vec::new());
+    for topic in request.topics {
+        let mut partitions = Vec::new();
+        for index in topic.partitions.iter().map(|partition| partition.partition_index) {
+            let outcome = if !partition_exists(broker, &topic.name, index) {
+                Err(ResponseError::UnknownTopicOrPartition)
+            } else if in_use.contains(topic.name.as_str()) {
+                Err(ResponseError::GroupSubscribedToTopic)
+            } else {
+                deleted.push(TopicPartition::new(topic.name.as_str(), index));
+                Ok(())
+            };
+            let partition = OffsetDeleteResponsePartition::default().with_partition_index(index);
+            partitions.push(partition.with_error_code(error_code(outcome)));
+        }
+        topics.push(OffsetDeleteResponseTopic::default().with_name(topic.name).with_partitions(partitions));
+    }
+    let step = |groups: &mut Groups, reply, _| groups.delete_offsets(group_id, deleted, reply);
+    broker.coordinators.ask_groups(group_id, step).await??;
+    Ok(topics)
 }

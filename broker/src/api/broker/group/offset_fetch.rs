@@ -20,6 +20,8 @@ use super::topic_name;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
+/// Since this version the response has an error code for the whole group.
+const GROUP_ERROR: i16 = 2;
 /// Since this version one request can ask for many groups.
 const BATCHED: i16 = 8;
 /// Since this version topics are named by their ids.
@@ -45,10 +47,29 @@ pub(in crate::api::broker) async fn handle(
     });
     let group =
         OffsetFetchRequestGroup { group_id: request.group_id, topics, ..OffsetFetchRequestGroup::default() };
+    let asked = (context.api_version < GROUP_ERROR).then(|| group.topics.clone().unwrap_or_default());
     let fetched = fetcher.fetch(group);
+    if let Some(asked) = asked.filter(|_| fetched.error_code != 0) {
+        let topics = asked.into_iter().map(|topic| failed(topic, fetched.error_code));
+        return OffsetFetchResponse::default().with_topics(topics.collect());
+    }
     OffsetFetchResponse::default()
         .with_error_code(fetched.error_code)
         .with_topics(fetched.topics.into_iter().map(alone).collect())
+}
+
+/// Reports the group's error in every partition of a topic.
+fn failed(topic: OffsetFetchRequestTopics, error_code: i16) -> OffsetFetchResponseTopic {
+    let partition = |index| {
+        OffsetFetchResponsePartition::default()
+            .with_partition_index(index)
+            .with_committed_offset(-1)
+            .with_metadata(Some(StrBytes::default()))
+            .with_error_code(error_code)
+    };
+    OffsetFetchResponseTopic::default()
+        .with_name(StrBytes::from_string(topic.name.to_string()).into())
+        .with_partitions(topic.partition_indexes.into_iter().map(partition).collect())
 }
 
 /// The topic as the response has it that is about one group.

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatRe
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::broker::Broker;
-use crate::api::broker::group::client;
+use crate::api::broker::group::{client, is_blank};
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(
@@ -34,10 +34,12 @@ pub(in crate::api::broker) async fn handle(
 /// The reason why a request is invalid, if it is.
 fn fault(request: &ShareGroupHeartbeatRequest) -> Option<&'static str> {
     let subscribes = request.subscribed_topic_names.as_ref().is_some_and(|names| !names.is_empty());
-    if request.group_id.is_empty() {
-        Some("GroupId can't be empty.")
-    } else if request.member_id.is_empty() {
+    if is_blank(Some(&request.member_id)) {
         Some("MemberId can't be empty.")
+    } else if is_blank(Some(&request.group_id)) {
+        Some("GroupId can't be empty.")
+    } else if is_blank(request.rack_id.as_ref()) {
+        Some("RackId can't be empty.")
     } else if request.member_epoch == 0 && !subscribes {
         Some("SubscribedTopicNames must be set in first request.")
     } else if request.member_epoch < -1 {

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use coordinator::group::Commit;
+use coordinator::journal::Producer;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestPartition;
-use kafka_protocol::messages::txn_offset_commit_response::{
+use wire::messages::{
+    TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitResponse,
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
-use kafka_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
-use wire::ids::{LeaderEpoch, Offset, TopicName};
 
-use super::producer;
 use crate::api::broker::Broker;
-use crate::api::broker::group::{Committing, GivenOffset};
+use crate::api::broker::group::{Committing, GivenOffset, topic_name};
 use crate::coordinators::VerificationRequest;
 use crate::network::RequestContext;
 
 /// Since this version the producer leaves it to the brokers to tell its coordinator of the group.
 const ADDS_ITSELF: i16 = 5;
+/// Since this version topics are named by their ids.
+const BY_ID: i16 = 6;
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
@@ -29,44 +29,55 @@ pub(in crate::api::broker) async fn handle(
     for topic in request.topics {
         let offset = |partition: TxnOffsetCommitRequestPartition| GivenOffset {
             partition: partition.partition_index,
-            offset: Offset(partition.committed_offset),
-            leader_epoch: LeaderEpoch(partition.committed_leader_epoch),
+            offset: partition.committed_offset,
+            leader_epoch: partition.committed_leader_epoch,
             metadata: partition.committed_metadata,
         };
-        let name = TopicName::from(topic.name.as_str());
-        committing.add(topic.name, Some(&name), topic.partitions.into_iter().map(offset));
+        let by_name = context.api_version < BY_ID;
+        let name = if by_name { Some(topic.name.clone()) } else { topic_name(broker, topic.topic_id) };
+        committing.add((topic.name, topic.topic_id), name.as_ref(), topic.partitions.into_iter().map(offset));
     }
+    let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let commit = Commit {
-        group_id: request.group_id.0,
+        group_id: request.group_id,
         member_id: request.member_id,
         instance_id: request.group_instance_id,
-        generation: request.generation_id,
-        producer: Some(producer(request.producer_id, request.producer_epoch)),
+        generation: request.generation_id_or_member_epoch,
+        producer: Some(producer),
         offsets: committing.take_offsets(),
     };
     let verification = VerificationRequest {
-        transactional_id: request.transactional_id.0,
-        producer: producer(request.producer_id, request.producer_epoch),
+        transactional_id: request.transactional_id,
+        producer,
         adds_itself: context.api_version >= ADDS_ITSELF,
     };
-    let committed = commit_as(broker, &verification, commit).await;
-    let topics = committing.responses(committed).map(|(name, partitions)| {
-        let partitions = partitions.into_iter().map(|(index, error_code)| {
-            TxnOffsetCommitResponsePartition::default()
-                .with_partition_index(index)
-                .with_error_code(error_code)
-        });
-        TxnOffsetCommitResponseTopic::default().with_name(name).with_partitions(partitions.collect())
+    let committed = commit_as(broker, &verification, commit, context.api_version).await;
+    let topics = committing.responses(committed).map(|((name, topic_id), partitions)| {
+        let partition =
+            |(partition_index, error_code)| TxnOffsetCommitResponsePartition { partition_index, error_code };
+        TxnOffsetCommitResponseTopic {
+            name,
+            topic_id,
+            partitions: partitions.into_iter().map(partition).collect(),
+        }
     });
-    TxnOffsetCommitResponse::default().with_topics(topics.collect())
+    TxnOffsetCommitResponse { topics: topics.collect(), ..TxnOffsetCommitResponse::default() }
 }
 
 async fn commit_as(
     broker: &Broker,
     verification: &VerificationRequest,
     commit: Commit,
+    version: i16,
 ) -> Result<(), ResponseError> {
     let group_id = commit.group_id.clone();
+    if group_id.is_empty() {
+        return Err(ResponseError::InvalidGroupId);
+    }
+    // Without an offset to write, the group's partition must not join the transaction.
+    if commit.offsets.is_empty() {
+        return Ok(());
+    }
     let partition =
         broker.coordinators.partition_of_group(&group_id).ok_or(ResponseError::CoordinatorNotAvailable)?;
     let admission = broker.coordinators.admit(verification, vec![partition]).await.into_values().next();
@@ -80,7 +91,7 @@ async fn commit_as(
         None => None,
     };
     let step = |groups: &mut coordinator::group::Groups, reply, now| {
-        groups.commit(commit, reply, now);
+        groups.commit_with_version(commit, version, reply, now);
         // The commit has its place before the transaction's end.
         drop(pass);
     };

@@ -1,0 +1,73 @@
+//! Subscriptions by regular expression, in RE2's syntax.
+
+use regex::bytes::{Regex, RegexBuilder};
+
+/// The limit of a compiled expression. Every member could bring its own.
+const COMPILED_BYTES_MAX: usize = 256 << 10;
+
+/// Kafka's limit for a string. The expression is part of a record's key.
+const LENGTH_MAX: usize = i16::MAX as usize;
+
+/// Compiles an expression to match whole topic names. `None` if it is invalid or too large.
+pub(super) fn compile(pattern: &str) -> Option<Regex> {
+    if pattern.len() > LENGTH_MAX {
+        return None;
+    }
+    let pattern = expand_quotes(pattern);
+    // Classes such as `\w` are ASCII in RE2, and much smaller so. Only `\p{..}` needs Unicode.
+    [false, true].into_iter().find_map(|unicode| {
+        let build = |pattern: &str| {
+            RegexBuilder::new(pattern).unicode(unicode).size_limit(COMPILED_BYTES_MAX).build().ok()
+        };
+        // Alone first, or `a)(b` would be accepted between the parentheses.
+        build(&pattern).and_then(|_| build(&format!("^(?:{pattern})$")))
+    })
+}
+
+/// Replaces `\Q..\E`, which Java's `Pattern.quote` writes and the regex crate does not know.
+fn expand_quotes(pattern: &str) -> String {
+    let (mut expanded, mut rest) = (String::with_capacity(pattern.len()), pattern);
+    while let Some((before, escaped)) = rest.split_once('\\') {
+        expanded.push_str(before);
+        let mut characters = escaped.chars();
+        let next = characters.next();
+        rest = characters.as_str();
+        if next == Some('Q') {
+            let (quoted, after) = rest.split_once(r"\E").unwrap_or((rest, ""));
+            expanded.push_str(&regex::escape(quoted));
+            rest = after;
+        } else {
+            expanded.push('\\');
+            expanded.extend(next);
+        }
+    }
+    expanded + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(pattern: &str, name: &str) -> Option<bool> {
+        compile(pattern).map(|regex| regex.is_match(name.as_bytes()))
+    }
+
+    #[test]
+    fn whole_names_are_matched_in_the_syntax_of_re2() {
+        assert_eq!(matches("a|b", "ab"), Some(false));
+        assert_eq!(matches(r"\w{1,249}", "orders"), Some(true));
+        assert_eq!(matches(r"\pL+", "orders"), Some(true));
+        assert_eq!(matches(r"\Qa.b\E-\d", "a.b-1"), Some(true));
+        assert_eq!(matches(r"\Qa.b\E-\d", "axb-1"), Some(false));
+        assert_eq!(matches(r"a\\Q", r"a\Q"), Some(true));
+    }
+
+    #[test]
+    fn invalid_and_oversized_expressions_are_refused() {
+        for pattern in
+            ["a)(b", "[", r"a\", "((a{1000}){1000}){1000}", &"a".repeat(40_000), &"(".repeat(30_000)]
+        {
+            assert!(compile(pattern).is_none(), "{pattern:.20}");
+        }
+    }
+}

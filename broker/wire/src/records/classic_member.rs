@@ -1,0 +1,47 @@
+//! The metadata of a consumer group member that uses the classic protocol.
+//!
+//! It is Kafka's only nullable struct in a tagged field. There, null is a varint 0, where an untagged struct
+//! has a byte -1, so this one is not declared with `schema!`.
+
+use super::group::ClassicProtocol;
+use super::schema::{Field, Layout, Nullable, SchemaError, get_tagged, get_uvarint, put_uvarint};
+
+/// The additional metadata of a classic-protocol member.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClassicMemberMetadata {
+    /// The session timeout.
+    pub session_timeout_ms: i32,
+    /// The assignors that it knows, best first.
+    pub supported_protocols: Vec<ClassicProtocol>,
+}
+
+impl Field for ClassicMemberMetadata {
+    fn encode(&self, layout: Layout, out: &mut Vec<u8>) {
+        self.session_timeout_ms.encode(layout, out);
+        self.supported_protocols.encode(layout, out);
+        // The number of tagged fields.
+        put_uvarint(0, out);
+    }
+
+    fn decode(layout: Layout, input: &mut &[u8]) -> Result<Self, SchemaError> {
+        let session_timeout_ms = Field::decode(layout, input)?;
+        let supported_protocols = Field::decode(layout, input)?;
+        for _ in 0..get_uvarint(input)? {
+            get_tagged(input)?;
+        }
+        Ok(Self { session_timeout_ms, supported_protocols })
+    }
+}
+
+impl Nullable for ClassicMemberMetadata {
+    fn encode_nullable(value: Option<&Self>, layout: Layout, out: &mut Vec<u8>) {
+        put_uvarint(value.is_some().into(), out);
+        if let Some(value) = value {
+            value.encode(layout, out);
+        }
+    }
+
+    fn decode_nullable(layout: Layout, input: &mut &[u8]) -> Result<Option<Self>, SchemaError> {
+        if get_uvarint(input)? == 0 { Ok(None) } else { Self::decode(layout, input).map(Some) }
+    }
+}
