@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use broker::api::broker::Broker;
 use broker::api::controller::ControllerNode;
-use broker::config::{BROKER, GROUP, Key, Kind, TOPIC, TopicKey, Update};
+use broker::config::{BROKER, CLIENT_METRICS, GROUP, INERT, Key, Kind, TOPIC, TopicKey, Update};
 use broker::network::{Api, Service as _};
 use regex::Regex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -43,6 +43,7 @@ fn key_row(key: &Key, extra: String) -> [String; 5] {
         Kind::Boolean => "boolean".to_owned(),
         Kind::Int(min) => format!("int ≥ {min}"),
         Kind::Between(min, max) => format!("{min} to {max}"),
+        Kind::Long(i64::MIN) => "long".to_owned(),
         Kind::Long(min) => format!("long ≥ {min}"),
         Kind::Ratio => "0 to 1".to_owned(),
         Kind::Text => "string".to_owned(),
@@ -79,6 +80,10 @@ fn the_configuration_reference_is_current() {
             &inheriting(TOPIC),
             "## Group",
             &inheriting(GROUP),
+            "## Client metrics subscription",
+            &inheriting(CLIENT_METRICS),
+            "## Broker keys without effect",
+            &format!("These can be set and described at run time: {}.", code(INERT.iter().map(|key| key.name))),
         ],
     );
 }
