@@ -1,6 +1,5 @@
 //! A listener's service: a table of APIs with their versions and handlers.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -8,31 +7,9 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use kafka_protocol::protocol::{Request, StrBytes, VersionRange};
+pub use security::Principal;
 use storage::StoredRecords;
 use wire::request::{CodecError, encode_response, encode_spliced};
-
-/// The identity of a connection's client.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Principal {
-    /// `User`, for all that Kafka itself knows.
-    pub kind: Arc<str>,
-    /// The name within its kind.
-    pub name: Arc<str>,
-}
-
-impl Principal {
-    /// The principal of an unauthenticated client.
-    #[must_use]
-    pub fn anonymous() -> Self {
-        Self { kind: "User".into(), name: "ANONYMOUS".into() }
-    }
-}
-
-impl fmt::Display for Principal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.kind, self.name)
-    }
-}
 
 /// All that a handler may want to know of a request besides its body.
 #[derive(Clone, Debug)]

@@ -1,0 +1,1 @@
+//! Access control lists, with the semantics of Kafka's `StandardAuthorizer`.

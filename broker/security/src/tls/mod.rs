@@ -1,0 +1,1 @@
+//! Key stores, TLS configurations, and principals from certificates.
