@@ -127,6 +127,7 @@ async fn read_requests<S: Service>(
         let context = RequestContext {
             listener: Arc::clone(&peer.listener),
             principal: peer.principal.clone(),
+            authentication: super::Authentication::default(),
             peer: peer.address,
             client_id: header.client_id,
             api_key: header.api_key,

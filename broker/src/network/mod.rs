@@ -23,7 +23,7 @@ pub use listener::{Listener, ListenerError, SocketOptions};
 pub use metrics::ServerMetrics;
 pub(crate) use opaque::opaque_message;
 pub(crate) use service::apis;
-pub use service::{Answer, Api, Frame, Principal, Reply, RequestContext, Service};
+pub use service::{Answer, Api, Authentication, Frame, Principal, Reply, RequestContext, Service};
 
 /// The state shared by all listeners of one service.
 #[derive(Debug)]

@@ -11,6 +11,15 @@ pub use security::Principal;
 use storage::StoredRecords;
 use wire::request::{CodecError, encode_response, encode_spliced};
 
+/// The way in which a request's principal was established.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Authentication {
+    /// The client proved its identity, by SASL or by a certificate.
+    pub is_authenticated: bool,
+    /// It logged in with a delegation token.
+    pub by_token: bool,
+}
+
 /// All that a handler may want to know of a request besides its body.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
@@ -18,6 +27,8 @@ pub struct RequestContext {
     pub listener: Arc<str>,
     /// The client's principal.
     pub principal: Principal,
+    /// The way in which the principal was established.
+    pub authentication: Authentication,
     /// From where.
     pub peer: SocketAddr,
     /// The client's own name for itself.

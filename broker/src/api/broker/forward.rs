@@ -57,7 +57,7 @@ async fn forward<R: Request>(
     // An envelope holds a message without its length.
     let envelope = EnvelopeRequest::default()
         .with_request_data(encode(&header, request)?.slice(4..))
-        .with_request_principal(Some(serialize(&context.principal)?))
+        .with_request_principal(Some(serialize(&context.principal, context.authentication.by_token)?))
         .with_client_host_address(address(context.peer.ip()));
     let deadline = Instant::now() + WAIT_TIMEOUT;
     let mut backoff = Backoff::default();
@@ -90,10 +90,11 @@ async fn forward<R: Request>(
 }
 
 /// As Kafka's `DefaultKafkaPrincipalBuilder` writes it: its version first.
-fn serialize(principal: &Principal) -> Result<Bytes, CodecError> {
+fn serialize(principal: &Principal, by_token: bool) -> Result<Bytes, CodecError> {
     let data = DefaultPrincipalData::default()
         .with_type(StrBytes::from_string(principal.kind.to_string()))
-        .with_name(StrBytes::from_string(principal.name.to_string()));
+        .with_name(StrBytes::from_string(principal.name.to_string()))
+        .with_token_authenticated(by_token);
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
     data.encode(&mut bytes, 0).map_err(|error| CodecError::Unwritable {

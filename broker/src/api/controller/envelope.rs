@@ -12,7 +12,7 @@ use kafka_protocol::protocol::Decodable;
 use wire::request::{CodecError, RequestHeader};
 
 use super::ControllerNode;
-use crate::network::{Frame, Principal, Reply, RequestContext, Service};
+use crate::network::{Authentication, Frame, Principal, Reply, RequestContext, Service};
 
 pub(super) async fn handle(
     node: &Arc<ControllerNode>,
@@ -35,9 +35,12 @@ async fn open(
     }
     let mut request = envelope.request_data;
     let header = RequestHeader::take(&mut request).map_err(|_| ResponseError::InvalidRequest)?;
+    let (principal, by_token) = principal(envelope.request_principal)?;
+    let is_authenticated = principal != Principal::anonymous();
     let inner = RequestContext {
         listener: Arc::clone(&context.listener),
-        principal: principal(envelope.request_principal)?,
+        principal,
+        authentication: Authentication { is_authenticated, by_token },
         peer: SocketAddr::new(address(&envelope.client_host_address).unwrap_or(context.peer.ip()), 0),
         client_id: header.client_id,
         api_key: header.api_key,
@@ -83,12 +86,13 @@ fn call<S: Service>(
     service.call(context, body).boxed()
 }
 
-fn principal(bytes: Option<Bytes>) -> Result<Principal, ResponseError> {
-    let Some(mut bytes) = bytes else { return Ok(Principal::anonymous()) };
+/// The client's principal, and whether it logged in with a delegation token.
+fn principal(bytes: Option<Bytes>) -> Result<(Principal, bool), ResponseError> {
+    let Some(mut bytes) = bytes else { return Ok((Principal::anonymous(), false)) };
     let failed = ResponseError::PrincipalDeserializationFailure;
     let version = bytes.try_get_i16().map_err(|_| failed)?;
     let data = DefaultPrincipalData::decode(&mut bytes, version).map_err(|_| failed)?;
-    Ok(Principal { kind: (*data._type).into(), name: (*data.name).into() })
+    Ok((Principal { kind: (*data._type).into(), name: (*data.name).into() }, data.token_authenticated))
 }
 
 fn address(bytes: &[u8]) -> Option<IpAddr> {
