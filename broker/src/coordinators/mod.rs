@@ -24,7 +24,7 @@ use std::sync::Arc;
 use coordinator::group::{GroupConfig, Groups};
 use coordinator::journal::{Millis, Reply};
 use coordinator::share::{ShareStates, coordinator_key};
-use coordinator::transaction::Transactions;
+use coordinator::transaction::{TransactionVersion, Transactions};
 use futures::FutureExt as _;
 use kafka_protocol::ResponseError;
 use tokio::sync::watch;
@@ -98,12 +98,14 @@ impl Coordinators {
             Box::new(|led| share_tasks::cut_log(led.shard, led.replica).boxed()),
         );
         let transaction_config = Arc::new(config.transactions.clone());
+        let features = metadata.clone();
+        let version = TransactionVersion::new(move || features.borrow().image.feature("transaction.version"));
         let (markers_peers, markers_metadata) = (Arc::clone(&peers), metadata.clone());
         let transactions = Shards::new(
             TRANSACTIONS_TOPIC,
             Arc::clone(replicas),
             metadata.clone(),
-            move |_| Transactions::new(Arc::clone(&transaction_config)),
+            move |_| Transactions::new(Arc::clone(&transaction_config)).following(version.clone()),
             Box::new(move |led| {
                 let (peers, metadata) = (Arc::clone(&markers_peers), markers_metadata.clone());
                 markers::end_transactions(led.shard, led.epoch, peers, metadata).boxed()

@@ -3,13 +3,22 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use coordinator::transaction::TransactionConfig;
 use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode as _;
 use kafka_protocol::messages::AllocateProducerIdsRequest;
 use tokio::sync::{Mutex, watch};
 use wire::ids::{BrokerId, ProducerId};
 
+use super::Coordinators;
 use crate::lifecycle::{BrokerStatus, Controllers};
+
+impl Coordinators {
+    /// The settings that InitProducerId is checked against.
+    pub(crate) fn transaction_config(&self) -> &TransactionConfig {
+        &self.config.transactions
+    }
+}
 
 /// Hands out the ids of blocks that the controller gives to this broker.
 #[derive(Debug)]

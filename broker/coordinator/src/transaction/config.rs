@@ -1,5 +1,7 @@
 //! Transaction settings, with Kafka's names and defaults.
 
+use kafka_protocol::ResponseError;
+
 use crate::journal::Millis;
 
 /// The settings that transactions follow.
@@ -9,6 +11,22 @@ pub struct TransactionConfig {
     pub timeout_max_ms: i32,
     /// `transactional.id.expiration.ms`
     pub id_expiration_ms: Millis,
+}
+
+impl TransactionConfig {
+    /// The checks of InitProducerId that need no state, which any broker makes.
+    ///
+    /// # Errors
+    /// The error for the producer.
+    pub fn check_init(&self, transactional_id: &str, timeout_ms: i32) -> Result<(), ResponseError> {
+        if transactional_id.is_empty() {
+            Err(ResponseError::InvalidRequest)
+        } else if !(1..=self.timeout_max_ms).contains(&timeout_ms) {
+            Err(ResponseError::InvalidTransactionTimeout)
+        } else {
+            Ok(())
+        }
+    }
 }
 
 impl Default for TransactionConfig {

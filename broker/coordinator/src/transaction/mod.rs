@@ -5,7 +5,10 @@
 
 mod config;
 mod record;
+mod slot;
 mod state;
+mod transition;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,14 +19,16 @@ use wire::ids::{Offset, ProducerId, TopicPartition};
 use wire::records::transaction::TransactionRecord;
 
 use crate::journal::{
-    Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply, owned_text,
+    AppendError, Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply, owned_text,
 };
 use crate::timers::Timers;
 
 pub use config::TransactionConfig;
 pub use state::{Decision, Status, Transaction};
 
-use state::End;
+use slot::Slot;
+use transition::End;
+pub use version::TransactionVersion;
 
 /// The backoff before a failed write that no client will retry is attempted again.
 const RETRY_MS: Millis = 1_000;
@@ -64,7 +69,8 @@ pub struct Init {
     pub timeout_ms: i32,
     /// The producer's current id and epoch, if it is recovering from an error.
     pub expected: Option<Producer>,
-    /// A producer id that nobody has, should one be needed.
+    /// A producer id that nobody has. It may be [`ProducerId::NONE`] for a known transactional id, unless
+    /// [`Transactions::needs_producer_id`].
     pub fresh: ProducerId,
 }
 
@@ -83,21 +89,11 @@ pub struct EndRequest {
     pub fresh: Option<ProducerId>,
 }
 
-#[derive(Debug)]
-struct Slot {
-    transaction: Transaction,
-    /// A change is on its way to the log.
-    writing: bool,
-    /// All partitions have the marker, and the completion must be written.
-    marked: bool,
-    /// Time alone changes nothing before this.
-    quiet_until: Millis,
-}
-
 /// The transactional ids of one partition of `__transaction_state`.
 #[derive(Debug)]
 pub struct Transactions {
     config: Arc<TransactionConfig>,
+    version: TransactionVersion,
     slots: BTreeMap<StrBytes, Slot>,
     timers: Timers<StrBytes>,
     endings: Vec<Ending>,
@@ -109,21 +105,31 @@ impl Transactions {
     #[must_use]
     pub fn new(config: Arc<TransactionConfig>) -> Self {
         let (slots, timers) = (BTreeMap::new(), Timers::default());
-        Self { config, slots, timers, endings: Vec::new(), entries: Vec::new() }
+        let version = TransactionVersion::default();
+        Self { config, version, slots, timers, endings: Vec::new(), entries: Vec::new() }
+    }
+
+    /// Follows the cluster's `transaction.version` instead of assuming the latest.
+    #[must_use]
+    pub fn following(self, version: TransactionVersion) -> Self {
+        Self { version, ..self }
     }
 
     /// InitProducerId: the response is who the producer is from now on.
     pub fn init(&mut self, init: Init, reply: Reply<Answer>, now: Millis) {
-        if init.transactional_id.is_empty() {
-            return reply.send(Err(ResponseError::InvalidRequest));
+        if let Err(error) = self.config.check_init(&init.transactional_id, init.timeout_ms) {
+            return reply.send(Err(error));
         }
-        if !(1..=self.config.timeout_max_ms).contains(&init.timeout_ms) {
-            return reply.send(Err(ResponseError::InvalidTransactionTimeout));
+        let fresh = Some(init.fresh).filter(|fresh| *fresh != ProducerId::NONE);
+        if fresh.is_none() && !self.slots.contains_key(&init.transactional_id) {
+            return reply.send(Err(ResponseError::CoordinatorLoadInProgress));
         }
+        let may_resume = self.version.bumps_epochs();
         let id = owned_text(&init.transactional_id);
         let slot =
             self.slots.entry(id.clone()).or_insert_with(|| Slot::new(Transaction::new(init.fresh, now)));
-        let next = slot.ready().and_then(|known| known.init(init.expected, init.timeout_ms, init.fresh, now));
+        let next =
+            slot.ready().and_then(|known| known.init(init.expected, init.timeout_ms, fresh, may_resume, now));
         match next {
             Err(error) => reply.send(Err(error)),
             Ok(next) => {
@@ -163,9 +169,10 @@ impl Transactions {
         producer: Producer,
         partition: &TopicPartition,
     ) -> Result<(), ResponseError> {
-        let known = self.known(transactional_id)?;
+        // A change that is being written does not matter: the leader orders its writes before the marker.
+        let known = &self.slot(transactional_id)?.transaction;
         known.accept(producer)?;
-        let is_part = known.status == Status::Ongoing && known.partitions.contains(partition);
+        let is_part = known.settled()?.status == Status::Ongoing && known.partitions.contains(partition);
         if is_part { Ok(()) } else { Err(ResponseError::TransactionAbortable) }
     }
 
@@ -178,7 +185,12 @@ impl Transactions {
     /// EndTxn. The response comes with the decision in the log; the markers follow.
     pub fn end(&mut self, request: EndRequest, reply: Reply<Answer>, now: Millis) {
         let EndRequest { transactional_id, producer, decision, new_epoch, fresh } = request;
-        let known = self.known(&transactional_id);
+        let known = self.slot(&transactional_id).and_then(|slot| {
+            if !new_epoch {
+                slot.transaction.accept(producer)?;
+            }
+            slot.ready()
+        });
         match known.and_then(|known| known.end(producer, decision, new_epoch, fresh, now)) {
             Err(error) => reply.send(Err(error)),
             Ok(End::Already) => {
@@ -220,7 +232,11 @@ impl Transactions {
     }
 
     fn known(&self, transactional_id: &StrBytes) -> Result<&Transaction, ResponseError> {
-        self.slots.get(transactional_id).ok_or(ResponseError::InvalidProducerIdMapping)?.ready()
+        self.slot(transactional_id)?.ready()
+    }
+
+    fn slot(&self, transactional_id: &StrBytes) -> Result<&Slot, ResponseError> {
+        self.slots.get(transactional_id).ok_or(ResponseError::InvalidProducerIdMapping)
     }
 
     /// Does what nobody needs to ask for.
@@ -232,7 +248,7 @@ impl Transactions {
                 Status::Prepare(decision) => Some(known.complete(decision, now)),
                 Status::Ongoing => {
                     tracing::info!(transactional_id = %id, producer = %known.producer.id, "transaction timed out: aborted");
-                    Some(known.fence(now))
+                    Some(known.fence(self.version.bumps_epochs(), now))
                 }
                 Status::Empty | Status::Complete(_) => None,
             };
@@ -311,51 +327,17 @@ impl CoordinatorShard for Transactions {
             (Err(_), _) => slot.quiet_until = now + RETRY_MS,
         }
         if let Some((reply, answer)) = reply {
-            reply.send(appended.map_err(ResponseError::from).and(answer));
+            let for_client = |error| match error {
+                AppendError::TooLarge => ResponseError::UnknownServerError,
+                error => error.into(),
+            };
+            reply.send(appended.map_err(for_client).and(answer));
         }
         self.set_alarm(&id);
     }
 
     fn has_errands(&self) -> bool {
         !self.endings.is_empty()
-    }
-}
-
-impl Slot {
-    fn new(transaction: Transaction) -> Self {
-        Self { transaction, writing: false, marked: false, quiet_until: 0 }
-    }
-
-    fn ready(&self) -> Result<&Transaction, ResponseError> {
-        if self.writing { Err(ResponseError::ConcurrentTransactions) } else { Ok(&self.transaction) }
-    }
-
-    /// When time alone changes the transaction.
-    fn deadline(&self, config: &TransactionConfig) -> Option<Millis> {
-        let known = &self.transaction;
-        let at = match known.status {
-            _ if self.writing => return None,
-            Status::Ongoing => known.started_at.unwrap_or(known.updated_at) + Millis::from(known.timeout_ms),
-            Status::Prepare(_) if self.marked => known.updated_at,
-            Status::Prepare(_) => return None,
-            Status::Empty | Status::Complete(_) => known.updated_at + config.id_expiration_ms,
-        };
-        Some(at.max(self.quiet_until))
-    }
-
-    fn ending(&self, id: &StrBytes) -> Option<Ending> {
-        let known = &self.transaction;
-        let Transaction { producer, status: Status::Prepare(decision), partitions, .. } = known else {
-            return None;
-        };
-        let transactional_id = id.clone();
-        Some(Ending {
-            transactional_id,
-            producer: *producer,
-            is_of_next_epoch: known.epoch_per_transaction,
-            decision: *decision,
-            partitions: partitions.clone(),
-        })
     }
 }
 

@@ -11,10 +11,13 @@ use wire::records::transaction::{
 use crate::journal::{Millis, Producer, Record};
 
 use super::state::{Status, Transaction};
+use super::version::EPOCH_PER_TRANSACTION;
 use super::{Slot, Transactions};
 
-/// `transaction.version` of a producer that gets a new epoch with every transaction.
-const EPOCH_PER_TRANSACTION: i16 = 2;
+/// Kafka's status of a transactional id that is about to expire.
+const DEAD: i8 = 6;
+/// Kafka's status of an open transaction that is about to be aborted.
+const PREPARE_EPOCH_FENCE: i8 = 7;
 
 pub(super) fn record(id: &StrBytes, next: Option<&Transaction>) -> Record {
     let key = TransactionLogKey { transactional_id: id.clone() };
@@ -26,7 +29,7 @@ impl Transactions {
     /// Applies a record.
     pub(super) fn replay_record(&mut self, record: TransactionRecord) {
         let TransactionRecord::Transaction(TransactionLogKey { transactional_id: id }, value) = record;
-        match value {
+        match value.filter(|value| value.transaction_status != DEAD) {
             Some(value) => self.slots.insert(id, Slot::new(value.into())),
             None => self.slots.remove(&id),
         };
@@ -52,6 +55,9 @@ impl Status {
     }
 
     fn from_code(code: i8) -> Self {
+        if code == PREPARE_EPOCH_FENCE {
+            return Self::Ongoing;
+        }
         (0..).zip(Self::ALL).find(|(known, _)| *known == code).map_or(Self::Empty, |(_, status)| status)
     }
 }
@@ -102,9 +108,10 @@ impl From<TransactionLogValue> for Transaction {
         Self {
             producer: Producer { id: value.producer_id, epoch: value.producer_epoch },
             former_epoch: None,
-            former_id: known(value.previous_producer_id),
+            // Kafka repeats the current id here, and leaves the next epoch at -1.
+            former_id: known(value.previous_producer_id).filter(|id| *id != value.producer_id),
             successor: known(value.next_producer_id)
-                .map(|id| Producer { id, epoch: value.next_producer_epoch }),
+                .map(|id| Producer { id, epoch: value.next_producer_epoch.max(ProducerEpoch(0)) }),
             timeout_ms: value.transaction_timeout_ms,
             status: Status::from_code(value.transaction_status),
             partitions: partitions.collect(),
@@ -112,5 +119,52 @@ impl From<TransactionLogValue> for Transaction {
             updated_at: value.transaction_last_update_timestamp_ms,
             epoch_per_transaction: value.client_transaction_version >= EPOCH_PER_TRANSACTION,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use wire::ids::Offset;
+
+    use super::*;
+    use crate::journal::CoordinatorShard as _;
+    use crate::transaction::Decision;
+
+    /// Loads a record of producer 7 in its last epoch, with the tagged fields that Kafka 4.4 sets.
+    fn load(status: i8, next_producer_id: i64) -> Transactions {
+        let value = TransactionLogValue {
+            producer_id: ProducerId(7),
+            previous_producer_id: ProducerId(7),
+            next_producer_id: ProducerId(next_producer_id),
+            producer_epoch: ProducerEpoch(i16::MAX),
+            transaction_status: status,
+            transaction_partitions: Some(Vec::new()),
+            client_transaction_version: 2,
+            ..TransactionLogValue::default()
+        };
+        let key = TransactionLogKey { transactional_id: "id".into() };
+        let (key, value) = TransactionRecord::Transaction(key, Some(value)).encode();
+        let mut transactions = Transactions::new(Arc::default());
+        transactions.replay(Record { key, value }, Offset(0), None, 0);
+        transactions
+    }
+
+    #[test]
+    fn every_status_of_kafka_loads() {
+        let status = |code| load(code, -1).get(&"id".into()).map(|known| known.status.name());
+        let names = ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
+        assert_eq!([0, 1, 2, 3, 4, 5].map(status), names.map(Some));
+        assert_eq!([DEAD, PREPARE_EPOCH_FENCE].map(status), [None, Some("Ongoing")]);
+    }
+
+    #[test]
+    fn a_next_producer_id_without_an_epoch_starts_at_zero() {
+        let transactions = load(2, 8);
+        let known = transactions.get(&"id".into()).unwrap();
+        assert_eq!(known.former_id, None);
+        let expected = Producer { id: ProducerId(8), epoch: ProducerEpoch(0) };
+        assert_eq!(known.complete(Decision::Commit, 1).producer, expected);
     }
 }

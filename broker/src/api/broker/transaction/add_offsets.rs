@@ -2,28 +2,33 @@
 
 use std::sync::Arc;
 
-use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use wire::ids::TopicPartition;
 
-use super::producer;
+use super::{ask_coordinator, code, producer};
 use crate::api::broker::Broker;
+use crate::coordinators::internal_topics::OFFSETS_TOPIC;
 use crate::network::RequestContext;
+
+/// The first version with the error PRODUCER_FENCED.
+const KNOWS_FENCED: i16 = 2;
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
-    _context: &RequestContext,
+    context: &RequestContext,
     request: AddOffsetsToTxnRequest,
 ) -> AddOffsetsToTxnResponse {
-    let Some(partition) = broker.coordinators.partition_of_group(&request.group_id) else {
-        let error_code = ResponseError::CoordinatorNotAvailable.code();
-        return AddOffsetsToTxnResponse::default().with_error_code(error_code);
-    };
+    // Producers send this request before they look for the group's coordinator, which creates the topic.
+    let partition = broker.coordinators.partition_of_group(&request.group_id).unwrap_or_else(|| {
+        let index = coordinator::partition_of(&request.group_id, broker.config.offsets_topic_num_partitions);
+        TopicPartition::new(OFFSETS_TOPIC, index)
+    });
     let (id, partitions) = (&request.transactional_id.0, [partition].into());
     let asker = producer(request.producer_id, request.producer_epoch);
-    let added = broker
-        .coordinators
-        .ask_transactions(id, |known, reply, now| known.add_partitions(id, asker, &partitions, reply, now))
-        .await;
-    AddOffsetsToTxnResponse::default()
-        .with_error_code(added.flatten().map_or_else(|error| error.code(), |_| 0))
+    let added = ask_coordinator(broker, id, |known, reply, now| {
+        known.add_partitions(id, asker, &partitions, reply, now)
+    })
+    .await;
+    let error_code = added.err().map_or(0, |error| code(error, context.api_version >= KNOWS_FENCED));
+    AddOffsetsToTxnResponse::default().with_error_code(error_code)
 }

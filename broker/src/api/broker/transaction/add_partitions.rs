@@ -1,24 +1,26 @@
 //! AddPartitionsToTxn: a producer says where it is about to write, or a partition's leader asks whether it
 //! may.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::add_partitions_to_txn_request::{
-    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
-};
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
-use wire::ids::TopicPartition;
+use kafka_protocol::protocol::StrBytes;
+use wire::ids::{TopicName, TopicPartition};
 
-use super::producer;
+use super::{ask_coordinator, code, producer, with_coordinator};
 use crate::api::broker::Broker;
+use crate::coordinators::internal_topics::is_internal;
 use crate::network::RequestContext;
 
+/// The first version with the error PRODUCER_FENCED.
+const KNOWS_FENCED: i16 = 2;
 /// Since this version brokers ask, for many transactions at once.
 const BATCHED: i16 = 4;
 
@@ -30,7 +32,7 @@ pub(in crate::api::broker) async fn handle(
     if context.api_version >= BATCHED {
         let added = request.transactions.into_iter().map(async |transaction| {
             let transactional_id = transaction.transactional_id.clone();
-            let topics = add(broker, transaction).await;
+            let topics = add(broker, context.api_version, transaction).await;
             AddPartitionsToTxnResult::default()
                 .with_transactional_id(transactional_id)
                 .with_topic_results(topics)
@@ -42,65 +44,63 @@ pub(in crate::api::broker) async fn handle(
         .with_producer_id(request.v3_and_below_producer_id)
         .with_producer_epoch(request.v3_and_below_producer_epoch)
         .with_topics(request.v3_and_below_topics);
-    AddPartitionsToTxnResponse::default().with_results_by_topic_v3_and_below(add(broker, transaction).await)
+    AddPartitionsToTxnResponse::default()
+        .with_results_by_topic_v3_and_below(add(broker, context.api_version, transaction).await)
 }
 
 async fn add(
     broker: &Broker,
+    version: i16,
     transaction: AddPartitionsToTxnTransaction,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
     let id = &transaction.transactional_id.0;
     let asker = producer(transaction.producer_id, transaction.producer_epoch);
-    if transaction.verify_only {
-        return results(&transaction.topics, |partition| {
-            let verify =
-                |known: &mut coordinator::transaction::Transactions, _| known.verify(id, asker, partition);
-            broker.coordinators.with_transactions(id, verify).flatten()
-        });
-    }
     let names = transaction.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|partition| TopicPartition::new(topic.name.as_str(), *partition))
+        let name = TopicName::from(topic.name.as_str());
+        topic.partitions.iter().map(move |index| TopicPartition { topic: name.clone(), partition: *index })
     });
     let partitions: BTreeSet<_> = names.collect();
-    let exists = |name: &TopicPartition| {
-        let metadata = broker.metadata.borrow();
-        metadata
-            .image
+    let image = broker.image();
+    let fault = |name: &TopicPartition| {
+        if version < BATCHED && is_internal(name.topic.as_str()) {
+            return Some(ResponseError::TopicAuthorizationFailed);
+        }
+        let exists = image
             .topic(name.topic.as_str())
-            .is_some_and(|topic| topic.partitions.contains_key(&name.partition))
+            .is_some_and(|topic| topic.partitions.contains_key(&name.partition));
+        (!exists).then_some(ResponseError::UnknownTopicOrPartition)
     };
-    if !partitions.iter().all(exists) {
-        return results(&transaction.topics, |partition| {
-            let attempted = if exists(partition) {
-                ResponseError::OperationNotAttempted
-            } else {
-                ResponseError::UnknownTopicOrPartition
-            };
-            Err(attempted)
+    if partitions.iter().any(|name| fault(name).is_some()) {
+        return results(&partitions, version, |name| {
+            Some(fault(name).unwrap_or(ResponseError::OperationNotAttempted))
         });
     }
-    let added = broker
-        .coordinators
-        .ask_transactions(id, |known, reply, now| known.add_partitions(id, asker, &partitions, reply, now))
-        .await
-        .flatten();
-    results(&transaction.topics, |_| added.map(|_| ()))
+    if transaction.verify_only {
+        let verify =
+            |name: &_| with_coordinator(broker, id, |known| known.verify(id, asker, name)).flatten().err();
+        return results(&partitions, version, verify);
+    }
+    let added = ask_coordinator(broker, id, |known, reply, now| {
+        known.add_partitions(id, asker, &partitions, reply, now)
+    })
+    .await;
+    results(&partitions, version, |_| added.err())
 }
 
 fn results(
-    topics: &[AddPartitionsToTxnTopic],
-    outcome: impl Fn(&TopicPartition) -> Result<(), ResponseError>,
+    partitions: &BTreeSet<TopicPartition>,
+    version: i16,
+    error: impl Fn(&TopicPartition) -> Option<ResponseError>,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
-    let topic = |topic: &AddPartitionsToTxnTopic| {
-        let partitions = topic.partitions.iter().map(|partition| {
-            let error = outcome(&TopicPartition::new(topic.name.as_str(), *partition)).err();
-            AddPartitionsToTxnPartitionResult::default()
-                .with_partition_index(*partition)
-                .with_partition_error_code(error.map_or(0, |error| error.code()))
-        });
-        AddPartitionsToTxnTopicResult::default()
-            .with_name(topic.name.clone())
-            .with_results_by_partition(partitions.collect())
+    let mut topics = BTreeMap::<_, Vec<_>>::new();
+    for name in partitions {
+        let error_code = error(name).map_or(0, |error| code(error, version >= KNOWS_FENCED));
+        let result = AddPartitionsToTxnPartitionResult::default().with_partition_index(name.partition);
+        topics.entry(name.topic.as_str()).or_default().push(result.with_partition_error_code(error_code));
+    }
+    let topic = |(name, results): (&str, _)| {
+        let name = StrBytes::from_string(name.to_owned());
+        AddPartitionsToTxnTopicResult::default().with_name(name.into()).with_results_by_partition(results)
     };
-    topics.iter().map(topic).collect()
+    topics.into_iter().map(topic).collect()
 }

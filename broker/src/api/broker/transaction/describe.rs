@@ -1,6 +1,6 @@
 //! DescribeTransactions: where transactional ids stand.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use coordinator::transaction::Transaction;
@@ -9,8 +9,13 @@ use kafka_protocol::messages::describe_transactions_response::{TopicData, Transa
 use kafka_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionalId};
 use kafka_protocol::protocol::StrBytes;
 
+use super::with_coordinator;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
+
+/// The entries of a request that may repeat an earlier id and still be answered. An answer can be far larger
+/// than its id.
+const REPEATS_MAX: usize = 100;
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
@@ -18,13 +23,15 @@ pub(in crate::api::broker) async fn handle(
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
     let describe = |id: TransactionalId| {
-        let known = broker.coordinators.with_transactions(&id, |known, _| known.get(&id).map(state));
+        let known = with_coordinator(broker, &id, |known| known.get(&id).map(state));
         let known = known.and_then(|known| known.ok_or(ResponseError::TransactionalIdNotFound));
         known
             .unwrap_or_else(|error| TransactionState::default().with_error_code(error.code()))
             .with_transactional_id(id)
     };
-    let states = request.transactional_ids.into_iter().map(describe).collect();
+    let (mut seen, mut repeats) = (HashSet::new(), 0..REPEATS_MAX);
+    let ids = request.transactional_ids.into_iter();
+    let states = ids.filter(|id| seen.insert(id.clone()) || repeats.next().is_some()).map(describe).collect();
     DescribeTransactionsResponse::default().with_transaction_states(states)
 }
 

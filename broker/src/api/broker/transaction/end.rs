@@ -6,10 +6,12 @@ use coordinator::journal::Producer;
 use coordinator::transaction::{Answer, Decision, EndRequest};
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse};
 
-use super::producer;
+use super::{ask_coordinator, code, producer, with_coordinator};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
+/// The first version with the error PRODUCER_FENCED.
+const KNOWS_FENCED: i16 = 2;
 /// Since this version the producer gets a new epoch with every transaction (KIP-890).
 const NEW_EPOCHS: i16 = 5;
 
@@ -24,15 +26,16 @@ pub(in crate::api::broker) async fn handle(
             EndTxnResponse::default().with_producer_id(id.0.into()).with_producer_epoch(epoch.0)
         }
         Ok(_) => EndTxnResponse::default(),
-        Err(error) => EndTxnResponse::default().with_error_code(error.code()),
+        Err(error) => {
+            EndTxnResponse::default().with_error_code(code(error, context.api_version >= KNOWS_FENCED))
+        }
     }
 }
 
 async fn end(broker: &Broker, request: EndTxnRequest, new_epoch: bool) -> Answer {
     let id = request.transactional_id.0;
     let coordinators = &broker.coordinators;
-    let needs_id =
-        new_epoch && coordinators.with_transactions(&id, |known, _| known.needs_producer_id(&id))?;
+    let needs_id = new_epoch && with_coordinator(broker, &id, |known| known.needs_producer_id(&id))?;
     let request = EndRequest {
         transactional_id: id.clone(),
         producer: producer(request.producer_id, request.producer_epoch),
@@ -40,5 +43,5 @@ async fn end(broker: &Broker, request: EndTxnRequest, new_epoch: bool) -> Answer
         new_epoch,
         fresh: if needs_id { Some(coordinators.new_producer_id().await?) } else { None },
     };
-    coordinators.ask_transactions(&id, |known, reply, now| known.end(request, reply, now)).await.flatten()
+    ask_coordinator(broker, &id, |known, reply, now| known.end(request, reply, now)).await
 }

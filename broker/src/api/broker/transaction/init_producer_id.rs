@@ -4,16 +4,20 @@ use std::sync::Arc;
 
 use coordinator::journal::Producer;
 use coordinator::transaction::{Answer, Init};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use wire::ids::{ProducerEpoch, ProducerId};
 
-use super::producer;
+use super::{ask_coordinator, code, producer, with_coordinator};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
+/// The first version with the error PRODUCER_FENCED.
+const KNOWS_FENCED: i16 = 4;
+
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
-    _context: &RequestContext,
+    context: &RequestContext,
     request: InitProducerIdRequest,
 ) -> InitProducerIdResponse {
     match init(broker, request).await {
@@ -21,28 +25,28 @@ pub(in crate::api::broker) async fn handle(
             InitProducerIdResponse::default().with_producer_id(id.0.into()).with_producer_epoch(epoch.0)
         }
         Err(error) => InitProducerIdResponse::default()
-            .with_error_code(error.code())
+            .with_error_code(code(error, context.api_version >= KNOWS_FENCED))
             .with_producer_id(ProducerId::NONE.0.into())
             .with_producer_epoch(-1),
     }
 }
 
 async fn init(broker: &Broker, request: InitProducerIdRequest) -> Answer {
-    // Ids are many: one that is not needed is not missed.
-    let fresh = broker.coordinators.new_producer_id().await?;
-    let Some(transactional_id) = request.transactional_id else {
-        return Ok(Producer { id: fresh, epoch: ProducerEpoch(0) });
+    let expected = match (request.producer_id.0, request.producer_epoch) {
+        (-1, -1) => None,
+        (-1, _) | (_, -1) => return Err(ResponseError::InvalidRequest),
+        _ => Some(producer(request.producer_id, request.producer_epoch)),
     };
-    let asker = producer(request.producer_id, request.producer_epoch);
-    let transactional_id = transactional_id.0;
-    let init = Init {
-        transactional_id: transactional_id.clone(),
-        timeout_ms: request.transaction_timeout_ms,
-        expected: Some(asker).filter(|asker| asker.id != ProducerId::NONE),
-        fresh,
+    let coordinators = &broker.coordinators;
+    let Some(id) = request.transactional_id.map(|id| id.0) else {
+        return Ok(Producer { id: coordinators.new_producer_id().await?, epoch: ProducerEpoch(0) });
     };
-    let step = |transactions: &mut coordinator::transaction::Transactions, reply, now| {
-        transactions.init(init, reply, now)
-    };
-    broker.coordinators.ask_transactions(&transactional_id, step).await.flatten()
+    let timeout_ms = request.transaction_timeout_ms;
+    coordinators.transaction_config().check_init(&id, timeout_ms)?;
+    // A known producer restarts without the controller, which hands out the ids.
+    let needs_id =
+        with_coordinator(broker, &id, |known| known.get(&id).is_none() || known.needs_producer_id(&id))?;
+    let fresh = if needs_id { coordinators.new_producer_id().await? } else { ProducerId::NONE };
+    let init = Init { transactional_id: id.clone(), timeout_ms, expected, fresh };
+    ask_coordinator(broker, &id, |known, reply, now| known.init(init, reply, now)).await
 }

@@ -1,5 +1,6 @@
 //! ListTransactions: the transactional ids that this broker coordinates.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use coordinator::journal::Millis;
@@ -8,30 +9,33 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_transactions_response::TransactionState;
 use kafka_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use kafka_protocol::protocol::StrBytes;
-use regex::Regex;
+use regex::{Regex, RegexBuilder};
 
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
+
+/// States that Kafka has a name for, and that no transactional id is ever listed in.
+const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
+/// The limit on the size of a compiled pattern.
+const REGEX_BYTES_MAX: usize = 2 << 20;
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
     _context: &RequestContext,
     request: ListTransactionsRequest,
 ) -> ListTransactionsResponse {
-    let pattern = request.transactional_id_pattern.as_ref().filter(|pattern| !pattern.is_empty());
-    let pattern = match pattern.map(|pattern| Regex::new(&format!("^(?:{pattern})$"))).transpose() {
-        Ok(pattern) => pattern,
-        Err(_) => {
-            let error_code = ResponseError::InvalidRegularExpression.code();
-            return ListTransactionsResponse::default().with_error_code(error_code);
-        }
+    let error = |error: ResponseError| ListTransactionsResponse::default().with_error_code(error.code());
+    let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
+    let Ok(pattern) = pattern.map(whole_match).transpose() else {
+        return error(ResponseError::InvalidRegularExpression);
     };
+    let states: BTreeSet<_> = request.state_filters.iter().map(StrBytes::as_str).collect();
+    let producers: BTreeSet<_> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let passes = |id: &StrBytes, transaction: &Transaction, now: Millis| {
-        let in_state = request.state_filters.iter().any(|state| **state == *transaction.status.name());
-        let of_producer = request.producer_id_filters.iter().any(|id| id.0 == transaction.producer.id.0);
-        let lasts_ms = transaction.started_at.map_or(0, |started_at| now - started_at);
-        (request.state_filters.is_empty() || in_state)
-            && (request.producer_id_filters.is_empty() || of_producer)
+        // An id without a transaction has the start time -1, which Kafka counts from too.
+        let lasts_ms = now.saturating_sub(transaction.started_at.unwrap_or(-1));
+        (states.is_empty() || states.contains(transaction.status.name()))
+            && (producers.is_empty() || producers.contains(&transaction.producer.id.0))
             && (request.duration_filter < 0 || lasts_ms > request.duration_filter)
             && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
     };
@@ -39,13 +43,18 @@ pub(in crate::api::broker) async fn handle(
         let listed = transactions.iter().filter(|(id, transaction)| passes(id, transaction, now));
         listed.map(|(id, transaction)| state(id, transaction)).collect()
     });
-    let known = |state: &StrBytes| Status::ALL.iter().any(|known| known.name() == &**state);
-    let unknown = request.state_filters.iter().filter(|state| !known(state)).cloned().collect();
-    let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown);
-    match listed {
-        Ok(states) => response.with_transaction_states(states),
-        Err(error) => response.with_error_code(error.code()),
-    }
+    let is_known = |state: &str| {
+        TRANSIENT_STATES.contains(&state) || Status::ALL.iter().any(|known| known.name() == state)
+    };
+    let unknown = states.iter().filter(|state| !is_known(state)).map(|state| (*state).to_owned().into());
+    let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown.collect());
+    listed.map_or_else(error, |listed| response.with_transaction_states(listed))
+}
+
+/// Compiles a pattern that must match a whole id. It is checked alone first, as `a)(b` is valid in a group.
+fn whole_match(pattern: &str) -> Result<Regex, regex::Error> {
+    let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(REGEX_BYTES_MAX).build();
+    compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")))
 }
 
 fn state(id: &StrBytes, transaction: &Transaction) -> TransactionState {

@@ -10,9 +10,50 @@ pub(super) mod offset_commit;
 pub(super) mod verification;
 pub(super) mod write_markers;
 
-use coordinator::journal::Producer;
+use coordinator::journal::{Millis, Producer, Reply};
+use coordinator::transaction::{Answer, Transactions};
+use kafka_protocol::ResponseError;
 use wire::ids::{ProducerEpoch, ProducerId};
+
+use crate::api::broker::Broker;
 
 fn producer(id: kafka_protocol::messages::ProducerId, epoch: i16) -> Producer {
     Producer { id: ProducerId(id.0), epoch: ProducerEpoch(epoch) }
+}
+
+/// Takes a step in the coordinator of a transactional id that answers at once.
+fn with_coordinator<T>(
+    broker: &Broker,
+    id: &str,
+    step: impl FnOnce(&Transactions) -> T,
+) -> Result<T, ResponseError> {
+    if id.is_empty() {
+        return Err(ResponseError::InvalidRequest);
+    }
+    broker.coordinators.with_transactions(id, |transactions, _| step(transactions)).map_err(not_found)
+}
+
+/// Takes a step in the coordinator of a transactional id, and awaits its commit.
+async fn ask_coordinator(
+    broker: &Broker,
+    id: &str,
+    step: impl FnOnce(&mut Transactions, Reply<Answer>, Millis),
+) -> Answer {
+    if id.is_empty() {
+        return Err(ResponseError::InvalidRequest);
+    }
+    broker.coordinators.ask_transactions(id, step).await.map_err(not_found)?
+}
+
+/// While `__transaction_state` does not exist, the client must send FindCoordinator, which creates it.
+fn not_found(error: ResponseError) -> ResponseError {
+    if error == ResponseError::CoordinatorNotAvailable { ResponseError::NotCoordinator } else { error }
+}
+
+/// The code of an error, for a request version that may be older than PRODUCER_FENCED (KIP-588).
+fn code(error: ResponseError, knows_fenced: bool) -> i16 {
+    match error {
+        ResponseError::ProducerFenced if !knows_fenced => ResponseError::InvalidProducerEpoch.code(),
+        error => error.code(),
+    }
 }

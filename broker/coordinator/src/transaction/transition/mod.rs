@@ -1,0 +1,226 @@
+//! The transitions of a transactional id, and the errors for requests that allow none.
+
+use std::collections::BTreeSet;
+
+use kafka_protocol::ResponseError;
+use wire::ids::{ProducerEpoch, ProducerId, TopicPartition};
+
+use super::state::{Decision, Status, Transaction};
+use crate::journal::{Millis, Producer};
+
+/// The last epoch that a producer may have. The one above it only fences.
+const LAST_EPOCH: i16 = i16::MAX - 1;
+
+/// The result of EndTxn.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    /// The decision is to be written.
+    Decide(Transaction),
+    /// It was written before: the response was lost.
+    Already,
+}
+
+impl Transaction {
+    /// A new transactional id. [`Self::init`] gives it its first epoch.
+    pub(super) fn new(id: ProducerId, now: Millis) -> Self {
+        Self {
+            producer: Producer { id, epoch: ProducerEpoch(-1) },
+            former_epoch: None,
+            former_id: None,
+            successor: None,
+            timeout_ms: 0,
+            status: Status::Empty,
+            partitions: BTreeSet::new(),
+            started_at: None,
+            updated_at: now,
+            epoch_per_transaction: false,
+        }
+    }
+
+    /// Whether the next epoch needs a new producer id.
+    pub(super) fn is_epoch_spent(&self) -> bool {
+        self.producer.epoch.0 >= LAST_EPOCH
+    }
+
+    /// Refuses while the markers are being written.
+    pub(super) fn settled(&self) -> Result<&Self, ResponseError> {
+        if matches!(self.status, Status::Prepare(_)) {
+            Err(ResponseError::ConcurrentTransactions)
+        } else {
+            Ok(self)
+        }
+    }
+
+    /// InitProducerId: bumps the epoch, which fences the previous producer. With `expected`, a producer
+    /// recovers from an error and may retry (KIP-360). An open transaction is aborted first, as by
+    /// [`Self::fence`].
+    pub(super) fn init(
+        &self,
+        expected: Option<Producer>,
+        timeout_ms: i32,
+        fresh: Option<ProducerId>,
+        may_resume: bool,
+        now: Millis,
+    ) -> Result<Self, ResponseError> {
+        self.settled()?;
+        // After its transactional id has expired, a producer starts again under a new producer id.
+        let expected = expected.filter(|_| self.producer.epoch.0 >= 0);
+        if expected.is_some_and(|expected| expected.id != self.producer.id && !self.replaced(expected)) {
+            return Err(ResponseError::ProducerFenced);
+        }
+        if self.status == Status::Ongoing {
+            return Ok(self.fence(may_resume, now));
+        }
+        let mut next =
+            Self { timeout_ms, status: Status::Empty, started_at: None, updated_at: now, ..self.clone() };
+        let is_retry = expected.is_some_and(|expected| Some(expected.epoch) == self.former_epoch);
+        if is_retry && self.producer.epoch.0 <= LAST_EPOCH {
+            return Ok(next);
+        }
+        if !is_retry && expected.is_some_and(|expected| expected != self.producer) {
+            return Err(ResponseError::ProducerFenced);
+        }
+        next.former_epoch = expected.map(|expected| expected.epoch);
+        next.former_id = self.is_epoch_spent().then_some(self.producer.id);
+        next.producer = self.successor_if_spent(fresh)?.unwrap_or_else(|| self.bumped());
+        Ok(next)
+    }
+
+    /// Aborts in a new epoch. With `may_resume` (`transaction.version` 2), the producer can get that epoch
+    /// from InitProducerId or EndTxn.
+    pub(super) fn fence(&self, may_resume: bool, now: Millis) -> Self {
+        Self {
+            producer: self.bumped(),
+            former_epoch: may_resume.then_some(self.producer.epoch),
+            ..self.decide(Decision::Abort, may_resume, now)
+        }
+    }
+
+    /// AddPartitionsToTxn, AddOffsetsToTxn, or a first write. `None` where the transaction has them all.
+    pub(super) fn add(
+        &self,
+        producer: Producer,
+        partitions: &BTreeSet<TopicPartition>,
+        now: Millis,
+    ) -> Result<Option<Self>, ResponseError> {
+        self.settled()?.accept(producer)?;
+        let is_open = self.status == Status::Ongoing;
+        if is_open && partitions.is_subset(&self.partitions) {
+            return Ok(None);
+        }
+        let started_at = self.started_at.filter(|_| is_open).or(Some(now));
+        let mut next =
+            Self { status: Status::Ongoing, former_id: None, started_at, updated_at: now, ..self.clone() };
+        next.partitions.extend(partitions.iter().cloned());
+        Ok(Some(next))
+    }
+
+    pub(super) fn accept(&self, producer: Producer) -> Result<(), ResponseError> {
+        if producer.id != self.producer.id {
+            Err(ResponseError::InvalidProducerIdMapping)
+        } else if producer.epoch != self.producer.epoch {
+            Err(ResponseError::ProducerFenced)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// EndTxn. With `new_epoch` the producer continues in an epoch of its own, which the response names
+    /// (KIP-890); `fresh` is for when none is left.
+    pub(super) fn end(
+        &self,
+        producer: Producer,
+        decision: Decision,
+        new_epoch: bool,
+        fresh: Option<ProducerId>,
+        now: Millis,
+    ) -> Result<End, ResponseError> {
+        if new_epoch {
+            return self.settled()?.end_in_new_epoch(producer, decision, fresh, now);
+        }
+        self.accept(producer)?;
+        match self.settled()?.status {
+            Status::Ongoing => Ok(End::Decide(self.decide(decision, false, now))),
+            Status::Complete(decided) if decided == decision => Ok(End::Already),
+            _ => Err(ResponseError::InvalidTxnState),
+        }
+    }
+
+    fn end_in_new_epoch(
+        &self,
+        producer: Producer,
+        decision: Decision,
+        fresh: Option<ProducerId>,
+        now: Millis,
+    ) -> Result<End, ResponseError> {
+        let is_retry = self.was_ended_by(producer);
+        match self.status {
+            Status::Complete(decided) if is_retry && decided != decision => {
+                return Err(ResponseError::InvalidTxnState);
+            }
+            Status::Complete(_) if is_retry && self.producer.epoch.0 <= LAST_EPOCH => {
+                return Ok(End::Already);
+            }
+            // A timeout took the fencing epoch. The abort is repeated, to give the producer a new id.
+            Status::Complete(_) if is_retry => {}
+            _ if self.replaced(producer) => return Err(ResponseError::ProducerFenced),
+            _ => self.accept(producer)?,
+        }
+        let mut next = self.decide(decision, true, now);
+        if self.status != Status::Ongoing {
+            // A producer may abort without knowing whether any of its writes arrived.
+            if decision == Decision::Commit {
+                return Err(ResponseError::InvalidTxnState);
+            }
+            next.started_at = Some(now);
+        }
+        next.successor = self.successor_if_spent(fresh)?;
+        next.former_epoch = Some(producer.epoch);
+        next.producer = self.bumped();
+        Ok(End::Decide(next))
+    }
+
+    /// Whether `producer` is who the last transaction was, before its end has brought a new epoch.
+    fn was_ended_by(&self, producer: Producer) -> bool {
+        let is_next_epoch = producer.epoch.0.checked_add(1) == Some(self.producer.epoch.0);
+        (producer.id == self.producer.id && is_next_epoch) || self.replaced(producer)
+    }
+
+    /// Whether the current producer id was just given in place of `producer`, which had no epochs left.
+    fn replaced(&self, producer: Producer) -> bool {
+        Some(producer.id) == self.former_id && producer.epoch.0 >= LAST_EPOCH && self.producer.epoch.0 == 0
+    }
+
+    fn bumped(&self) -> Producer {
+        Producer { epoch: ProducerEpoch(self.producer.epoch.0.saturating_add(1)), ..self.producer }
+    }
+
+    fn successor_if_spent(&self, fresh: Option<ProducerId>) -> Result<Option<Producer>, ResponseError> {
+        let first = fresh.map(|id| Producer { id, epoch: ProducerEpoch(0) });
+        self.is_epoch_spent().then_some(first.ok_or(ResponseError::CoordinatorLoadInProgress)).transpose()
+    }
+
+    fn decide(&self, decision: Decision, epoch_per_transaction: bool, now: Millis) -> Self {
+        let status = Status::Prepare(decision);
+        Self { status, former_id: None, epoch_per_transaction, updated_at: now, ..self.clone() }
+    }
+
+    /// All partitions have the marker.
+    pub(super) fn complete(&self, decision: Decision, now: Millis) -> Self {
+        let mut next = Self { status: Status::Complete(decision), updated_at: now, ..self.clone() };
+        next.partitions.clear();
+        if let Some(successor) = next.successor.take() {
+            next.former_id = Some(next.producer.id);
+            next.producer = successor;
+        }
+        next
+    }
+
+    /// The producer id and epoch of the next transaction.
+    pub(super) fn next_producer(&self) -> Producer {
+        self.successor.unwrap_or(self.producer)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,34 @@
+//! The cluster's `transaction.version`.
+
+use std::fmt;
+use std::sync::Arc;
+
+/// The level from which every end of a transaction bumps the producer epoch (KIP-890).
+pub(super) const EPOCH_PER_TRANSACTION: i16 = 2;
+
+/// Reads the finalized level of `transaction.version`, which can change at any time.
+#[derive(Clone)]
+pub struct TransactionVersion(Arc<dyn Fn() -> i16 + Send + Sync>);
+
+impl TransactionVersion {
+    /// Calls `level` whenever the coordinator aborts a transaction by itself.
+    pub fn new(level: impl Fn() -> i16 + Send + Sync + 'static) -> Self {
+        Self(Arc::new(level))
+    }
+
+    pub(super) fn bumps_epochs(&self) -> bool {
+        self.0() >= EPOCH_PER_TRANSACTION
+    }
+}
+
+impl Default for TransactionVersion {
+    fn default() -> Self {
+        Self::new(|| EPOCH_PER_TRANSACTION)
+    }
+}
+
+impl fmt::Debug for TransactionVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TransactionVersion").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,127 @@
+//! The transaction coordinator's requests. `coordinator` tests the transitions.
+
+use kafka_protocol::ResponseError::{self, *};
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest,
+    ListTransactionsRequest,
+};
+
+use crate::one_node::{ask, text};
+use crate::support::{Producer, Setup, error, init, request, transactional};
+
+async fn add(
+    setup: &Setup,
+    (id, epoch): Producer,
+    topic: &'static str,
+    version: i16,
+) -> Option<ResponseError> {
+    let topic = AddPartitionsToTxnTopic::default().with_name(text(topic)).with_partitions(vec![0]);
+    let request = AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(text("id"))
+        .with_v3_and_below_producer_id(id.into())
+        .with_v3_and_below_producer_epoch(epoch)
+        .with_v3_and_below_topics(vec![topic]);
+    let response = setup.client.call_at(request, version).await.unwrap();
+    error(response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
+}
+
+fn add_offsets((id, epoch): Producer) -> AddOffsetsToTxnRequest {
+    AddOffsetsToTxnRequest::default()
+        .with_transactional_id(text("id"))
+        .with_producer_id(id.into())
+        .with_producer_epoch(epoch)
+        .with_group_id(text("group"))
+}
+
+fn abort((id, epoch): Producer) -> EndTxnRequest {
+    EndTxnRequest::default()
+        .with_transactional_id(text("id"))
+        .with_producer_id(id.into())
+        .with_producer_epoch(epoch)
+}
+
+async fn renew(setup: &Setup, id: &'static str, producer: Producer) -> Producer {
+    let is_pending = |code| {
+        matches!(error(code), Some(ConcurrentTransactions | NotCoordinator | CoordinatorLoadInProgress))
+    };
+    let response =
+        ask(&setup.client, init(id, producer), |response| is_pending(response.error_code).into()).await;
+    assert_eq!(error(response.error_code), None);
+    (response.producer_id.0, response.producer_epoch)
+}
+
+#[tokio::test]
+async fn a_producer_renews_its_epoch_in_a_transaction_after_a_timeout_and_after_expiry() {
+    let setup = Setup::start().await;
+    assert_eq!(renew(&setup, "unknown", (4242, 3)).await.1, 0);
+
+    let first = setup.init("id").await;
+    assert_eq!(setup.produce_errors(request(Some("id"), "t", [transactional(first, 0)]), 12).await, [None]);
+    let second = renew(&setup, "id", first).await;
+    assert_eq!(second, (first.0, 1));
+
+    let hasty = setup.client.call(init("id", second).with_transaction_timeout_ms(1)).await.unwrap();
+    let hasty = (hasty.producer_id.0, hasty.producer_epoch);
+    assert_eq!(add(&setup, hasty, "t", 3).await, None);
+    let describe = DescribeTransactionsRequest::default().with_transactional_ids(vec![text("id")]);
+    ask(&setup.client, describe, |response| {
+        (&*response.transaction_states[0].transaction_state != "CompleteAbort").into()
+    })
+    .await;
+    let late = request(Some("id"), "t", [transactional(hasty, 0)]);
+    assert_eq!(setup.produce_errors(late, 12).await, [Some(InvalidProducerEpoch)]);
+    let resumed = renew(&setup, "id", hasty).await;
+    assert_eq!(setup.produce_errors(request(Some("id"), "t", [transactional(resumed, 0)]), 12).await, [None]);
+    setup.node.stop().await;
+}
+
+#[tokio::test]
+async fn old_versions_get_invalid_producer_epoch_for_producer_fenced() {
+    let setup = Setup::start().await;
+    let zombie = setup.init("id").await;
+    setup.init("id").await;
+    for (is_new, expected) in [(0, Some(InvalidProducerEpoch)), (1, Some(ProducerFenced))] {
+        let client = &setup.client;
+        assert_eq!(add(&setup, zombie, "t", 1 + is_new).await, expected);
+        assert_eq!(
+            error(client.call_at(add_offsets(zombie), 1 + is_new).await.unwrap().error_code),
+            expected
+        );
+        assert_eq!(error(client.call_at(abort(zombie), 1 + is_new).await.unwrap().error_code), expected);
+        assert_eq!(error(client.call_at(init("id", zombie), 3 + is_new).await.unwrap().error_code), expected);
+    }
+    setup.node.stop().await;
+}
+
+#[tokio::test]
+async fn invalid_requests_are_refused() {
+    let setup = Setup::start().await;
+    let (producer, client) = (setup.init("id").await, &setup.client);
+    for request in [init("id", (-1, 0)), init("id", (producer.0, -1)), init("", (-1, -1))] {
+        assert_eq!(error(client.call(request).await.unwrap().error_code), Some(InvalidRequest));
+    }
+    let nameless = abort(producer).with_transactional_id(text(""));
+    assert_eq!(error(client.call(nameless).await.unwrap().error_code), Some(InvalidRequest));
+    assert_eq!(add(&setup, producer, "__transaction_state", 3).await, Some(TopicAuthorizationFailed));
+    assert_eq!(add(&setup, producer, "other", 3).await, Some(UnknownTopicOrPartition));
+    let list = ListTransactionsRequest::default().with_transactional_id_pattern(Some(text("a)(b")));
+    assert_eq!(error(client.call(list).await.unwrap().error_code), Some(InvalidRegularExpression));
+    setup.node.stop().await;
+}
+
+#[tokio::test]
+async fn offsets_join_a_transaction_before_their_topic_exists() {
+    let setup = Setup::start().await;
+    let producer = setup.init("id").await;
+    assert_eq!(error(setup.client.call(add_offsets(producer)).await.unwrap().error_code), None);
+    assert_eq!(error(setup.client.call(abort(producer)).await.unwrap().error_code), None);
+    let filters = ["CompleteAbort", "Dead", "Nonsense", "Nonsense"].map(text).into();
+    let list = ListTransactionsRequest::default().with_state_filters(filters);
+    let listed = ask(&setup.client, list, |response| response.transaction_states.is_empty().into()).await;
+    assert_eq!(
+        listed.unknown_state_filters.iter().map(|state| state.as_str()).collect::<Vec<_>>(),
+        ["Nonsense"]
+    );
+    setup.node.stop().await;
+}
