@@ -4,11 +4,9 @@ use std::io::{self, Read};
 
 use super::snappy::SnappyReader;
 use super::walk::Input;
-use super::{Compression, CompressionError};
+use super::{Compression, CompressionError, lz4};
 
 const WINDOW_BYTES: usize = 16 << 10;
-const LZ4_MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
-const LZ4_INDEPENDENT_BLOCKS: u8 = 1 << 5;
 
 /// Decompressed bytes, up to a limit. They seem to end at the first error.
 pub(super) struct Inflating<'a> {
@@ -92,23 +90,7 @@ fn decoder<'a>(codec: Compression, content: &'a [u8], max_bytes: usize) -> io::R
         Compression::None => Box::new(content),
         Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(content)),
         Compression::Snappy => Box::new(SnappyReader::new(content, max_bytes)?),
-        Compression::Lz4 => {
-            // Java's consumer reads neither linked blocks nor a frame without its end mark.
-            let flags = content.strip_prefix(&LZ4_MAGIC).and_then(<[u8]>::first);
-            if flags.is_none_or(|flags| flags & LZ4_INDEPENDENT_BLOCKS == 0) {
-                return Err(io::Error::other("an LZ4 frame with independent blocks is expected"));
-            }
-            Box::new(lz4_flex::frame::FrameDecoder::new(content.chain(MissingEndMark)))
-        }
+        Compression::Lz4 => Box::new(lz4::decoder(content)?),
         Compression::Zstd => Box::new(zstd::stream::read::Decoder::with_buffer(content)?),
     })
-}
-
-/// Fails a read past an LZ4 frame's last byte, which lz4_flex would take for a regular end.
-struct MissingEndMark;
-
-impl Read for MissingEndMark {
-    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
-        Err(io::Error::other("the LZ4 frame has no end mark"))
-    }
 }

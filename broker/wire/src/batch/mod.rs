@@ -13,6 +13,7 @@ mod header;
 mod headers;
 mod inflate;
 pub mod legacy;
+mod lz4;
 mod record;
 mod snappy;
 mod varint;
