@@ -7,16 +7,20 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use broker::network::Service as _;
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
+use kafka_protocol::messages::{
+    CreateTopicsRequest, DeleteGroupsRequest, FindCoordinatorRequest, ProduceRequest, TopicName,
+};
 use kafka_protocol::protocol::StrBytes;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use wire::batch::{BatchBuilder, BatchHeader, Compression, HEADER_BYTES};
 use wire::client::Client;
 use wire::ids::Offset;
+use wire::shape::{REQUEST_ELEMENTS_MAX, STRING_BYTES_MAX};
 
 const CROWD: usize = 10_000;
 /// The descriptors that this process needs besides one per connection.
@@ -31,11 +35,21 @@ struct Broker {
 
 impl Broker {
     fn start() -> Self {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_plimsoll"))
-            .args(["dev", "--listen", "127.0.0.1:0"])
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+        Self::start_by(Command::new(env!("CARGO_BIN_EXE_plimsoll")))
+    }
+
+    /// With 1 GiB of address space besides what glibc reserves for each processor's heap.
+    fn start_under_ulimit() -> Self {
+        let kib = (1024 + 128 * std::thread::available_parallelism().unwrap().get()) << 10;
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!(r#"ulimit -v {kib} && exec "$0" "$@""#), env!("CARGO_BIN_EXE_plimsoll")]);
+        shell.stderr(Stdio::null());
+        Self::start_by(shell)
+    }
+
+    fn start_by(mut command: Command) -> Self {
+        let mut process =
+            command.args(["dev", "--listen", "127.0.0.1:0"]).stdout(Stdio::piped()).spawn().unwrap();
         let mut greeting = String::new();
         BufReader::new(process.stdout.take().unwrap()).read_line(&mut greeting).unwrap();
         let address = greeting.split(' ').find_map(|word| word.trim_end_matches('.').parse().ok());
@@ -150,4 +164,55 @@ async fn a_good_client_notices_nothing_of_ten_thousand_bad_ones() {
     assert!(peak_mib < 800, "{peak_mib} MiB");
     drop(crowd);
     assert_eq!(produce(&client, "good", batch().build()).await, None);
+}
+
+/// Sends a request and ends the connection; true if the broker responds.
+fn is_answered(address: SocketAddr, api_key: i16, version: i16, body: &[u8]) -> bool {
+    let header = [api_key.to_be_bytes(), version.to_be_bytes(), [0, 0], [0, 1], [0xff, 0xff]].concat();
+    let length = (header.len() + body.len()) as u32;
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.write_all(&[&length.to_be_bytes(), &header[..], body].concat()).unwrap();
+    stream.shutdown(Shutdown::Write).unwrap();
+    stream.read(&mut [0]).unwrap() > 0
+}
+
+#[tokio::test]
+async fn no_claimed_length_aborts_a_broker_under_an_address_space_limit() {
+    let broker = Broker::start_under_ulimit();
+    let announce = |_| join_crowd(broker.address, 2);
+    let _announcing: Vec<_> = (0..200).map(announce).collect();
+    for api in broker::api::broker::Broker::APIS.iter().filter(|api| api.key < 10_000) {
+        for version in api.versions.min..=api.versions.max {
+            // The test `fuzz` puts such a length at every array of every message.
+            for body in [&[0x7f, 0xff, 0xff, 0xff][..], &[0, 0xff, 0xff, 0xff, 0xff, 0x07]] {
+                is_answered(broker.address, api.key, version, body);
+            }
+        }
+    }
+    // Metadata of 10 million empty names, which are all there.
+    let names = [&10_000_000_u32.to_be_bytes()[..], &vec![0; 20_000_000]].concat();
+    assert!(!is_answered(broker.address, 3, 1, &names));
+
+    let client = Client::connect(broker.address, "good").await.unwrap();
+    create_topic(&client, "good", "delete").await;
+    assert!(produce(&client, "good", bomb()).await.is_some());
+    assert_eq!(produce(&client, "good", batch().build()).await, None);
+}
+
+#[tokio::test]
+async fn requests_are_answered_up_to_the_limits_and_refused_beyond() {
+    let broker = Broker::start_under_ulimit();
+    for (excess, is_answered) in [(0, true), (1, false)] {
+        let connect = async || Client::connect(broker.address, "test").await.unwrap();
+        let name = StrBytes::from_string("g".repeat(STRING_BYTES_MAX + excess));
+        let long = DeleteGroupsRequest::default().with_groups_names(vec![name.into()]);
+        assert_eq!(connect().await.call(long).await.is_ok(), is_answered);
+        let many = DeleteGroupsRequest::default()
+            .with_groups_names(vec![Default::default(); REQUEST_ELEMENTS_MAX + excess]);
+        assert_eq!(connect().await.call(many).await.is_ok(), is_answered);
+    }
+    let tags = (0..=REQUEST_ELEMENTS_MAX as i32).map(|tag| (tag, Bytes::new())).collect();
+    let tagged = FindCoordinatorRequest::default().with_unknown_tagged_fields(tags);
+    assert!(Client::connect(broker.address, "test").await.unwrap().call(tagged).await.is_err());
 }

@@ -1,4 +1,4 @@
-//! Limits on connections and on the memory of in-flight requests.
+//! Limits on connections and on the memory of in-flight requests and responses.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -7,18 +7,26 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rustix::process::{Resource, getrlimit};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::connection_limits::ConnectionLimits;
+
+/// The part of `RLIMIT_AS` that the memory budget may be. Buffers grow by doubling, and a request and a
+/// response may each exceed the budget.
+const ADDRESS_SPACE_DIVISOR: u64 = 8;
+/// Responses may take half of the budget, but at least this much, so that a small budget does not disconnect
+/// slow consumers.
+const RESPONSE_BYTES_MIN: usize = 16 << 20;
 
 /// The limits of a node, over all its listeners.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// `socket.request.max.bytes`: a longer frame closes the connection.
     pub request_bytes_max: usize,
-    /// `queued.max.request.bytes`: what has arrived of requests that are not yet answered, of all connections
-    /// together.
+    /// `queued.max.request.bytes`: the memory of unanswered requests and unsent responses, of all
+    /// connections together.
     pub queued_bytes_max: usize,
     /// `max.connections`.
     pub connections_max: usize,
@@ -48,8 +56,11 @@ pub struct Admission {
     dynamic: Mutex<Option<(ConnectionLimits, Instant)>>,
     connections: Mutex<HashMap<IpAddr, usize>>,
     queued_bytes: AtomicUsize,
-    /// Rung when the queued bytes are no longer too many.
+    /// Notified when the queued bytes are no longer too many.
     has_room: Notify,
+    /// The part of `queued_bytes` that is responses.
+    response_bytes: AtomicUsize,
+    has_response_room: Notify,
     /// Held by the one request that may continue arriving although they are.
     exception: Arc<Semaphore>,
 }
@@ -72,13 +83,19 @@ pub(super) struct RequestMemory {
 impl Admission {
     /// Nobody is connected yet.
     #[must_use]
-    pub fn new(limits: Limits) -> Arc<Self> {
+    pub fn new(mut limits: Limits) -> Arc<Self> {
+        if let Some(bytes) = getrlimit(Resource::As).current {
+            let share = usize::try_from(bytes / ADDRESS_SPACE_DIVISOR).unwrap_or(usize::MAX);
+            limits.queued_bytes_max = limits.queued_bytes_max.min(share);
+        }
         Arc::new(Self {
             limits,
             dynamic: Mutex::default(),
             connections: Mutex::default(),
             queued_bytes: AtomicUsize::new(0),
             has_room: Notify::new(),
+            response_bytes: AtomicUsize::new(0),
+            has_response_room: Notify::new(),
             exception: Arc::new(Semaphore::new(1)),
         })
     }
@@ -118,7 +135,35 @@ impl Admission {
         RequestMemory { admission: Arc::clone(self), bytes: 0, exception: None }
     }
 
-    /// Bytes of the requests that are not yet answered.
+    pub(super) fn hold_response(&self, bytes: usize) {
+        self.queued_bytes.fetch_add(bytes, Ordering::AcqRel);
+        self.response_bytes.fetch_add(bytes, Ordering::AcqRel);
+    }
+
+    pub(super) fn release_response(&self, bytes: usize) {
+        self.release(bytes);
+        subtract(&self.response_bytes, bytes, self.response_bytes_max(), &self.has_response_room);
+    }
+
+    fn release(&self, bytes: usize) {
+        subtract(&self.queued_bytes, bytes, self.limits.queued_bytes_max, &self.has_room);
+    }
+
+    fn response_bytes_max(&self) -> usize {
+        (self.limits.queued_bytes_max / 2).max(RESPONSE_BYTES_MIN)
+    }
+
+    /// Whether unsent responses take all of their part of the budget.
+    pub(super) fn is_full_of_responses(&self) -> bool {
+        self.response_bytes.load(Ordering::Acquire) >= self.response_bytes_max()
+    }
+
+    /// Waits until they do not.
+    pub(super) async fn response_room(&self) {
+        wait_until(&self.has_response_room, || !self.is_full_of_responses()).await;
+    }
+
+    /// The memory of unanswered requests and unsent responses.
     #[must_use]
     pub fn queued_bytes(&self) -> usize {
         self.queued_bytes.load(Ordering::Acquire)
@@ -158,11 +203,7 @@ impl RequestMemory {
 
 impl Drop for RequestMemory {
     fn drop(&mut self) {
-        let max = self.admission.limits.queued_bytes_max;
-        let before = self.admission.queued_bytes.fetch_sub(self.bytes, Ordering::AcqRel);
-        if before >= max && before - self.bytes < max {
-            self.admission.has_room.notify_waiters();
-        }
+        self.admission.release(self.bytes);
     }
 }
 
@@ -175,5 +216,24 @@ impl Drop for Place {
                 connections.remove(&self.ip);
             }
         }
+    }
+}
+
+/// Lowers a count of bytes, and wakes the waiters if that takes it below `max`.
+pub(super) fn subtract(count: &AtomicUsize, bytes: usize, max: usize, has_room: &Notify) {
+    let before = count.fetch_sub(bytes, Ordering::AcqRel);
+    if before >= max && before - bytes < max {
+        has_room.notify_waiters();
+    }
+}
+
+pub(super) async fn wait_until(changed: &Notify, condition: impl Fn() -> bool) {
+    loop {
+        // Register before checking, so that a concurrent release is not missed.
+        let changed = changed.notified();
+        if condition() {
+            return;
+        }
+        changed.await;
     }
 }

@@ -16,10 +16,11 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use wire::frame::{FrameError, FrameReader};
-use wire::request::{CodecError, RequestHeader, encode_response};
+use wire::request::{CodecError, RequestHeader, count_elements, encode_response};
 
 use super::Server;
 use super::admission::{Admission, RequestMemory};
+use super::backlog::{Backlog, ResponseMemory};
 use super::sender::{SendError, Sender};
 use super::service::{Api, Frame, Principal, Reply, RequestContext, Service};
 
@@ -29,6 +30,10 @@ const IN_FLIGHT_MAX: usize = 64;
 /// memory that others wait for.
 const PACE_BYTES_PER_S: u64 = 64 << 10;
 const GRACE: Duration = Duration::from_secs(30);
+/// The memory counted for each array element of a request: its decoded form, and its part of the response.
+const ELEMENT_BYTES: usize = 256;
+/// The elements of a request up to this length are not counted, so that it never waits.
+const SHORT_BYTES: usize = 4 << 10;
 /// The time that a stopping node waits for in-flight responses.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -46,6 +51,8 @@ enum ConnectionError {
     Stalled { length: usize },
     #[error("timed out writing a response")]
     Unread,
+    #[error("its responses were not read while the memory for responses was exhausted")]
+    Overdue,
     #[error(transparent)]
     Send(#[from] SendError),
 }
@@ -58,12 +65,13 @@ pub(super) struct Peer {
 }
 
 /// A request that was begun, and all that ends with its response.
-struct Begun {
+struct Begun<'a> {
     reply: Reply,
     api_key: i16,
     request_bytes: usize,
     since: Instant,
     _memory: RequestMemory,
+    _response: Option<ResponseMemory<'a>>,
 }
 
 /// Serves one connection until its peer leaves or breaks the protocol, or until `stop`: then what has begun
@@ -78,13 +86,14 @@ pub(super) async fn serve<S: Service>(
         tracing::debug!(peer = %peer.address, %error, "TCP_NODELAY was refused");
     }
     let (reader, writer) = stream.split();
+    let backlog = Backlog::new(&server.admission);
     let (begun, to_answer) = mpsc::channel(IN_FLIGHT_MAX);
     let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
     // Both halves run in this one task: nothing is woken across threads for a response that is ready.
     let both = async {
         tokio::try_join!(
-            read_requests(frames, &peer, &server, begun, &stop),
-            write_responses(writer, &server, to_answer)
+            read_requests(frames, &peer, &server, &backlog, begun, &stop),
+            write_responses(writer, &server, &backlog, to_answer)
         )
     };
     let served = tokio::select! {
@@ -104,11 +113,12 @@ pub(super) async fn serve<S: Service>(
     }
 }
 
-async fn read_requests<S: Service>(
+async fn read_requests<'a, S: Service>(
     mut frames: FrameReader<impl AsyncRead + Unpin>,
     peer: &Peer,
     server: &Arc<Server<S>>,
-    begun: mpsc::Sender<Begun>,
+    backlog: &'a Backlog<'a>,
+    begun: mpsc::Sender<Begun<'a>>,
     stop: &CancellationToken,
 ) -> Result<(), ConnectionError> {
     loop {
@@ -121,9 +131,17 @@ async fn read_requests<S: Service>(
         let Some(length) = length? else { return Ok(()) };
         let max_wait = GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S);
         let frame = timeout(max_wait, read_body(&mut frames, length, &server.admission)).await;
-        let (mut frame, memory) = frame.map_err(|_| ConnectionError::Stalled { length })??;
+        let (mut frame, mut memory) = frame.map_err(|_| ConnectionError::Stalled { length })??;
         let since = Instant::now();
         let header = RequestHeader::take(&mut frame)?;
+        backlog.room(header.api_key).await;
+        if length > SHORT_BYTES {
+            let decoded_bytes = count_elements(&header, &frame) * ELEMENT_BYTES;
+            if decoded_bytes > length {
+                memory.room().await;
+            }
+            memory.holds(length + decoded_bytes);
+        }
         let context = RequestContext {
             listener: Arc::clone(&peer.listener),
             principal: peer.principal.clone(),
@@ -134,7 +152,18 @@ async fn read_requests<S: Service>(
             correlation_id: header.correlation_id,
         };
         let reply = answer(&server.service, context, frame).await?;
-        let request = Begun { reply, api_key: header.api_key, request_bytes: length, since, _memory: memory };
+        let _response = match &reply {
+            Reply::Now(Ok(frame)) => Some(backlog.hold(frame.memory_bytes())),
+            _ => None,
+        };
+        let request = Begun {
+            reply,
+            api_key: header.api_key,
+            request_bytes: length,
+            since,
+            _memory: memory,
+            _response,
+        };
         if begun.send(request).await.is_err() {
             return Ok(());
         }
@@ -196,25 +225,41 @@ pub(crate) fn advertised(apis: &[Api]) -> Vec<ApiVersion> {
     apis.iter().map(entry).collect()
 }
 
-async fn write_responses<S>(
+async fn write_responses<'a, S>(
     writer: WriteHalf<'_>,
     server: &Arc<Server<S>>,
-    mut to_answer: mpsc::Receiver<Begun>,
+    backlog: &'a Backlog<'a>,
+    mut to_answer: mpsc::Receiver<Begun<'a>>,
 ) -> Result<(), ConnectionError> {
     let mut sender = Sender::new(writer);
+    let idle_max = server.admission.limits().idle_max;
     while let Some(request) = to_answer.recv().await {
-        let frame = match request.reply {
-            Reply::Now(frame) => frame?,
-            Reply::Later(frame) => frame.await?,
-            Reply::None => Frame::Whole(Bytes::new()),
-            Reply::Disconnect(reason) => return Err(ConnectionError::Unanswered(reason)),
+        let sent_bytes = tokio::select! {
+            biased;
+            sent = write_response(&mut sender, backlog, request.reply, idle_max) => sent?,
+            () = backlog.overdue() => return Err(ConnectionError::Overdue),
         };
-        // Apply the idle timeout to clients that stop reading.
-        let pace = Duration::from_secs(frame.size_bytes() as u64 / PACE_BYTES_PER_S);
-        let max_wait = server.admission.limits().idle_max.saturating_add(pace);
-        let sent_bytes =
-            timeout(max_wait, sender.send(frame)).await.map_err(|_| ConnectionError::Unread)??;
         server.metrics.answered(request.api_key, request.request_bytes, sent_bytes, request.since.elapsed());
     }
     Ok(())
+}
+
+async fn write_response<'a>(
+    sender: &mut Sender<'_>,
+    backlog: &'a Backlog<'a>,
+    reply: Reply,
+    idle_max: Duration,
+) -> Result<usize, ConnectionError> {
+    let mut _memory = None;
+    let frame = match reply {
+        Reply::Now(frame) => frame?,
+        Reply::Later(frame) => {
+            frame.await.inspect(|frame| _memory = Some(backlog.hold(frame.memory_bytes())))?
+        }
+        Reply::None => Frame::Whole(Bytes::new()),
+        Reply::Disconnect(reason) => return Err(ConnectionError::Unanswered(reason)),
+    };
+    // Apply the idle timeout to clients that stop reading.
+    let max_wait = idle_max.saturating_add(Duration::from_secs(frame.size_bytes() as u64 / PACE_BYTES_PER_S));
+    Ok(timeout(max_wait, sender.send(frame)).await.map_err(|_| ConnectionError::Unread)??)
 }

@@ -1,6 +1,7 @@
 //! Listeners, connections, and how a request finds its handler.
 
 mod admission;
+mod backlog;
 mod backoff;
 mod connection;
 mod connection_limits;

@@ -119,6 +119,13 @@ impl Frame {
         }
     }
 
+    /// Its size without the records that stay in their files.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let Self::Spliced { parts, .. } = self else { return self.size_bytes() };
+        let in_files = parts.iter().filter(|(_, records)| matches!(records, StoredRecords::Slice(..)));
+        self.size_bytes() - in_files.map(|(_, records)| records.size_bytes()).sum::<usize>()
+    }
+
     /// Encodes a response to a request `R` that has a [placeholder](wire::splice) for each of `records` that
     /// is not empty, in the same order.
     ///

@@ -18,6 +18,9 @@ use wire::client::Client;
 
 use super::*;
 
+/// More than a socket buffers, and more than the smallest budget for responses.
+const LARGE_BYTES: usize = 20 << 20;
+
 /// Answers Heartbeat once Metadata has been asked for.
 #[derive(Default)]
 struct Echo {
@@ -62,9 +65,17 @@ mod later {
 mod now {
     use super::*;
 
-    pub(super) async fn handle(echo: &Arc<Echo>, _: &RequestContext, _: MetadataRequest) -> MetadataResponse {
+    pub(super) async fn handle(
+        echo: &Arc<Echo>,
+        context: &RequestContext,
+        _: MetadataRequest,
+    ) -> MetadataResponse {
         echo.asked.notify_one();
-        MetadataResponse::default().with_controller_id(BrokerId(7))
+        let is_large = context.client_id.as_deref() == Some("large");
+        let padding = is_large.then(|| (99, vec![0; LARGE_BYTES].into()));
+        MetadataResponse::default()
+            .with_controller_id(BrokerId(7))
+            .with_unknown_tagged_fields(padding.into_iter().collect())
     }
 }
 
@@ -179,6 +190,52 @@ async fn memory_is_held_by_what_has_arrived_and_short_requests_need_none() {
     let waiting = tokio::spawn(async move { client.call(long).await.map(drop) });
     drop(announcing);
     waiting.await.unwrap().unwrap();
+    served.stop.cancel();
+    served.serving.await.unwrap();
+}
+
+/// Pipelines requests with large responses, reads none, and waits until the first response is counted.
+async fn pipeline_large(served: &Served, count: usize) -> TcpStream {
+    let header = wire::request::RequestHeader {
+        api_key: 3,
+        api_version: 9,
+        correlation_id: 1,
+        client_id: Some("large".into()),
+    };
+    let request = wire::request::encode(&header, &MetadataRequest::default()).unwrap();
+    let mut stream = TcpStream::connect(served.address).await.unwrap();
+    stream.write_all(&request.repeat(count)).await.unwrap();
+    let is_counted = async {
+        while served.admission.queued_bytes() < LARGE_BYTES {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), is_counted).await.unwrap();
+    stream
+}
+
+#[tokio::test]
+async fn a_client_that_pipelines_and_does_not_read_holds_one_large_response() {
+    let served = serve(Limits::default()).await;
+    let mut frames = wire::frame::FrameReader::new(pipeline_large(&served, 5).await, 2 * LARGE_BYTES);
+    for _ in 0..5 {
+        assert!(served.admission.queued_bytes() < 2 * LARGE_BYTES);
+        assert!(frames.next().await.unwrap().unwrap().len() > LARGE_BYTES);
+    }
+    served.stop.cancel();
+    served.serving.await.unwrap();
+    assert_eq!(served.admission.queued_bytes(), 0);
+}
+
+#[tokio::test]
+async fn a_client_whose_unread_responses_exhaust_the_budget_is_disconnected() {
+    let served = serve(Limits { queued_bytes_max: 1 << 20, ..Limits::default() }).await;
+    let _unread = pipeline_large(&served, 2).await;
+    // ApiVersions does not wait, and Metadata does.
+    let client = Client::connect(served.address, "test").await.unwrap();
+    let metadata = tokio::time::timeout(Duration::from_secs(120), client.call(MetadataRequest::default()));
+    metadata.await.unwrap().unwrap();
+    assert!(served.admission.queued_bytes() < LARGE_BYTES);
     served.stop.cancel();
     served.serving.await.unwrap();
 }

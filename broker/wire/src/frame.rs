@@ -1,6 +1,7 @@
 //! Frames: every message on a connection is a 4-byte length and that many bytes.
 
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -11,6 +12,28 @@ const HEAD_BYTES: usize = 4 * 1024;
 
 /// The maximum size of one read, so that memory accounting can stop a frame in time.
 const READ_BYTES_MAX: usize = 1 << 20;
+
+/// The limit on the bytes allocated for frames that are still arriving, in the whole process. Without it, a
+/// few announced lengths would exhaust `RLIMIT_AS`. Further frames grow with what arrives, which costs copies.
+const PREALLOCATED_BYTES_MAX: usize = 64 << 20;
+static PREALLOCATED_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// A part of [`PREALLOCATED_BYTES`].
+#[derive(Debug)]
+struct Preallocation(usize);
+
+impl Preallocation {
+    fn new(bytes: usize) -> Option<Self> {
+        let add = |total: usize| total.checked_add(bytes).filter(|total| *total <= PREALLOCATED_BYTES_MAX);
+        PREALLOCATED_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok().map(|_| Self(bytes))
+    }
+}
+
+impl Drop for Preallocation {
+    fn drop(&mut self) {
+        PREALLOCATED_BYTES.fetch_sub(self.0, Ordering::Relaxed);
+    }
+}
 
 /// Why no frame could be read.
 #[derive(Debug, thiserror::Error)]
@@ -35,12 +58,13 @@ pub struct FrameReader<R> {
     stream: R,
     buffer: BytesMut,
     max_bytes: usize,
+    preallocation: Option<Preallocation>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Reads frames of up to `max_bytes` from `stream`.
     pub fn new(stream: R, max_bytes: usize) -> Self {
-        Self { stream, buffer: BytesMut::new(), max_bytes }
+        Self { stream, buffer: BytesMut::new(), max_bytes, preallocation: None }
     }
 
     /// The next frame without its length, or `None` where the peer has ended the stream between two frames.
@@ -94,8 +118,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if self.buffer.len() >= length {
             return self.buffer.split_to(length);
         }
-        // Of a long frame the system gives memory for what has arrived only.
-        let mut frame = BytesMut::with_capacity(length);
+        self.preallocation = Preallocation::new(length);
+        let capacity = if self.preallocation.is_some() { length } else { length.min(2 * HEAD_BYTES) };
+        let mut frame = BytesMut::with_capacity(capacity);
         frame.extend_from_slice(&self.buffer);
         self.buffer.clear();
         frame
@@ -109,6 +134,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let left_bytes = length.saturating_sub(frame.len()).min(READ_BYTES_MAX);
         if (&mut self.stream).take(left_bytes as u64).read_buf(frame).await? == 0 {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+        }
+        if frame.len() >= length {
+            self.preallocation = None;
         }
         Ok(())
     }

@@ -1,15 +1,11 @@
-//! Keeps memory bounded whatever length a peer claims.
+//! Memory protection for code that calls kafka-protocol's decoders directly.
 //!
-//! kafka-protocol makes room for as many array elements as the peer announces before it reads the first: four
-//! bytes can ask for 150 GB, and a failed allocation aborts the process. Two things together make that
-//! harmless:
+//! They allocate as many array elements as the peer claims. [`crate::request`] checks every length with
+//! [`crate::shape`] first, and needs nothing of this module. For other callers:
 //!
-//! - [`Allocator`], in force in every program that links this crate, serves huge requests from reserved address space.
-//!   The kernel gives memory to what is written only, and nothing is written beyond what the peer has really sent.
-//! - [`Metered`] ends a message that has more fields than any client sends, since an element takes many times more
-//!   memory than it has bytes on the wire.
-//!
-//! With `vm.overcommit_memory=2` the kernel accounts for reserved space too and the first part does not hold.
+//! - [`Allocator`], in force in every program that links this crate, serves huge requests from address space
+//!   that is backed only when written. That fails under `RLIMIT_AS` and with `vm.overcommit_memory=2`.
+//! - [`Metered`] ends a message that has more fields than any client sends.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ptr;

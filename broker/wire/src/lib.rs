@@ -11,5 +11,6 @@ pub mod messages;
 pub mod properties;
 pub mod records;
 pub mod request;
+pub mod shape;
 pub mod share;
 pub mod splice;

@@ -5,7 +5,7 @@ use kafka_protocol::messages::{RequestHeader as KafkaRequestHeader, ResponseHead
 use kafka_protocol::protocol::buf::ByteBufMut;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
-use crate::guard::Metered;
+use crate::shape;
 use crate::splice::Spliced;
 
 /// Why a message cannot be understood or written. On a server's side the connection is closed.
@@ -87,13 +87,24 @@ impl RequestHeader {
 /// Reads the body of a request: what [`RequestHeader::take`] has left of the frame.
 ///
 /// # Errors
-/// When it is no `R` of this version.
+/// When it is no `R` of this version, or exceeds the limits of [`shape`].
 pub fn decode<R: Request>(mut rest: Bytes, version: i16) -> Result<R, CodecError> {
     if R::header_version(version) >= 2 {
         skip_tagged_fields(&mut rest)
             .ok_or_else(|| malformed::<R>(version, "tagged fields of the header"))?;
     }
-    R::decode(&mut Metered::new(rest), version).map_err(|error| malformed::<R>(version, error))
+    shape::check(R::KEY, true, version, &rest).map_err(|error| malformed::<R>(version, error))?;
+    R::decode(&mut rest, version).map_err(|error| malformed::<R>(version, error))
+}
+
+/// The number of array elements that [`decode`] will make of `rest`; 0 if it will refuse it.
+#[must_use]
+pub fn count_elements(header: &RequestHeader, rest: &Bytes) -> usize {
+    let (mut body, version) = (rest.clone(), header.api_version);
+    if shape::is_flexible_request(header.api_key, version) && skip_tagged_fields(&mut body).is_none() {
+        return 0;
+    }
+    shape::check(header.api_key, true, version, &body).unwrap_or_default()
 }
 
 /// Writes a request as a frame, its length first.
@@ -127,11 +138,13 @@ pub fn encode_response<R: Request>(
 ///
 /// # Errors
 /// When it is none.
-pub fn decode_response<R: Request>(frame: Bytes, version: i16) -> Result<R::Response, CodecError> {
-    let mut frame = Metered::new(frame);
-    ResponseHeader::decode(&mut frame, R::Response::header_version(version))
-        .and_then(|_| R::Response::decode(&mut frame, version))
-        .map_err(|error| malformed::<R::Response>(version, error))
+pub fn decode_response<R: Request>(mut frame: Bytes, version: i16) -> Result<R::Response, CodecError> {
+    let has_tags = R::Response::header_version(version) >= 1;
+    if frame.try_get_i32().is_err() || (has_tags && skip_tagged_fields(&mut frame).is_none()) {
+        return Err(malformed::<R::Response>(version, "the header is incomplete"));
+    }
+    shape::check(R::KEY, false, version, &frame).map_err(|error| malformed::<R::Response>(version, error))?;
+    R::Response::decode(&mut frame, version).map_err(|error| malformed::<R::Response>(version, error))
 }
 
 /// As [`encode_response`], for a response with [`placeholder`](crate::splice::placeholder)s: what precedes

@@ -174,7 +174,7 @@ impl Field for Uuid {
 
 /// Which fixed-width integer holds a length where the layout is not compact.
 #[derive(Clone, Copy)]
-enum Width {
+pub(crate) enum Width {
     Short,
     Int,
 }
@@ -192,7 +192,11 @@ fn put_length(length: Option<usize>, width: Width, layout: Layout, out: &mut Vec
     }
 }
 
-fn get_length(width: Width, layout: Layout, input: &mut &[u8]) -> Result<Option<usize>, SchemaError> {
+pub(crate) fn get_length(
+    width: Width,
+    layout: Layout,
+    input: &mut &[u8],
+) -> Result<Option<usize>, SchemaError> {
     let length = match (layout.flexible, width) {
         (true, _) => i64::from(get_uvarint(input)?) - 1,
         (false, Width::Short) => i16::decode(layout, input)?.into(),
@@ -205,7 +209,7 @@ fn get_length(width: Width, layout: Layout, input: &mut &[u8]) -> Result<Option<
     }
 }
 
-fn get_bytes<'a>(length: usize, input: &mut &'a [u8]) -> Result<&'a [u8], SchemaError> {
+pub(crate) fn get_bytes<'a>(length: usize, input: &mut &'a [u8]) -> Result<&'a [u8], SchemaError> {
     let (bytes, rest) = input.split_at_checked(length).ok_or(SchemaError::Truncated)?;
     *input = rest;
     Ok(bytes)

@@ -1,0 +1,126 @@
+//! Checks a message's lengths before it is decoded.
+//!
+//! kafka-protocol allocates an array for its claimed length before it reads an element, and a failed
+//! allocation aborts the process. This walk allocates nothing, and passes only a message that holds every
+//! element that it claims, up to a limit.
+
+mod table;
+
+use crate::records::schema::{
+    Field as _, Layout, SchemaError, Width, get_bytes, get_length, get_tagged, get_uvarint,
+};
+use table::{Field, Type};
+
+/// The limit on the array elements and tagged fields of a request, at all depths together.
+pub const REQUEST_ELEMENTS_MAX: usize = 500_000;
+/// The same limit for a response, which may describe a whole cluster.
+pub const RESPONSE_ELEMENTS_MAX: usize = 4_000_000;
+/// Kafka's limit on a string, which its coordinator records rely on too.
+pub const STRING_BYTES_MAX: usize = i16::MAX as usize;
+
+/// The reason that a message is not decoded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ShapeError {
+    #[error("it has more than {0} array elements and tagged fields")]
+    Elements(usize),
+    #[error("it has a string of {0} bytes, and at most {STRING_BYTES_MAX} are allowed")]
+    String(usize),
+    #[error("a length is invalid, or goes beyond the end of the message")]
+    Length,
+    #[error("the size of tagged field {0} is not that of its value")]
+    TagSize(u32),
+    #[error("a nullable struct begins with {0}, and -1 or 1 is expected")]
+    Presence(i8),
+}
+
+impl From<SchemaError> for ShapeError {
+    fn from(_: SchemaError) -> Self {
+        Self::Length
+    }
+}
+
+/// Checks the body of a message, and returns its number of elements. Plimsoll's own APIs pass unchecked:
+/// their decoders allocate only for what they have read.
+pub(crate) fn check(
+    api_key: i16,
+    is_request: bool,
+    version: i16,
+    mut body: &[u8],
+) -> Result<usize, ShapeError> {
+    let Some(message) = table::find(api_key, is_request) else { return Ok(0) };
+    let flexible = message.is_flexible(version);
+    let mut walk = Walk { layout: Layout { version, flexible }, is_request, elements: 0 };
+    walk.value(&message.body, &mut body)?;
+    Ok(walk.elements)
+}
+
+/// Whether a request, and so its header, has tagged fields.
+pub(crate) fn is_flexible_request(api_key: i16, version: i16) -> bool {
+    table::find(api_key, true).is_some_and(|message| message.is_flexible(version))
+}
+
+struct Walk {
+    layout: Layout,
+    is_request: bool,
+    elements: usize,
+}
+
+impl Walk {
+    fn value(&mut self, kind: &Type, input: &mut &[u8]) -> Result<(), ShapeError> {
+        let skipped_bytes = match kind {
+            Type::Fixed(bytes) => *bytes,
+            Type::Bytes => self.length(Width::Int, input)?,
+            Type::String => match self.length(Width::Short, input)? {
+                bytes if self.is_request && bytes > STRING_BYTES_MAX => {
+                    return Err(ShapeError::String(bytes));
+                }
+                bytes => bytes,
+            },
+            Type::Array(element) => {
+                let count = self.length(Width::Int, input)?;
+                self.count(count)?;
+                return (0..count).try_for_each(|_| self.value(element, input));
+            }
+            // Decoders disagree about other values, and would then read other bytes than were checked.
+            Type::Nullable(present) => match i8::decode(self.layout, input)? {
+                1 => return self.value(present, input),
+                ..=-1 => 0,
+                other => return Err(ShapeError::Presence(other)),
+            },
+            Type::Struct(fields) => return self.fields(fields, input),
+        };
+        get_bytes(skipped_bytes, input)?;
+        Ok(())
+    }
+
+    fn fields(&mut self, fields: &[Field], input: &mut &[u8]) -> Result<(), ShapeError> {
+        let version = self.layout.version;
+        for field in fields.iter().filter(|field| field.tag.is_none() && field.versions.contains(&version)) {
+            self.value(&field.kind, input)?;
+        }
+        let tagged = if self.layout.flexible { get_uvarint(input)? } else { 0 };
+        self.count(tagged as usize)?;
+        for _ in 0..tagged {
+            let (tag, mut bytes) = get_tagged(input)?;
+            let Some(field) = fields.iter().find(|field| field.tag == Some(tag)) else { continue };
+            self.value(&field.kind, &mut bytes)?;
+            // kafka-protocol ignores the size of a field that it knows.
+            if !bytes.is_empty() {
+                return Err(ShapeError::TagSize(tag));
+            }
+        }
+        Ok(())
+    }
+
+    /// A length, with 0 for null.
+    fn length(&self, width: Width, input: &mut &[u8]) -> Result<usize, ShapeError> {
+        let length = get_length(width, self.layout, input)?.unwrap_or_default();
+        if length > input.len() { Err(ShapeError::Length) } else { Ok(length) }
+    }
+
+    fn count(&mut self, elements: usize) -> Result<(), ShapeError> {
+        let max = if self.is_request { REQUEST_ELEMENTS_MAX } else { RESPONSE_ELEMENTS_MAX };
+        self.elements = self.elements.saturating_add(elements);
+        if self.elements > max { Err(ShapeError::Elements(max)) } else { Ok(()) }
+    }
+}
