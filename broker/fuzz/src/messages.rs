@@ -1,0 +1,68 @@
+//! Requests and responses of every API and version. An input is 1 for a request or 0, the API key, the
+//! version, and a frame.
+
+#[macro_use]
+#[path = "../../wire/tests/every_request/mod.rs"]
+mod every_request;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
+use kafka_protocol::messages::*;
+use kafka_protocol::protocol::{Message as _, Request};
+use wire::request::{RequestHeader, count_elements, decode, decode_response, encode, encode_response};
+
+const RECORDED: &str = include_str!("../../wire/tests/kafka_messages/recorded.txt");
+
+/// What the Java client writes for every version of every message.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let versions = |line: &str| {
+        let fields: Vec<_> = line.split(' ').collect();
+        let number = |field: usize| fields[field].parse::<u8>().unwrap();
+        let (is_request, key, frame) =
+            (fields[0] == "request", number(1), BASE64_STANDARD.decode(fields[4]).unwrap());
+        (number(2)..=number(3)).map(move |version| [&[is_request.into(), key, version], &frame[..]].concat())
+    };
+    RECORDED.lines().flat_map(versions).collect()
+}
+
+/// Decodes a message, which must then survive encoding and decoding again.
+pub fn run(input: &[u8]) {
+    let [is_request, key, version, frame @ ..] = input else { return };
+    let (is_request, version, frame) =
+        (is_request & 1 == 1, i16::from(*version), Bytes::copy_from_slice(frame));
+    // The broker's own definitions take the place of kafka-protocol's.
+    use wire::messages::*;
+    macro_rules! dispatch {
+        ($($request:ident)*) => {$(
+            if i16::from(*key) == <$request as Request>::KEY {
+                return if is_request { request::<$request>(frame, version) } else { response::<$request>(frame, version) };
+            }
+        )*};
+    }
+    every_request!(dispatch);
+}
+
+fn request<R: Request>(mut frame: Bytes, version: i16) {
+    let Ok(header) = RequestHeader::take(&mut frame) else { return };
+    if !(R::VERSIONS.min..=R::VERSIONS.max).contains(&version) {
+        return;
+    }
+    let header = RequestHeader { api_key: R::KEY, api_version: version, ..header };
+    assert!(count_elements(&header, &frame) <= frame.len());
+    let Ok(encoded) = decode::<R>(frame, version).and_then(|request| encode(&header, &request)) else {
+        return;
+    };
+    let mut again = encoded.slice(4..);
+    RequestHeader::take(&mut again).unwrap();
+    assert_eq!(encode(&header, &decode::<R>(again, version).unwrap()).unwrap(), encoded);
+}
+
+fn response<R: Request>(frame: Bytes, version: i16) {
+    if !(R::Response::VERSIONS.min..=R::Response::VERSIONS.max).contains(&version) {
+        return;
+    }
+    let again = |frame| encode_response::<R>(0, version, &decode_response::<R>(frame, version)?);
+    if let Ok(encoded) = again(frame) {
+        assert_eq!(again(encoded.slice(4..)).unwrap(), encoded);
+    }
+}

@@ -1,0 +1,37 @@
+//! The fuzz targets. Each has `seeds`, which are valid inputs, and `run`, which panics on a fault. The
+//! broker's test `fuzz` includes this module too.
+
+pub mod batches;
+pub mod checkpoints;
+pub mod indexes;
+mod log_directory;
+pub mod messages;
+pub mod produce;
+pub mod properties;
+pub mod quorum;
+pub mod records;
+pub mod segments;
+pub mod snapshots;
+
+use std::path::Path;
+
+use tempfile::TempDir;
+
+/// Adds a target's seeds to the directory in which cargo-fuzz keeps its corpus.
+pub fn write_corpus(target: &str, seeds: Vec<Vec<u8>>) {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
+    std::fs::create_dir_all(&directory).unwrap();
+    for (number, seed) in seeds.iter().enumerate() {
+        std::fs::write(directory.join(format!("seed-{number}")), seed).unwrap();
+    }
+}
+
+/// A directory in memory if there is one, where a sync takes no time.
+fn scratch() -> TempDir {
+    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
+}
+
+/// The choice that an input's first byte makes, and the rest of the input.
+fn choose<'a, T>(choices: &'a [T], input: &'a [u8]) -> Option<(&'a T, &'a [u8])> {
+    input.split_first().map(|(first, rest)| (&choices[usize::from(*first) % choices.len()], rest))
+}

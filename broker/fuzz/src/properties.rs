@@ -1,0 +1,29 @@
+//! Properties files, and the values of broker, topic and group configs in them.
+
+use broker::config::{BrokerConfig, NodeConfig, check_group};
+use storage::LogConfig;
+
+/// A node's configuration, and the syntax and values that it lacks.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let node = include_str!("../../tests/fixtures/server.properties").to_owned() + "log.dirs=/a,/b\n";
+    let seeds = [
+        node.clone(),
+        node + "controller.quorum.voters=1@[::1]:9093\nadvertised.listeners=PLAINTEXT://host:1\nlog.retention.hours=1\n",
+        "! comment\na\\ b : c\\\n  d\\u00e9\\ud83d\\ude00\\t\r\nkey\nid AAECAwQFBgcICQoLDA0ODw".to_owned(),
+        "cleanup.policy=compact,delete\nretention.ms=-1\nsegment.bytes=1048576\nmin.cleanable.dirty.ratio=0.5".to_owned(),
+        "share.auto.offset.reset=by_duration:P1DT2H3M4.5S\nconsumer.session.timeout.ms=45000".to_owned(),
+    ];
+    seeds.map(String::into_bytes).into()
+}
+
+/// Any content may be refused, and none may cause a panic.
+pub fn run(input: &[u8]) {
+    let properties = wire::properties::parse(input);
+    if let Ok(config) = BrokerConfig::read(&properties) {
+        let _ = NodeConfig::read(&config);
+    }
+    for (key, value) in &properties {
+        let _ = (LogConfig::default().set(key, value), check_group(key, value));
+        let _ = (wire::address::split(value), wire::ids::uuid_from_str(value));
+    }
+}

@@ -1,0 +1,20 @@
+//! Producer snapshots. An input is the choice of a file, and its content.
+
+use super::log_directory::{self, END};
+
+const NAMES: [&str; 2] = ["t-0/00000000000000000007.snapshot", "t-0/00000000000000000014.snapshot"];
+
+/// The snapshots of a roll and of a clean stop.
+pub fn seeds() -> Vec<Vec<u8>> {
+    log_directory::seeds(&NAMES)
+}
+
+/// No snapshot may make a record unreadable, even with a correct CRC.
+pub fn run(input: &[u8]) {
+    let Some((name, content)) = super::choose(&NAMES, input) else { return };
+    let mut content = content.to_vec();
+    if let Some(([_, _, crc @ ..], entries)) = content.split_first_chunk_mut::<6>() {
+        *crc = crc_fast::crc32_iscsi(entries).to_be_bytes();
+    }
+    assert_eq!(log_directory::open_with(name, &content), [Some(END); 2]);
+}
