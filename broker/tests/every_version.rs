@@ -17,13 +17,17 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
 use uuid::Uuid;
 use wire::client::{CallError, Client};
+use wire::messages::streams::{
+    StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest, StreamsGroupTopologyDescriptionUpdateRequest,
+};
 use wire::messages::{
     AddRaftVoterRequest, ApiVersionsRequest, DeleteGroupsRequest, DescribeLogDirsRequest,
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, OffsetCommitRequest, OffsetFetchRequest,
-    TxnOffsetCommitRequest, UnregisterControllerRequest, WriteTxnMarkersRequest,
+    DescribeShareGroupOffsetsRequest, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+    OffsetCommitRequest, OffsetFetchRequest, ReadShareGroupStateSummaryRequest, ShareAcknowledgeRequest,
+    ShareFetchRequest, TxnOffsetCommitRequest, UnregisterControllerRequest, WriteShareGroupStateRequest,
+    WriteTxnMarkersRequest,
 };
 use wire::request::CodecError;
-use wire::share::{ShareAcknowledgeRequest, ShareFetchRequest};
 
 struct Caller {
     address: SocketAddr,
@@ -125,6 +129,7 @@ async fn every_version_is_answered() {
         ReadShareGroupStateRequest WriteShareGroupStateRequest DeleteShareGroupStateRequest
         ReadShareGroupStateSummaryRequest AddRaftVoterRequest RemoveRaftVoterRequest
         UnregisterControllerRequest GetTelemetrySubscriptionsRequest PushTelemetryRequest
+        StreamsGroupHeartbeatRequest StreamsGroupDescribeRequest StreamsGroupTopologyDescriptionUpdateRequest
         LogDirsReportRequest RestoreLogDirsRequest DropDamagedRequest StraysRequest
     }
     assert_eq!(caller.failed, [""; 0]);

@@ -3,6 +3,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.concurrent.CountDownLatch;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
@@ -26,15 +27,23 @@ import org.apache.kafka.streams.kstream.Produced;
 public class WordCount {
     static final List<String> WORDS = List.of("the", "load", "line", "is", "painted", "on", "ship");
     static final int LINES = 4000;
+    static String protocol, lines, output;
+    /** Writing continues past the half only once words are counted, so that the broker is killed under a running group. */
+    static final CountDownLatch COUNTING = new CountDownLatch(1);
 
+    /** Takes the broker's address, the state directory and the group protocol. */
     public static void main(String[] arguments) throws Exception {
         String bootstrap = arguments[0];
+        protocol = arguments[2];
+        lines = "lines-" + protocol;
+        output = "counts-" + protocol;
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
-            admin.createTopics(List.of(new NewTopic("lines", 4, (short) 1), new NewTopic("counts", 2, (short) 1))).all().get();
+            admin.createTopics(List.of(new NewTopic(lines, 4, (short) 1), new NewTopic(output, 2, (short) 1))).all().get();
         }
         try (KafkaStreams streams = streams(bootstrap, arguments[1])) {
             streams.start();
             Thread writer = new Thread(() -> write(bootstrap));
+            writer.setDaemon(true);
             writer.start();
             check(bootstrap);
             writer.join();
@@ -43,14 +52,15 @@ public class WordCount {
 
     static KafkaStreams streams(String bootstrap, String stateDir) {
         StreamsBuilder builder = new StreamsBuilder();
-        builder.<String, String>stream("lines")
+        builder.<String, String>stream(lines)
             .flatMapValues(line -> List.of(line.split(" ")))
             .groupBy((key, word) -> word)
             .count()
             .toStream()
-            .to("counts", Produced.with(Serdes.String(), Serdes.Long()));
+            .to(output, Produced.with(Serdes.String(), Serdes.Long()));
         Properties properties = new Properties();
-        properties.put(StreamsConfig.APPLICATION_ID_CONFIG, "word-count");
+        properties.put(StreamsConfig.APPLICATION_ID_CONFIG, "word-count-" + protocol);
+        properties.put("group.protocol", protocol);
         properties.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, bootstrap);
         properties.put(StreamsConfig.STATE_DIR_CONFIG, stateDir);
         properties.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
@@ -73,12 +83,13 @@ public class WordCount {
         try (KafkaProducer<String, String> producer =
                 new KafkaProducer<>(properties, new StringSerializer(), new StringSerializer())) {
             IntStream.range(0, LINES).forEach(line -> {
-                producer.send(new ProducerRecord<>("lines", "" + line, String.join(" ", WORDS)));
-                if (line == LINES / 2) {
-                    producer.flush();
-                    System.out.println("half of the lines are written");
-                }
+                producer.send(new ProducerRecord<>(lines, "" + line, String.join(" ", WORDS)));
                 try {
+                    if (line == LINES / 2) {
+                        producer.flush();
+                        COUNTING.await();
+                        System.out.println("half of the lines are written");
+                    }
                     Thread.sleep(2);
                 } catch (InterruptedException stop) {
                     throw new IllegalStateException(stop);
@@ -98,7 +109,7 @@ public class WordCount {
         try (KafkaConsumer<String, Long> consumer =
                 new KafkaConsumer<>(properties, new StringDeserializer(), new LongDeserializer())) {
             // A group member rejoins after a rebootstrap, and would then read from offset 0 again.
-            consumer.assign(List.of(new TopicPartition("counts", 0), new TopicPartition("counts", 1)));
+            consumer.assign(List.of(new TopicPartition(output, 0), new TopicPartition(output, 1)));
             while (!WORDS.stream().allMatch(word -> counts.getOrDefault(word, 0L) == LINES)) {
                 if (System.nanoTime() > deadline) {
                     throw new IllegalStateException("not all words are counted in time: " + counts);
@@ -110,6 +121,7 @@ public class WordCount {
                             record.key() + " is counted " + record.value() + " after " + before + ", at offset " + record.offset());
                     }
                     counts.put(record.key(), record.value());
+                    COUNTING.countDown();
                 });
             }
         }

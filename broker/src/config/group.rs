@@ -1,10 +1,11 @@
 //! A group's keys, and the broker's keys that stand in where a group sets nothing.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::key::{ConfigError, Kind};
+use super::key::{ConfigError, Kind, items};
 use super::topic::{TopicKey, keys};
-use Kind::{Int, OneOf, Text};
+use Kind::{Boolean, Int, List, Long, OneOf, Text};
 
 keys! {
     /// Every key that groups can set. All take effect at once.
@@ -28,12 +29,53 @@ keys! {
     "consumer.heartbeat.interval.ms", Int(1), "5000", &[("group.consumer.heartbeat.interval.ms", 1)];
     /// Session timeout in groups of the consumer protocol.
     "consumer.session.timeout.ms", Int(1), "45000", &[("group.consumer.session.timeout.ms", 1)];
+    /// Minimum time between two assignments of a consumer group.
+    "consumer.assignment.interval.ms", Int(0), "1000", &[("group.consumer.assignment.interval.ms", 1)];
+    /// Minimum time between two assignments of a share group.
+    "share.assignment.interval.ms", Int(0), "1000", &[("group.share.assignment.interval.ms", 1)];
+    /// Whether members of a share group may renew their locks.
+    "share.renew.acknowledge.enable", Boolean, "true", &[];
+    /// Topic that takes the records which a share group gives up; empty for none.
+    "errors.deadletterqueue.topic.name", Text, "", &[];
+    /// Whether a dead letter has the key and value of its record, besides the headers that name it.
+    "errors.deadletterqueue.copy.record.enable", Boolean, "false", &[];
+    /// Session timeout in streams groups.
+    "streams.session.timeout.ms", Int(1), "45000", &[("group.streams.session.timeout.ms", 1)];
+    /// Heartbeat interval in streams groups.
+    "streams.heartbeat.interval.ms", Int(1), "5000", &[("group.streams.heartbeat.interval.ms", 1)];
+    /// Standby tasks for each stateful task.
+    "streams.num.standby.replicas", Int(0), "0", &[("group.streams.num.standby.replicas", 1)];
+    /// Delay of the first assignment of an empty streams group, so that more members can join.
+    "streams.initial.rebalance.delay.ms", Int(0), "3000", &[("group.streams.initial.rebalance.delay.ms", 1)];
+    /// Minimum time between two assignments of a streams group.
+    "streams.assignment.interval.ms", Int(0), "1000", &[("group.streams.assignment.interval.ms", 1)];
+    /// Client tags that members are expected to have. Those that lack one are told so.
+    "streams.rack.aware.assignment.tags", List, "", &[("group.streams.rack.aware.assignment.tags", 1)];
+    /// Task assignor of a streams group. The only one is sticky.
+    "streams.assignor.name", OneOf(&["sticky"]), "", &[];
+}
+
+keys! {
+    /// The keys that Kafka accepts for groups but does not list.
+    GROUP_UNLISTED:
+    /// Interval at which members of a streams group report their task offsets.
+    "streams.task.offset.interval.ms", Int(15_000), "60000", &[];
+    /// Lag up to which the state of a task counts as caught up.
+    "streams.acceptable.recovery.lag", Long(0), "10000", &[];
+    /// Without effect, as in Kafka 4.4: the assignor gives out no warm-up tasks.
+    "streams.num.warmup.replicas", Kind::Between(0, 20), "2", &[];
+    /// Without effect: assignors run in the coordinator.
+    "consumer.assignor.offload.enable", Boolean, "true", &[];
+    /// Without effect: assignors run in the coordinator.
+    "share.assignor.offload.enable", Boolean, "true", &[];
+    /// Without effect: assignors run in the coordinator.
+    "streams.assignor.offload.enable", Boolean, "true", &[];
 }
 
 /// The group's key of that name.
 #[must_use]
 pub fn group_key(name: &str) -> Option<&'static TopicKey> {
-    GROUP.iter().find(|key| key.key.name == name)
+    GROUP.iter().chain(GROUP_UNLISTED).find(|key| key.key.name == name)
 }
 
 /// Checks a value for a group.
@@ -43,12 +85,23 @@ pub fn group_key(name: &str) -> Option<&'static TopicKey> {
 pub fn check_group(name: &str, value: &str) -> Result<(), ConfigError> {
     let key = group_key(name).ok_or_else(|| ConfigError::new(name, value, "groups have no such key"))?;
     key.key.check(value)?;
-    let begins = ["latest", "earliest"].contains(&value) || duration_of(value).is_some();
-    if name == "share.auto.offset.reset" && !begins {
-        let allowed = "latest, earliest or by_duration:PT… is expected";
-        return Err(ConfigError::new(name, value, allowed));
-    }
-    Ok(())
+    let trimmed = value.trim();
+    let allowed = match name {
+        "share.auto.offset.reset"
+            if !["latest", "earliest"].contains(&trimmed) && duration_of(trimmed).is_none() =>
+        {
+            "latest, earliest or by_duration:PT… is expected"
+        }
+        "streams.rack.aware.assignment.tags"
+            if !trimmed.is_empty()
+                && items(trimmed).collect::<BTreeSet<_>>().len() != trimmed.split(',').count() =>
+        {
+            "tags must be distinct and not empty"
+        }
+        "errors.deadletterqueue.topic.name" if trimmed.starts_with("__") => "the name must not start with __",
+        _ => return Ok(()),
+    };
+    Err(ConfigError::new(name, value, allowed))
 }
 
 /// The age in `by_duration:` and an ISO 8601 duration of days, hours, minutes and seconds.
@@ -97,6 +150,8 @@ mod tests {
         assert!(check_group("share.auto.offset.reset", "earliest").is_ok());
         assert!(check_group("share.auto.offset.reset", "soon").is_err());
         assert!(check_group("share.isolation.level", "none").is_err());
+        assert!(check_group("streams.rack.aware.assignment.tags", "zone, zone").is_err());
+        assert!(check_group("errors.deadletterqueue.topic.name", "__mine").is_err());
         assert!(check_group("retention.ms", "1").is_err());
     }
 }

@@ -3,7 +3,7 @@
 use coordinator::group::GroupConfig;
 use coordinator::transaction::TransactionConfig;
 
-use crate::config::{BrokerConfig, NodeConfig};
+use crate::config::{BrokerConfig, GroupsConfig, NodeConfig};
 
 /// The coordinator settings.
 #[derive(Clone, Debug)]
@@ -12,6 +12,8 @@ pub struct CoordinatorConfig {
     pub inter_broker_listener: String,
     /// The group settings.
     pub groups: GroupConfig,
+    /// The broker's keys for server-side assignment and streams groups.
+    pub protocols: GroupsConfig,
     /// The transaction settings.
     pub transactions: TransactionConfig,
 }
@@ -38,6 +40,7 @@ impl CoordinatorConfig {
                 offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
                 offsets_retention_check_interval_ms: config.offsets_retention_check_interval_ms,
             },
+            protocols: config.groups.clone(),
             transactions: TransactionConfig {
                 timeout_max_ms: config.transaction_max_timeout_ms,
                 id_expiration_ms: config.transactional_id_expiration_ms.into(),

@@ -9,6 +9,7 @@ mod clock;
 mod config;
 pub mod internal_topics;
 mod lead;
+mod leaders;
 mod markers;
 mod peers;
 mod persister;
@@ -16,6 +17,7 @@ mod producer_ids;
 mod shard;
 mod shards;
 mod share_tasks;
+mod topic_creator;
 mod topics;
 mod verification;
 
@@ -41,9 +43,11 @@ pub use config::CoordinatorConfig;
 pub(crate) use persister::Persister;
 pub use verification::{VerificationGuard, VerificationRequest, VerificationResults};
 
+use leaders::Leaders;
 use peers::Peers;
 use producer_ids::ProducerIds;
 use shards::Shards;
+use topic_creator::TopicCreator;
 use topics::LiveTopics;
 use verification::Admitted;
 
@@ -53,6 +57,8 @@ pub struct Coordinators {
     transactions: Arc<Shards<Transactions>>,
     share_states: Arc<Shards<ShareStates>>,
     persister: Arc<Persister>,
+    leaders: Leaders,
+    topic_creator: Arc<TopicCreator>,
     config: CoordinatorConfig,
     metadata: watch::Receiver<Metadata>,
     producer_ids: ProducerIds,
@@ -77,9 +83,10 @@ impl Coordinators {
         lifecycle: &Lifecycle,
     ) -> Arc<Self> {
         let metadata = lifecycle.metadata();
-        let (group_config, topics) =
-            (Arc::new(config.groups.clone()), Arc::new(LiveTopics(metadata.clone())));
         let me = replicas.node_id();
+        let group_config = Arc::new(config.groups.clone());
+        let topics =
+            Arc::new(LiveTopics { metadata: metadata.clone(), me, config: config.protocols.clone() });
         let peers = Arc::new(Peers::new(me, config.inter_broker_listener.clone(), metadata.clone()));
         let persister = Arc::new(Persister::new(me, Arc::clone(&peers), metadata.clone()));
         let for_groups = Arc::clone(&persister);
@@ -122,6 +129,8 @@ impl Coordinators {
             transactions,
             share_states,
             persister,
+            leaders: Leaders::new(me, config.inter_broker_listener.clone(), metadata.clone()),
+            topic_creator: TopicCreator::new(lifecycle.controllers(), tasks.clone(), stop.clone()),
             config,
             metadata,
             producer_ids: ProducerIds::new(me, lifecycle.controllers(), lifecycle.broker_status()),
@@ -256,6 +265,16 @@ impl Coordinators {
     /// The client for the share coordinators.
     pub(crate) fn persister(&self) -> &Arc<Persister> {
         &self.persister
+    }
+
+    /// The client for partition leaders.
+    pub(crate) fn leaders(&self) -> &Leaders {
+        &self.leaders
+    }
+
+    /// The creator of groups' internal topics.
+    pub(crate) fn topic_creator(&self) -> &Arc<TopicCreator> {
+        &self.topic_creator
     }
 
     /// A producer id that nobody has.

@@ -9,14 +9,17 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode as _;
 use kafka_protocol::messages::{
     self, DeleteShareGroupStateRequest, FindCoordinatorRequest, InitializeShareGroupStateRequest,
-    ReadShareGroupStateRequest, ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
-    delete_share_group_state_request, initialize_share_group_state_request, read_share_group_state_request,
-    read_share_group_state_response, read_share_group_state_summary_request, write_share_group_state_request,
+    ReadShareGroupStateRequest, delete_share_group_state_request, initialize_share_group_state_request,
+    read_share_group_state_request, read_share_group_state_response, read_share_group_state_summary_request,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use wire::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
+use wire::messages::{
+    ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse, StateSummary,
+    WriteShareGroupStateRequest, WriteShareGroupStateResponse, WriteStatePartition, WriteStateTopic,
+};
 use wire::records::share_state::{SharePartitionKey, StateBatch};
 
 use super::peers::Peers;
@@ -39,24 +42,14 @@ pub(crate) struct KeptState {
     pub(crate) batches: Vec<StateBatch>,
 }
 
-/// Where a share group stands in a partition.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Summary {
-    pub(crate) state_epoch: i32,
-    /// Everything before is done with; -1 where nobody has read yet.
-    pub(crate) start: Offset,
-    /// The last leader that has written it.
-    pub(crate) leader_epoch: LeaderEpoch,
-}
-
 /// The result for one partition.
 trait Outcome {
     fn error_code(&self) -> Option<i16>;
 }
 
 macro_rules! outcomes {
-    ($($response:ident)*) => {$(
-        impl Outcome for messages::$response {
+    ($($response:ty),*) => {$(
+        impl Outcome for $response {
             fn error_code(&self) -> Option<i16> {
                 self.results.first()?.partitions.first().map(|result| result.error_code)
             }
@@ -65,8 +58,15 @@ macro_rules! outcomes {
 }
 
 outcomes! {
-    InitializeShareGroupStateResponse ReadShareGroupStateResponse WriteShareGroupStateResponse
-    DeleteShareGroupStateResponse ReadShareGroupStateSummaryResponse
+    messages::InitializeShareGroupStateResponse, messages::ReadShareGroupStateResponse,
+    messages::WriteShareGroupStateResponse, messages::DeleteShareGroupStateResponse,
+    ReadShareGroupStateSummaryResponse
+}
+
+impl Outcome for WriteShareGroupStateResponse {
+    fn error_code(&self) -> Option<i16> {
+        self.0.error_code()
+    }
 }
 
 /// Asks the share coordinators.
@@ -155,45 +155,38 @@ impl Persister {
         &self,
         key: &SharePartitionKey,
         (state_epoch, leader_epoch): (i32, LeaderEpoch),
-        change: &DeliveryChange,
+        change: DeliveryChange,
+        delivery_complete_count: i32,
     ) -> Result<(), ResponseError> {
-        use write_share_group_state_request::{PartitionData, WriteStateData};
-        let batch = |batch: &StateBatch| {
-            write_share_group_state_request::StateBatch::default()
-                .with_first_offset(batch.first_offset.0)
-                .with_last_offset(batch.last_offset.0)
-                .with_delivery_state(batch.delivery_state)
-                .with_delivery_count(batch.delivery_count)
+        let partition = WriteStatePartition {
+            partition: key.partition,
+            state_epoch,
+            leader_epoch,
+            start_offset: change.start,
+            delivery_complete_count,
+            state_batches: change.batches,
         };
-        let asked = PartitionData::default()
-            .with_partition(key.partition)
-            .with_state_epoch(state_epoch)
-            .with_leader_epoch(leader_epoch.0)
-            .with_start_offset(change.start.0)
-            .with_state_batches(change.batches.iter().map(batch).collect());
-        let topic = WriteStateData::default().with_topic_id(key.topic_id.0).with_partitions(vec![asked]);
-        let request = WriteShareGroupStateRequest::default()
-            .with_group_id(key.group_id.clone())
-            .with_topics(vec![topic]);
+        let topic = WriteStateTopic { topic_id: key.topic_id, partitions: vec![partition] };
+        let request = WriteShareGroupStateRequest { group_id: key.group_id.clone(), topics: vec![topic] };
         self.ask(key, request).await.map(|_| ())
     }
 
     /// Where a group stands in a partition.
-    pub(crate) async fn summary(&self, key: &SharePartitionKey) -> Result<Summary, ResponseError> {
+    pub(crate) async fn summary(&self, key: &SharePartitionKey) -> Result<StateSummary, ResponseError> {
         use read_share_group_state_summary_request::{PartitionData, ReadStateSummaryData};
         let asked = PartitionData::default().with_partition(key.partition).with_leader_epoch(-1);
         let topic =
             ReadStateSummaryData::default().with_topic_id(key.topic_id.0).with_partitions(vec![asked]);
-        let request = ReadShareGroupStateSummaryRequest::default()
+        let request = messages::ReadShareGroupStateSummaryRequest::default()
             .with_group_id(key.group_id.clone())
             .with_topics(vec![topic]);
-        let results = self.ask(key, request).await?.results.into_iter().flat_map(|topic| topic.partitions);
-        let read = results.into_iter().next().ok_or(ResponseError::UnknownServerError)?;
-        Ok(Summary {
-            state_epoch: read.state_epoch,
-            start: Offset(read.start_offset),
-            leader_epoch: LeaderEpoch(read.leader_epoch),
-        })
+        let response = self.ask(key, ReadShareGroupStateSummaryRequest(request)).await?;
+        response
+            .results
+            .into_iter()
+            .flat_map(|topic| topic.partitions)
+            .next()
+            .ok_or(ResponseError::UnknownServerError)
     }
 
     /// Asks the coordinator of a share partition, and the next one if it has moved.

@@ -4,17 +4,22 @@ use coordinator::group::{GroupConfig, ProtocolSettings, Topic, Topics};
 use metadata::image::ConfigResource;
 use metadata::{BrokerImage, MetadataImage, TopicImage};
 use tokio::sync::watch;
-use wire::ids::{TopicId, TopicName};
+use wire::ids::{BrokerId, TopicId, TopicName};
 
+use crate::config::{GroupOverrides, GroupsConfig};
 use crate::lifecycle::Metadata;
 
 /// The cluster's topics at any moment.
 #[derive(Clone, Debug)]
-pub(super) struct LiveTopics(pub(super) watch::Receiver<Metadata>);
+pub(super) struct LiveTopics {
+    pub(super) metadata: watch::Receiver<Metadata>,
+    pub(super) me: BrokerId,
+    pub(super) config: GroupsConfig,
+}
 
 impl LiveTopics {
     fn find(&self, find: impl FnOnce(&MetadataImage) -> Option<&TopicImage>) -> Option<Topic> {
-        let metadata = self.0.borrow();
+        let metadata = self.metadata.borrow();
         let topic = find(&metadata.image)?;
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         Some(Topic { id: topic.id, name: topic.name.clone(), partitions })
@@ -23,7 +28,7 @@ impl LiveTopics {
 
 impl Topics for LiveTopics {
     fn version(&self) -> i64 {
-        self.0.borrow().offset.0
+        self.metadata.borrow().offset.0
     }
 
     fn by_name(&self, name: &str) -> Option<Topic> {
@@ -35,10 +40,10 @@ impl Topics for LiveTopics {
     }
 
     fn settings_of(&self, group_id: &str, common: &GroupConfig) -> Option<GroupConfig> {
-        let metadata = self.0.borrow();
+        let metadata = self.metadata.borrow();
         let mut own = None;
         for (key, value) in metadata.image.configs(&ConfigResource::Group(group_id.to_owned())) {
-            let Ok(value) = value.parse::<i32>() else { continue };
+            let Ok(value) = value.trim().parse::<i32>() else { continue };
             let own = own.get_or_insert_with(|| common.clone());
             match key {
                 "consumer.session.timeout.ms" => own.consumer_session_timeout_ms = value.into(),
@@ -51,14 +56,39 @@ impl Topics for LiveTopics {
         own
     }
 
-    fn protocol_settings(&self, _group_id: &str) -> ProtocolSettings {
+    fn protocol_settings(&self, group_id: &str) -> ProtocolSettings {
+        let (image, config) = (&self.metadata.borrow().image, &self.config);
+        let own = GroupOverrides::new(image, group_id, self.me);
         let mut settings = ProtocolSettings::default();
-        settings.has_first_release_brokers = self.0.borrow().image.brokers().any(is_of_first_release);
+        settings.has_first_release_brokers = image.brokers().any(is_of_first_release);
+        settings.consumer_assignment_interval_ms =
+            own.get("consumer.assignment.interval.ms", config.consumer_assignment_interval_ms).into();
+        settings.share_assignment_interval_ms =
+            own.get("share.assignment.interval.ms", config.share_assignment_interval_ms).into();
+        let streams = &mut settings.streams;
+        streams.session_timeout_ms =
+            own.get("streams.session.timeout.ms", config.streams_session_timeout_ms).into();
+        streams.heartbeat_interval_ms =
+            own.get("streams.heartbeat.interval.ms", config.streams_heartbeat_interval_ms);
+        streams.initial_rebalance_delay_ms =
+            own.get("streams.initial.rebalance.delay.ms", config.streams_initial_rebalance_delay_ms).into();
+        streams.assignment_interval_ms =
+            own.get("streams.assignment.interval.ms", config.streams_assignment_interval_ms).into();
+        let standbys = own.get("streams.num.standby.replicas", config.streams_num_standby_replicas);
+        streams.standby_replicas = usize::try_from(standbys).unwrap_or(0);
+        streams.rack_aware_tags =
+            own.list("streams.rack.aware.assignment.tags", &config.streams_rack_aware_assignment_tags);
+        streams.task_offset_interval_ms =
+            own.get("streams.task.offset.interval.ms", streams.task_offset_interval_ms);
+        streams.acceptable_recovery_lag =
+            own.get("streams.acceptable.recovery.lag", streams.acceptable_recovery_lag);
+        streams.group_size_max = usize::try_from(config.streams_max_size).unwrap_or(0);
+        streams.stores_topology_descriptions = config.streams_topology_description_plugin_class.is_some();
         settings
     }
 
     fn names(&self) -> Vec<TopicName> {
-        self.0.borrow().image.topics().map(|topic| topic.name.clone()).collect()
+        self.metadata.borrow().image.topics().map(|topic| topic.name.clone()).collect()
     }
 }
 

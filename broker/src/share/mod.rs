@@ -1,6 +1,8 @@
 //! Share groups at the leaders of the partitions that they read (KIP-932): members get records here, and say
 //! here what has become of them. `coordinator::share` decides, the share coordinators keep it.
 
+mod dead_letter_batch;
+mod dead_letters;
 mod found;
 mod partition;
 mod session;
@@ -8,6 +10,7 @@ mod settings;
 
 use std::collections::HashMap;
 use std::future::ready;
+use std::pin::pin;
 use std::sync::Arc;
 
 use coordinator::journal::{Millis, owned_text};
@@ -91,8 +94,13 @@ impl Shares {
         i32::try_from(self.settings(group_id).limits.lock_ms).unwrap_or(i32::MAX)
     }
 
+    /// Whether the group's members may renew their locks.
+    pub(crate) fn may_renew(&self, group_id: &str) -> bool {
+        self.settings(group_id).may_renew
+    }
+
     fn settings(&self, group_id: &str) -> ShareSettings {
-        ShareSettings::of(group_id, &self.metadata.borrow().image, &self.config)
+        ShareSettings::of(group_id, &self.metadata.borrow().image, &self.config, self.replicas.node_id())
     }
 
     /// The partitions as the group reads them, each as soon as it is known where the group stands in it:
@@ -166,7 +174,11 @@ impl Shares {
                 let (shares, running) = (Arc::clone(self), Arc::clone(&begun));
                 self.tasks.spawn(async move {
                     let run = Arc::clone(&running).run(Arc::clone(&shares));
-                    shares.stop.run_until_cancelled(run).await;
+                    let dead_letters = running.write_dead_letters(&shares);
+                    shares
+                        .stop
+                        .run_until_cancelled(futures::future::select(pin!(run), pin!(dead_letters)))
+                        .await;
                     running.close();
                     shares.forget(&key);
                 });

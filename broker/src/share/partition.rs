@@ -60,7 +60,7 @@ impl AcquiredBatches {
 #[derive(Debug)]
 pub(crate) struct SharePartition {
     pub(super) key: SharePartitionKey,
-    replica: Arc<Partition>,
+    pub(super) replica: Arc<Partition>,
     epoch: LeaderEpoch,
     state_epoch: i32,
     /// `None` once this is no longer the place to ask.
@@ -68,7 +68,9 @@ pub(crate) struct SharePartition {
     /// Held during a read, so that two members do not read the same records.
     reading: tokio::sync::Mutex<()>,
     /// There may be something to write, or an earlier deadline.
-    stepped: Notify,
+    pub(super) stepped: Notify,
+    /// There may be records for the dead-letter queue.
+    pub(super) persisted: Notify,
     /// Members that wait for records that others give back.
     purgatory: Arc<Purgatory>,
 }
@@ -97,11 +99,12 @@ impl SharePartition {
             deliveries: Mutex::new(Some(deliveries)),
             reading: tokio::sync::Mutex::default(),
             stepped: Notify::new(),
+            persisted: Notify::new(),
             purgatory: Arc::default(),
         })
     }
 
-    fn with<T>(&self, step: impl FnOnce(&mut Deliveries) -> T) -> Result<T, ResponseError> {
+    pub(super) fn with<T>(&self, step: impl FnOnce(&mut Deliveries) -> T) -> Result<T, ResponseError> {
         let mut deliveries = self.deliveries.lock();
         deliveries.as_mut().map(step).ok_or(ResponseError::NotLeaderOrFollower)
     }
@@ -199,12 +202,16 @@ impl SharePartition {
     /// Takes a member's word on records, and returns once it is written down.
     pub(crate) async fn acknowledge(
         &self,
+        shares: &Shares,
         member: &StrBytes,
         acknowledgements: &[Acknowledgement],
-        now: Millis,
     ) -> Result<(), ResponseError> {
         let (reply, answer) = Reply::channel();
-        self.with(|deliveries| deliveries.acknowledge(member, acknowledgements, reply, now))?;
+        let settings = shares.settings(&self.key.group_id);
+        self.with(|deliveries| {
+            deliveries.set_dead_letter_queue(settings.has_dead_letter_queue);
+            deliveries.acknowledge(member, acknowledgements, reply, shares.now());
+        })?;
         self.stepped.notify_one();
         answer.await.map_err(|_| ResponseError::NotLeaderOrFollower)?
     }
@@ -223,17 +230,22 @@ impl SharePartition {
         loop {
             let now = shares.now();
             let committed = self.replica.reached().high_watermark;
+            let settings = shares.settings(&self.key.group_id);
             let looked = self.with(|deliveries| {
+                deliveries.set_dead_letter_queue(settings.has_dead_letter_queue);
                 deliveries.tick(now);
                 if deliveries.next().is_some_and(|next| next < committed) {
                     self.purgatory.wake_all();
                 }
-                (deliveries.take_write(now), deliveries.deadline(), deliveries.is_idle())
+                let change = deliveries
+                    .take_write(now)
+                    .map(|change| (deliveries.complete_count(change.start), change));
+                (change, deliveries.deadline(), deliveries.is_idle())
             });
             let Ok((change, deadline, is_idle)) = looked else { return };
-            if let Some(change) = change {
+            if let Some((complete_count, change)) = change {
                 let epochs = (self.state_epoch, self.epoch);
-                let written = shares.persister.write(&self.key, epochs, &change).await;
+                let written = shares.persister.write(&self.key, epochs, change, complete_count).await;
                 // The group was deleted or begins again, or another broker leads.
                 let is_over = matches!(
                     written,
@@ -246,6 +258,7 @@ impl SharePartition {
                 if is_over {
                     return self.close();
                 }
+                self.persisted.notify_one();
                 continue;
             }
             let is_led = self.replica.leading(|leader| leader.epoch()) == Some(self.epoch);

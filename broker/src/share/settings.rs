@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use coordinator::share::DeliveryLimits;
 use metadata::MetadataImage;
-use metadata::image::ConfigResource;
+use wire::ids::BrokerId;
 
-use crate::config::{BrokerConfig, duration_of};
+use crate::config::{BrokerConfig, GroupOverrides, duration_of};
+
+/// The level of `share.version` from which every broker knows the persisted state of a dead letter.
+const DEAD_LETTER_SHARE_VERSION: i16 = 2;
 
 /// Where a group begins with a partition (`share.auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,13 +29,17 @@ pub(super) struct ShareSettings {
     pub(super) begin: Begin,
     /// No records of open or aborted transactions (`share.isolation.level`).
     pub(super) committed_only: bool,
+    /// `share.renew.acknowledge.enable`
+    pub(super) may_renew: bool,
+    /// Whether the group names a dead-letter queue, and the cluster has enabled those.
+    pub(super) has_dead_letter_queue: bool,
 }
 
 impl ShareSettings {
-    pub(super) fn of(group_id: &str, image: &MetadataImage, config: &BrokerConfig) -> Self {
-        let group = ConfigResource::Group(group_id.to_owned());
-        let text = |key| image.config(&group, key);
-        let number = |key, default: i32| text(key).and_then(|value| value.parse().ok()).unwrap_or(default);
+    pub(super) fn of(group_id: &str, image: &MetadataImage, config: &BrokerConfig, me: BrokerId) -> Self {
+        let own = GroupOverrides::new(image, group_id, me);
+        let text = |key| own.text(key);
+        let number = |key, default: i32| own.get(key, default);
         let deliveries_max = number("share.delivery.count.limit", config.group_share_delivery_count_limit);
         let lock_ms = number("share.record.lock.duration.ms", config.group_share_record_lock_duration_ms);
         let in_flight_max =
@@ -49,6 +56,9 @@ impl ShareSettings {
                 None => Begin::Latest,
             },
             committed_only: text("share.isolation.level") == Some("read_committed"),
+            may_renew: own.get("share.renew.acknowledge.enable", true),
+            has_dead_letter_queue: image.feature("share.version") >= DEAD_LETTER_SHARE_VERSION
+                && text("errors.deadletterqueue.topic.name").is_some_and(|name| !name.is_empty()),
         }
     }
 }

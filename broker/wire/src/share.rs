@@ -1,103 +1,85 @@
-//! ShareFetch and ShareAcknowledge in version 2 as well, which kafka-protocol does not know yet: version 1
-//! with a few bytes more in its middle.
+//! The first release's types for ShareFetch and ShareAcknowledge: kafka-protocol's version 1, with the fields
+//! of version 2 beside it. They are read and written by conversion to the messages in [`crate::messages`],
+//! which new code uses instead.
 
-use anyhow::{Context as _, Result};
-use bytes::{Bytes, BytesMut};
+use anyhow::Result;
+use bytes::BytesMut;
 use kafka_protocol::messages;
 use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, VersionRange};
 
 use crate::guard::Metered;
-use crate::records::schema::get_uvarint;
+use crate::messages as declared;
+pub use crate::messages::ShareFetchResponse;
 
-const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
-
-/// The version that kafka-protocol knows.
-const KNOWN: i16 = 1;
-
-/// A message that has something more in version 2.
-trait Extended: Sized {
-    /// The same message in version 1.
-    type Body: Encodable + Decodable;
-
-    fn new(body: Self::Body, more: &[u8]) -> Self;
-    fn body(&self) -> &Self::Body;
-    /// The fields that version 2 adds.
-    fn more(&self) -> Vec<u8>;
-    /// Where it stands in a message: after numbers of so many bytes, strings, and numbers again.
-    const PLACE: (usize, usize, usize);
-    /// The size of the added fields.
-    const MORE_BYTES: usize;
+/// Converts between two types for the same message, by way of version 1, which both know.
+fn convert<T: Decodable>(message: &impl Encodable) -> Result<T> {
+    let mut bytes = BytesMut::new();
+    message.encode(&mut bytes, 1)?;
+    T::decode(&mut Metered::new(bytes.freeze()), 1)
 }
 
-fn place<T: Extended>(message: &[u8]) -> Result<usize> {
-    let (before, strings, after) = T::PLACE;
-    let mut rest = message.get(before..).context("it ends too early")?;
-    for _ in 0..strings {
-        let length = get_uvarint(&mut rest)?.saturating_sub(1) as usize;
-        rest = rest.get(length..).context("it ends within a string")?;
-    }
-    rest = rest.get(after..).context("it ends too early")?;
-    Ok(message.len() - rest.len())
-}
+/// Takes each type with its fields of version 2 and the declared message's fields for them.
+macro_rules! adapters {
+    ($($name:ident { $($field:ident = $declared:ident),* })*) => {$(
+        impl $name {
+            fn declared(&self) -> Result<declared::$name> {
+                Ok(declared::$name { $($declared: self.$field.into(),)* ..convert(&self.body)? })
+            }
+        }
 
-fn decode<T: Extended, B: ByteBuf>(buffer: &mut B, version: i16) -> Result<T> {
-    if version <= KNOWN || T::MORE_BYTES == 0 {
-        return Ok(T::new(T::Body::decode(buffer, version.min(KNOWN))?, &vec![0; T::MORE_BYTES]));
-    }
-    let message = buffer.get_bytes(buffer.remaining());
-    let (before, rest) = message.split_at(place::<T>(&message)?);
-    let (more, after) = rest.split_at_checked(T::MORE_BYTES).context("it ends too early")?;
-    let body = T::Body::decode(&mut Metered::new(Bytes::from([before, after].concat())), KNOWN)?;
-    Ok(T::new(body, more))
-}
-
-fn encode<T: Extended, B: ByteBufMut>(message: &T, buffer: &mut B, version: i16) -> Result<()> {
-    if version <= KNOWN || T::MORE_BYTES == 0 {
-        return message.body().encode(buffer, version.min(KNOWN));
-    }
-    let mut body = BytesMut::new();
-    message.body().encode(&mut body, KNOWN)?;
-    let after = body.split_off(place::<T>(&body)?);
-    buffer.put_slice(&body);
-    buffer.put_slice(&message.more());
-    buffer.put_slice(&after);
-    Ok(())
-}
-
-macro_rules! messages {
-    ($($name:ident)*) => {$(
         impl Message for $name {
-            const VERSIONS: VersionRange = VERSIONS;
+            const VERSIONS: VersionRange = declared::$name::VERSIONS;
             const DEPRECATED_VERSIONS: Option<VersionRange> = None;
         }
 
         impl HeaderVersion for $name {
-            fn header_version(_version: i16) -> i16 {
-                messages::$name::header_version(KNOWN)
+            fn header_version(version: i16) -> i16 {
+                declared::$name::header_version(version)
             }
         }
 
         impl Decodable for $name {
             fn decode<B: ByteBuf>(buffer: &mut B, version: i16) -> Result<Self> {
-                decode(buffer, version)
+                let message = declared::$name::decode(buffer, version)?;
+                Ok(Self { body: convert(&message)?, $($field: FromField::from_field(message.$declared.into()),)* })
             }
         }
 
         impl Encodable for $name {
             fn encode<B: ByteBufMut>(&self, buffer: &mut B, version: i16) -> Result<()> {
-                encode(self, buffer, version)
+                self.declared()?.encode(buffer, version)
             }
 
             fn compute_size(&self, version: i16) -> Result<usize> {
-                let more = if version > KNOWN { <Self as Extended>::MORE_BYTES } else { 0 };
-                Ok(self.body().compute_size(KNOWN)? + more)
+                self.declared()?.compute_size(version)
             }
         }
     )*};
 }
 
-messages! { ShareFetchRequest ShareFetchResponse ShareAcknowledgeRequest ShareAcknowledgeResponse }
+adapters! {
+    ShareFetchRequest { is_limit_strict = share_acquire_mode, renews = is_renew_ack }
+    ShareAcknowledgeRequest { renews = is_renew_ack }
+    ShareAcknowledgeResponse { acquisition_lock_timeout_ms = acquisition_lock_timeout_ms }
+}
+
+/// The type of a field of version 2.
+trait FromField {
+    fn from_field(value: i32) -> Self;
+}
+
+impl FromField for bool {
+    fn from_field(value: i32) -> Self {
+        value != 0
+    }
+}
+
+impl FromField for i32 {
+    fn from_field(value: i32) -> Self {
+        value
+    }
+}
 
 /// Asks for records of a share group, and says what became of others.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -109,10 +91,6 @@ pub struct ShareFetchRequest {
     /// Some records are only to be held for longer.
     pub renews: bool,
 }
-
-/// The response to a [`ShareFetchRequest`].
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ShareFetchResponse(pub messages::ShareFetchResponse);
 
 /// Says what became of records.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -140,83 +118,6 @@ impl Request for ShareFetchRequest {
 impl Request for ShareAcknowledgeRequest {
     const KEY: i16 = messages::ShareAcknowledgeRequest::KEY;
     type Response = ShareAcknowledgeResponse;
-}
-
-impl Extended for ShareFetchRequest {
-    type Body = messages::ShareFetchRequest;
-    // Group and member; epoch, wait, bytes, records and batch size.
-    const PLACE: (usize, usize, usize) = (0, 2, 6 * 4);
-    const MORE_BYTES: usize = 2;
-
-    fn new(body: Self::Body, more: &[u8]) -> Self {
-        let is_set = |at: usize| more.get(at).is_some_and(|byte| *byte != 0);
-        Self { body, is_limit_strict: is_set(0), renews: is_set(1) }
-    }
-
-    fn body(&self) -> &Self::Body {
-        &self.body
-    }
-
-    fn more(&self) -> Vec<u8> {
-        vec![self.is_limit_strict.into(), self.renews.into()]
-    }
-}
-
-impl Extended for ShareFetchResponse {
-    type Body = messages::ShareFetchResponse;
-    const PLACE: (usize, usize, usize) = (0, 0, 0);
-    const MORE_BYTES: usize = 0;
-
-    fn new(body: Self::Body, _more: &[u8]) -> Self {
-        Self(body)
-    }
-
-    fn body(&self) -> &Self::Body {
-        &self.0
-    }
-
-    fn more(&self) -> Vec<u8> {
-        Vec::new()
-    }
-}
-
-impl Extended for ShareAcknowledgeRequest {
-    type Body = messages::ShareAcknowledgeRequest;
-    // Group and member; epoch.
-    const PLACE: (usize, usize, usize) = (0, 2, 4);
-    const MORE_BYTES: usize = 1;
-
-    fn new(body: Self::Body, more: &[u8]) -> Self {
-        Self { body, renews: more.first().is_some_and(|byte| *byte != 0) }
-    }
-
-    fn body(&self) -> &Self::Body {
-        &self.body
-    }
-
-    fn more(&self) -> Vec<u8> {
-        vec![self.renews.into()]
-    }
-}
-
-impl Extended for ShareAcknowledgeResponse {
-    type Body = messages::ShareAcknowledgeResponse;
-    // Throttle time and error; the error's message.
-    const PLACE: (usize, usize, usize) = (4 + 2, 1, 0);
-    const MORE_BYTES: usize = 4;
-
-    fn new(body: Self::Body, more: &[u8]) -> Self {
-        let acquisition_lock_timeout_ms = more.try_into().map_or(0, i32::from_be_bytes);
-        Self { body, acquisition_lock_timeout_ms }
-    }
-
-    fn body(&self) -> &Self::Body {
-        &self.body
-    }
-
-    fn more(&self) -> Vec<u8> {
-        self.acquisition_lock_timeout_ms.to_be_bytes().to_vec()
-    }
 }
 
 #[cfg(test)]

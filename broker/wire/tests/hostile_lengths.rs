@@ -8,9 +8,13 @@ use bytes::Bytes;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Message, Request};
 use proptest::prelude::*;
+use wire::messages::streams::{
+    StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest, StreamsGroupTopologyDescriptionUpdateRequest,
+};
 use wire::messages::{
-    DeleteGroupsRequest, DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest,
-    TxnOffsetCommitRequest, WriteTxnMarkersRequest,
+    DeleteGroupsRequest, DescribeLogDirsRequest, DescribeShareGroupOffsetsRequest, ListOffsetsRequest,
+    OffsetCommitRequest, OffsetFetchRequest, ReadShareGroupStateSummaryRequest, ShareAcknowledgeRequest,
+    ShareFetchRequest, TxnOffsetCommitRequest, WriteShareGroupStateRequest, WriteTxnMarkersRequest,
 };
 use wire::request::{RequestHeader, decode, decode_response};
 

@@ -9,10 +9,17 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
-use wire::messages::{
-    DeleteGroupsRequest, DescribeLogDirsRequest, ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest,
-    TxnOffsetCommitRequest, WriteTxnMarkersRequest,
+use wire::messages::streams::{
+    StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest, StreamsGroupTopologyDescriptionUpdateRequest,
 };
+use wire::messages::{
+    DeleteGroupsRequest, DescribeLogDirsRequest, DescribeShareGroupOffsetsRequest, ListOffsetsRequest,
+    OffsetCommitRequest, OffsetFetchRequest, ReadShareGroupStateSummaryRequest, ShareAcknowledgeRequest,
+    ShareFetchRequest, TxnOffsetCommitRequest, WriteShareGroupStateRequest, WriteTxnMarkersRequest,
+};
+use wire::records::group::{GroupRecord, ObsoleteGroupRecord};
+use wire::records::share_state::ShareStateRecord;
+use wire::records::streams_group::StreamsGroupRecord;
 use wire::request::{RequestHeader, decode, decode_response, encode, encode_response};
 
 const RECORDED: &str = include_str!("kafka_messages/recorded.txt");
@@ -27,7 +34,7 @@ struct Recorded {
 }
 
 fn recorded() -> impl Iterator<Item = Recorded> {
-    RECORDED.lines().map(|line| {
+    RECORDED.lines().filter(|line| line.starts_with("request") || line.starts_with("response")).map(|line| {
         let fields: Vec<_> = line.split(' ').collect();
         let number = |field: usize| fields[field].parse::<i16>().unwrap();
         Recorded {
@@ -85,3 +92,35 @@ macro_rules! check_all {
 }
 
 every_request!(check_all);
+
+/// Reads a coordinator's record and writes it again. Older versions of a value are written as the lowest that
+/// has all of it, so the bytes are compared only where the version is the same.
+macro_rules! rewritten {
+    ($record:ty, $key:expr, $value:expr) => {
+        <$record>::decode($key, Some($value)).unwrap().map(|record| record.encode())
+    };
+}
+
+#[test]
+fn coordinator_records_are_as_kafka_writes_them() {
+    let mut compared = 0;
+    for fields in
+        RECORDED.lines().map(|line| line.split(' ').collect::<Vec<_>>()).filter(|fields| fields.len() == 6)
+    {
+        let [key, value] = [4, 5].map(|field| BASE64_STANDARD.decode(fields[field]).unwrap());
+        let again = match fields[0] {
+            "share" => rewritten!(ShareStateRecord, &key, &value),
+            _ if ObsoleteGroupRecord::decode(&key, Some(&value)).unwrap().is_some() => continue,
+            _ => {
+                rewritten!(GroupRecord, &key, &value).or_else(|| rewritten!(StreamsGroupRecord, &key, &value))
+            }
+        };
+        let (key_again, value_again) = again.expect("a known type");
+        assert_eq!(key_again[2..], key[2..], "{fields:?}");
+        if let Some(again) = value_again.filter(|again| again[..2] == value[..2]) {
+            assert_eq!(again, value, "{fields:?}");
+            compared += 1;
+        }
+    }
+    assert!(compared >= 28, "only {compared} values were compared");
+}

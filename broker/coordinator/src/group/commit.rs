@@ -8,7 +8,7 @@ use wire::batch::Marker;
 use wire::ids::{Offset, ProducerId, TopicPartition};
 use wire::records::group::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
 
-use crate::journal::{Appended, Content, Entry, Millis, Producer, Reply, owned_text};
+use crate::journal::{Appended, Content, Entry, Millis, Producer, Record, Reply, owned_text};
 
 use super::kind::{Group, Kind};
 use super::{CommittedOffset, Groups, PostCommit, Step, entry};
@@ -152,6 +152,7 @@ impl Groups {
         match self.groups.get(group_id).map(|group| &group.kind) {
             _ if member_id.is_none() && member_epoch < 0 => Ok(()),
             Some(Kind::Consumer(group)) => group.may_fetch(member_id, member_epoch),
+            Some(Kind::Streams(group)) => group.may_fetch(member_id, member_epoch),
             Some(Kind::Classic(_) | Kind::Share(_)) | None => Ok(()),
         }
     }
@@ -201,13 +202,13 @@ impl Groups {
         &mut self,
         group_id: &StrBytes,
         offsets: Vec<TopicPartition>,
-        others: Vec<GroupRecord>,
+        others: Vec<Record>,
         reply: Option<Reply<Result<(), ResponseError>>>,
     ) {
         let group_id = owned_text(group_id);
         let tombstone = |partition| GroupRecord::OffsetCommit(offset_key(&group_id, partition), None);
         let with_group = !others.is_empty();
-        let records: Vec<_> = offsets.iter().map(tombstone).chain(others).collect();
+        let records: Vec<_> = offsets.iter().map(tombstone).map(Record::from).chain(others).collect();
         self.entries.push(entry(None, records, Step::Forgotten { group_id, offsets, with_group, reply }));
     }
 

@@ -47,7 +47,7 @@ impl Group {
     fn left_at(&self) -> Option<Millis> {
         match &self.kind {
             Kind::Classic(group) => (group.state == State::Empty).then_some(group.state_since),
-            Kind::Consumer(_) | Kind::Share(_) => None,
+            Kind::Consumer(_) | Kind::Share(_) | Kind::Streams(_) => None,
         }
     }
 
@@ -57,6 +57,7 @@ impl Group {
             Kind::Classic(group) => group.subscribed_topics(),
             Kind::Consumer(group) => Some(group.subscribed_topics()),
             Kind::Share(group) => Some(group.subscribed_topics()),
+            Kind::Streams(group) => Some(group.subscribed_topics()),
         }
     }
 }

@@ -3,14 +3,14 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::protocol::StrBytes;
-use wire::records::group::GroupRecord;
 
-use crate::journal::Millis;
+use crate::journal::{Millis, Record};
 
 use super::classic::{ClassicGroup, State};
 use super::consumer::{ConsumerGroup, GroupState};
 use super::offsets::Offsets;
 use super::share::{ShareGroup, ShareGroupState};
+use super::streams::StreamsGroup;
 use super::{Commit, Context, Step, Topics};
 
 /// The group's type, which decides where partitions are assigned.
@@ -22,6 +22,8 @@ pub(crate) enum Kind {
     Consumer(ConsumerGroup),
     /// The coordinator, and several members can have the same.
     Share(ShareGroup),
+    /// The coordinator, as tasks of a topology.
+    Streams(StreamsGroup),
 }
 
 #[derive(Debug)]
@@ -45,7 +47,7 @@ impl Group {
 
     /// An empty group changes to the protocol of who joins.
     pub(crate) fn become_classic_if_empty(&mut self, context: &mut Context<'_>) {
-        if matches!(self.kind, Kind::Consumer(_)) && self.has_no_members() {
+        if matches!(self.kind, Kind::Consumer(_) | Kind::Streams(_)) && self.has_no_members() {
             context.append(self.tombstones(), Step::Nothing);
             self.kind = Kind::Classic(ClassicGroup::new(self.id.clone(), context.now));
         }
@@ -69,7 +71,18 @@ impl Group {
         }
         match &mut self.kind {
             Kind::Consumer(group) => Some(group),
-            Kind::Classic(_) | Kind::Share(_) => None,
+            Kind::Classic(_) | Kind::Share(_) | Kind::Streams(_) => None,
+        }
+    }
+
+    /// The group as a streams group. A member that joins can take over an empty classic group and its offsets.
+    pub(crate) fn as_streams(&mut self, joins: bool) -> Option<&mut StreamsGroup> {
+        if joins && matches!(self.kind, Kind::Classic(_)) && self.has_no_members() {
+            self.replace(Kind::Streams(StreamsGroup::new(self.id.clone())));
+        }
+        match &mut self.kind {
+            Kind::Streams(group) => Some(group),
+            Kind::Classic(_) | Kind::Consumer(_) | Kind::Share(_) => None,
         }
     }
 
@@ -83,6 +96,7 @@ impl Group {
     pub(crate) fn restore_if_unwritten(&mut self) {
         let is_unwritten = match &self.kind {
             Kind::Consumer(group) => group.is_unwritten(),
+            Kind::Streams(group) => group.is_unwritten(),
             Kind::Classic(_) | Kind::Share(_) => false,
         };
         if is_unwritten && let Some(group) = self.replaced.take() {
@@ -97,7 +111,7 @@ impl Group {
         }
         match &mut self.kind {
             Kind::Share(group) => Some(group),
-            Kind::Classic(_) | Kind::Consumer(_) => None,
+            Kind::Classic(_) | Kind::Consumer(_) | Kind::Streams(_) => None,
         }
     }
 
@@ -115,6 +129,7 @@ impl Group {
             Kind::Classic(group) => group.state == State::Empty,
             Kind::Consumer(group) => group.is_empty(),
             Kind::Share(group) => group.is_empty(),
+            Kind::Streams(group) => group.is_empty(),
         }
     }
 
@@ -127,17 +142,21 @@ impl Group {
     pub(crate) fn is_unheard_of(&self) -> bool {
         let is_new = match &self.kind {
             Kind::Classic(group) => group.protocol_type.is_none() && group.expected.is_empty(),
-            Kind::Consumer(_) => false,
+            Kind::Consumer(_) | Kind::Streams(_) => false,
             Kind::Share(group) => group.is_gone(),
         };
         is_new && self.is_gone()
     }
 
     /// The records that take a group without members out of the log. A share group takes itself out.
-    pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
+    pub(crate) fn tombstones(&self) -> Vec<Record> {
+        fn encoded(records: Vec<impl Into<Record>>) -> Vec<Record> {
+            records.into_iter().map(Into::into).collect()
+        }
         match self.kind {
-            Kind::Classic(_) => super::classic::tombstones(&self.id),
-            Kind::Consumer(_) => super::consumer::tombstones(&self.id),
+            Kind::Classic(_) => encoded(super::classic::tombstones(&self.id)),
+            Kind::Consumer(_) => encoded(super::consumer::tombstones(&self.id)),
+            Kind::Streams(_) => encoded(super::streams::tombstones(&self.id)),
             Kind::Share(_) => Vec::new(),
         }
     }
@@ -147,6 +166,7 @@ impl Group {
             Kind::Classic(group) => group.deadline(),
             Kind::Consumer(group) => group.deadline(),
             Kind::Share(group) => group.deadline(),
+            Kind::Streams(group) => group.deadline(),
         }
     }
 
@@ -155,6 +175,7 @@ impl Group {
             Kind::Classic(group) => group.tick(context),
             Kind::Consumer(group) => group.advance(context),
             Kind::Share(group) => group.advance(context),
+            Kind::Streams(group) => group.advance(context),
         }
     }
 
@@ -163,6 +184,7 @@ impl Group {
             Kind::Classic(group) => group.list(),
             Kind::Consumer(group) => group.list(),
             Kind::Share(group) => group.list(),
+            Kind::Streams(group) => group.list(),
         }
     }
 
@@ -183,6 +205,7 @@ impl Group {
             _ if needs_no_member => Ok(()),
             Kind::Classic(group) => group.may_commit(commit, now),
             Kind::Consumer(group) => group.may_commit(commit, has_member_epochs, topics),
+            Kind::Streams(group) => group.may_commit(commit, has_member_epochs),
         }
     }
 }

@@ -16,6 +16,7 @@ mod sessions;
 mod settings;
 mod share;
 mod shared;
+mod streams;
 mod subscription;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,7 @@ use kafka_protocol::messages::{HeartbeatRequest, JoinGroupResponse, SyncGroupReq
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, ProducerId, TopicName, TopicPartition};
 use wire::records::group::{GroupRecord, ObsoleteGroupRecord};
+use wire::records::streams_group::StreamsGroupRecord;
 
 use crate::journal::{
     Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply, owned_text,
@@ -41,8 +43,12 @@ pub use commit::Commit;
 pub use config::GroupConfig;
 pub use consumer::{Heartbeat as ConsumerHeartbeat, Topic, Topics};
 pub use offsets::CommittedOffset;
-pub use settings::ProtocolSettings;
+pub use settings::{ProtocolSettings, StreamsSettings};
 pub use share::{Heartbeat as ShareHeartbeat, PersisterOperation, PersisterRequest};
+pub use streams::{
+    Heartbeat as StreamsHeartbeat, HeartbeatResult as StreamsHeartbeatResult, StreamsError, StreamsStatus,
+    check_streams_heartbeat, summarize,
+};
 
 use classic::{Assignments, ClassicGroup};
 use kind::{Group, Kind};
@@ -66,6 +72,8 @@ pub(crate) enum Step {
     Changed { group_id: StrBytes, change: consumer::Change },
     /// A share group is what its members and operators have made of it.
     Shared { group_id: StrBytes, change: share::Change },
+    /// A streams group has changed.
+    Streams { group_id: StrBytes, change: streams::Change },
     /// Offsets, one for each record, are committed, or are part of the producer's transaction.
     Committed {
         group_id: StrBytes,
@@ -123,7 +131,13 @@ macro_rules! into_records {
     )*};
 }
 
-into_records!(GroupRecord, ObsoleteGroupRecord);
+into_records!(GroupRecord, ObsoleteGroupRecord, StreamsGroupRecord);
+
+/// Whether a field is present and has nothing but white space, which Kafka takes for empty.
+#[must_use]
+pub fn is_blank(text: Option<&StrBytes>) -> bool {
+    text.is_some_and(|text| text.chars().all(|character| character <= ' '))
+}
 
 /// The groups of one partition of `__consumer_offsets`.
 #[derive(Debug)]
@@ -174,7 +188,7 @@ impl Groups {
                 match &mut group.kind {
                     Kind::Classic(group) => group.join(join, reply, context),
                     Kind::Consumer(group) => group.join(join, reply, context),
-                    Kind::Share(_) => {
+                    Kind::Share(_) | Kind::Streams(_) => {
                         let error = ResponseError::InconsistentGroupProtocol;
                         reply.send(refusal(join.request.member_id, error));
                     }
@@ -194,7 +208,7 @@ impl Groups {
         self.step(&group_id, now, |group, context| match &mut group.kind {
             Kind::Classic(group) => group.sync(request, reply, context),
             Kind::Consumer(group) => reply.send(group.sync(&request, context).unwrap_or_else(refused)),
-            Kind::Share(_) => reply.send(refused(ResponseError::UnknownMemberId)),
+            Kind::Share(_) | Kind::Streams(_) => reply.send(refused(ResponseError::UnknownMemberId)),
         });
     }
 
@@ -208,7 +222,7 @@ impl Groups {
             outcome = match &mut group.kind {
                 Kind::Classic(group) => group.heartbeat(request, context.now),
                 Kind::Consumer(group) => group.classic_heartbeat(request, context),
-                Kind::Share(_) => Err(ResponseError::UnknownMemberId),
+                Kind::Share(_) | Kind::Streams(_) => Err(ResponseError::UnknownMemberId),
             };
         });
         outcome
@@ -229,7 +243,7 @@ impl Groups {
             outcome = match &mut group.kind {
                 Kind::Classic(group) => group.leave(member, context),
                 Kind::Consumer(group) => group.leave(member, context),
-                Kind::Share(_) => Err(ResponseError::UnknownMemberId),
+                Kind::Share(_) | Kind::Streams(_) => Err(ResponseError::UnknownMemberId),
             };
         });
         outcome
@@ -262,7 +276,7 @@ impl Groups {
     pub fn describe_consumer_group(&self, group_id: &StrBytes) -> Option<DescribedConsumerGroup> {
         match &self.groups.get(group_id)?.kind {
             Kind::Consumer(group) => Some(group.describe(&*self.topics)),
-            Kind::Classic(_) | Kind::Share(_) => None,
+            Kind::Classic(_) | Kind::Share(_) | Kind::Streams(_) => None,
         }
     }
 
@@ -296,7 +310,7 @@ impl Groups {
     fn classic(&self, group_id: &StrBytes) -> Option<&ClassicGroup> {
         match &self.groups.get(group_id)?.kind {
             Kind::Classic(group) => Some(group),
-            Kind::Consumer(_) | Kind::Share(_) => None,
+            Kind::Consumer(_) | Kind::Share(_) | Kind::Streams(_) => None,
         }
     }
 
@@ -384,6 +398,14 @@ impl CoordinatorShard for Groups {
             }),
             Step::Shared { group_id, change } => {
                 self.step_share(&group_id, now, |group, context| group.changed(change, appended, context));
+                self.remove_if_unheard_of(&group_id);
+            }
+            Step::Streams { group_id, change } => {
+                self.step(&group_id, now, |group, context| {
+                    if let Kind::Streams(group) = &mut group.kind {
+                        group.changed(change, appended, context);
+                    }
+                });
                 self.remove_if_unheard_of(&group_id);
             }
             Step::Committed { group_id, offsets, producer, reply } => {

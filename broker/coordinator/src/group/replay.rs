@@ -3,6 +3,7 @@
 use wire::ids::{Offset, ProducerId, TopicPartition};
 use wire::records::group::{ConsumerGroupMetadataKey, GroupRecord, ObsoleteGroupRecord};
 use wire::records::schema::SchemaError;
+use wire::records::streams_group::StreamsGroupRecord;
 
 use crate::journal::{Millis, Record};
 
@@ -10,6 +11,7 @@ use super::classic::ClassicGroup;
 use super::consumer::{ConsumerGroup, GroupState};
 use super::kind::Kind;
 use super::share::{ShareGroup, ShareGroupState};
+use super::streams::StreamsGroup;
 use super::{Groups, Step, entry};
 
 impl Groups {
@@ -24,6 +26,8 @@ impl Groups {
         let (key, value) = (&record.key, record.value.as_deref());
         if let Some(record) = GroupRecord::decode(key, value)? {
             self.replay_record(record, at, producer, now);
+        } else if let Some(record) = StreamsGroupRecord::decode(key, value)? {
+            self.replay_streams_group(record, now);
         } else if let Some(record) = ObsoleteGroupRecord::decode(key, value)? {
             let ObsoleteGroupRecord::ConsumerGroupPartitionMetadata(key, value) = record;
             match value {
@@ -79,6 +83,22 @@ impl Groups {
         }
     }
 
+    fn replay_streams_group(&mut self, record: StreamsGroupRecord, now: Millis) {
+        let group = self.group(record.group_id(), now);
+        match &mut group.kind {
+            Kind::Streams(_) if matches!(record, StreamsGroupRecord::Metadata(_, None)) => {
+                group.kind = Kind::Classic(ClassicGroup::new(group.id.clone(), now));
+            }
+            Kind::Streams(group) => group.replay(record),
+            _ if record.is_tombstone() => {}
+            _ => {
+                let mut streams = StreamsGroup::new(group.id.clone());
+                streams.replay(record);
+                group.kind = Kind::Streams(streams);
+            }
+        }
+    }
+
     fn replay_consumer_group(&mut self, record: GroupRecord, now: Millis) {
         let group = self.group(record.group_id(), now);
         let is_tombstone = record.is_tombstone();
@@ -88,8 +108,8 @@ impl Groups {
             }
             Kind::Consumer(group) => group.state.replay(record),
             // An empty consumer group's tombstones precede the records of the classic group that replaces it.
-            Kind::Classic(_) | Kind::Share(_) if is_tombstone => {}
-            Kind::Classic(_) | Kind::Share(_) => {
+            Kind::Classic(_) | Kind::Share(_) | Kind::Streams(_) if is_tombstone => {}
+            Kind::Classic(_) | Kind::Share(_) | Kind::Streams(_) => {
                 let mut state = GroupState::default();
                 state.replay(record);
                 group.kind = Kind::Consumer(ConsumerGroup::new(group.id.clone(), state));
@@ -112,6 +132,7 @@ impl Groups {
                 Kind::Classic(_) => {}
                 Kind::Consumer(group) => group.begin_sessions(context),
                 Kind::Share(group) => group.begin_sessions(context),
+                Kind::Streams(group) => group.begin_sessions(context),
             });
         }
         if !self.groups.is_empty() {

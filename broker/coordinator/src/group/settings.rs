@@ -10,6 +10,8 @@ pub struct ProtocolSettings {
     pub consumer_assignment_interval_ms: Millis,
     /// `share.assignment.interval.ms`
     pub share_assignment_interval_ms: Millis,
+    /// The settings of a streams group.
+    pub streams: StreamsSettings,
     /// Whether the cluster has a broker of the first release. It reads consumer group members only in its own
     /// encoding, which differs from Kafka's.
     pub has_first_release_brokers: bool,
@@ -20,7 +22,51 @@ impl Default for ProtocolSettings {
         Self {
             consumer_assignment_interval_ms: 1_000,
             share_assignment_interval_ms: 1_000,
+            streams: StreamsSettings::default(),
             has_first_release_brokers: false,
+        }
+    }
+}
+
+/// A streams group's effective settings. The defaults are Kafka's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StreamsSettings {
+    /// `streams.session.timeout.ms`
+    pub session_timeout_ms: Millis,
+    /// `streams.heartbeat.interval.ms`
+    pub heartbeat_interval_ms: i32,
+    /// `streams.initial.rebalance.delay.ms`
+    pub initial_rebalance_delay_ms: Millis,
+    /// `streams.assignment.interval.ms`
+    pub assignment_interval_ms: Millis,
+    /// `streams.num.standby.replicas`
+    pub standby_replicas: usize,
+    /// `streams.rack.aware.assignment.tags`
+    pub rack_aware_tags: Vec<String>,
+    /// `streams.task.offset.interval.ms`
+    pub task_offset_interval_ms: i32,
+    /// `streams.acceptable.recovery.lag`
+    pub acceptable_recovery_lag: i64,
+    /// `group.streams.max.size`
+    pub group_size_max: usize,
+    /// Whether `group.streams.topology.description.plugin.class` is set.
+    pub stores_topology_descriptions: bool,
+}
+
+impl Default for StreamsSettings {
+    fn default() -> Self {
+        Self {
+            session_timeout_ms: 45_000,
+            heartbeat_interval_ms: 5_000,
+            initial_rebalance_delay_ms: 3_000,
+            assignment_interval_ms: 1_000,
+            standby_replicas: 0,
+            rack_aware_tags: Vec::new(),
+            task_offset_interval_ms: 60_000,
+            acceptable_recovery_lag: 10_000,
+            group_size_max: i32::MAX as usize,
+            stores_topology_descriptions: false,
         }
     }
 }

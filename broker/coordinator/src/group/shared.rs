@@ -104,7 +104,7 @@ impl Groups {
     fn share(&self, group_id: &StrBytes) -> Option<&ShareGroup> {
         match &self.groups.get(group_id)?.kind {
             Kind::Share(group) => Some(group),
-            Kind::Classic(_) | Kind::Consumer(_) => None,
+            Kind::Classic(_) | Kind::Consumer(_) | Kind::Streams(_) => None,
         }
     }
 

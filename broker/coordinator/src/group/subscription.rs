@@ -8,6 +8,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// The protocol type of consumers; Connect and others have their own.
 pub(crate) const CONSUMER: &str = "consumer";
 
+/// The limit of the topics in a list. Decoded, a name takes many times its bytes.
+const TOPICS_MAX: i32 = 500_000;
+
 /// A consumer's subscribed topics and owned partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Subscription {
@@ -20,7 +23,7 @@ impl Subscription {
     /// Reads a subscription of any version, or `None` where it is none.
     pub(crate) fn read(mut bytes: Bytes) -> Option<Self> {
         let version = bytes.try_get_i16().ok()?;
-        let topics = (0..bytes.try_get_i32().ok()?).map(|_| read_text(&mut bytes)).collect::<Option<_>>()?;
+        let topics = (0..read_count(&mut bytes)?).map(|_| read_text(&mut bytes)).collect::<Option<_>>()?;
         let user_data_bytes = usize::try_from(bytes.try_get_i32().ok()?).unwrap_or(0);
         if version < 1 || bytes.remaining() < user_data_bytes {
             return Some(Self { topics, owned: BTreeMap::new() });
@@ -55,13 +58,17 @@ pub(crate) fn write_assignment(topics: &BTreeMap<String, Vec<i32>>) -> Bytes {
 
 fn read_partitions(bytes: &mut Bytes) -> Option<BTreeMap<String, Vec<i32>>> {
     let mut topics = BTreeMap::<_, Vec<i32>>::new();
-    for _ in 0..bytes.try_get_i32().ok()? {
+    for _ in 0..read_count(bytes)? {
         let topic = read_text(bytes)?;
         let count = bytes.try_get_i32().ok()?;
         let partitions = (0..count).map(|_| bytes.try_get_i32().ok()).collect::<Option<Vec<_>>>()?;
         topics.entry(topic).or_default().extend(partitions);
     }
     Some(topics)
+}
+
+fn read_count(bytes: &mut Bytes) -> Option<i32> {
+    bytes.try_get_i32().ok().filter(|count| *count <= TOPICS_MAX)
 }
 
 fn read_text(bytes: &mut Bytes) -> Option<String> {

@@ -9,7 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::Offset;
 use wire::records::share_state::StateBatch;
 
-use super::delivery::{Delivery, End, GIVEN_UP, Lock, PROCESSED, RecordState};
+use super::delivery::{ARCHIVING, DeadLetterCause, Delivery, End, GIVEN_UP, Lock, PROCESSED, RecordState};
 use super::ranges::Ranges;
 use crate::journal::{Millis, Reply, owned_text};
 
@@ -74,6 +74,19 @@ pub enum AcknowledgeType {
     Renew,
 }
 
+/// Records that are given up, and wait to be written to the dead-letter queue (KIP-1191).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DeadLetters {
+    /// The first.
+    pub first: Offset,
+    /// The last.
+    pub last: Offset,
+    /// The delivery count.
+    pub deliveries: i16,
+    /// The reason.
+    pub cause: DeadLetterCause,
+}
+
 /// A change to persist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeliveryChange {
@@ -109,6 +122,8 @@ pub struct Deliveries {
     replies: Vec<Answer>,
     /// Nothing is written before this.
     quiet_until: Millis,
+    /// Whether records that are given up go to a dead-letter queue first.
+    has_dead_letter_queue: bool,
 }
 
 impl Deliveries {
@@ -123,6 +138,14 @@ impl Deliveries {
             let state = match batch.delivery_state {
                 PROCESSED => RecordState::Over(End::Processed),
                 GIVEN_UP => RecordState::Over(End::GivenUp),
+                // The cause is not persisted.
+                ARCHIVING => {
+                    RecordState::Over(End::DeadLetter(if batch.delivery_count < limits.deliveries_max {
+                        DeadLetterCause::Rejected
+                    } else {
+                        DeadLetterCause::DeliveryCountExceeded
+                    }))
+                }
                 _ => RecordState::Waiting,
             };
             let first = batch.first_offset.0.max(start.0);
@@ -130,7 +153,17 @@ impl Deliveries {
         }
         let start_written = (!is_new).then_some(start.0);
         let (start, writing, replies) = (start.0, None, Vec::new());
-        let mut new = Self { limits, start, end, records, start_written, writing, replies, quiet_until: 0 };
+        let mut new = Self {
+            limits,
+            start,
+            end,
+            records,
+            start_written,
+            writing,
+            replies,
+            quiet_until: 0,
+            has_dead_letter_queue: false,
+        };
         new.advance();
         new
     }
@@ -138,6 +171,37 @@ impl Deliveries {
     /// The operator has changed the limits: they hold for what is delivered from now on.
     pub fn set_limits(&mut self, limits: DeliveryLimits) {
         self.limits = limits;
+    }
+
+    /// Sets whether records that are given up from now on go to a dead-letter queue.
+    pub fn set_dead_letter_queue(&mut self, is_enabled: bool) {
+        self.has_dead_letter_queue = is_enabled;
+    }
+
+    /// The oldest records that wait for the dead-letter queue. The start offset does not pass them.
+    #[must_use]
+    pub fn next_dead_letters(&self) -> Option<DeadLetters> {
+        self.records.iter().find_map(|(first, last, delivery)| {
+            let RecordState::Over(End::DeadLetter(cause)) = delivery.state else { return None };
+            Some(DeadLetters { first: Offset(first), last: Offset(last), deliveries: delivery.count, cause })
+        })
+    }
+
+    /// Completes the dead letters from `first` to `last`.
+    pub fn archive(&mut self, first: Offset, last: Offset) {
+        self.records.change(first.0, last.0, |delivery| {
+            let archived =
+                Delivery { state: RecordState::Over(End::GivenUp), count: delivery.count, is_dirty: true };
+            matches!(delivery.state, RecordState::Over(End::DeadLetter(_))).then_some(archived)
+        });
+        self.advance();
+    }
+
+    /// The number of records from `start` on that need no further delivery, for the group's lag.
+    #[must_use]
+    pub fn complete_count(&self, start: Offset) -> i32 {
+        let complete = self.records.within(start.0, self.end).filter(|(.., delivery)| delivery.is_complete());
+        i32::try_from(complete.map(|(first, last, _)| last - first + 1).sum::<i64>()).unwrap_or(i32::MAX)
     }
 
     /// Where the next member is to read; `None` while others have as much as they may.
@@ -220,8 +284,10 @@ impl Deliveries {
         for Acknowledgement { first, last, verdict } in acknowledgements {
             self.records.change(first.0, last.0, |delivery| match verdict {
                 AcknowledgeType::Accept => delivery.decide(End::Processed),
-                AcknowledgeType::Reject => delivery.decide(End::GivenUp),
-                AcknowledgeType::Release => delivery.release(&self.limits),
+                AcknowledgeType::Reject => {
+                    delivery.decide(End::given_up(DeadLetterCause::Rejected, self.has_dead_letter_queue))
+                }
+                AcknowledgeType::Release => delivery.release(&self.limits, self.has_dead_letter_queue),
                 AcknowledgeType::Renew => delivery.renew(now + self.limits.lock_ms),
             });
         }
@@ -250,7 +316,9 @@ impl Deliveries {
     pub fn tick(&mut self, now: Millis) {
         let limits = self.limits;
         self.records.change(self.start, self.end, |delivery| match &delivery.state {
-            RecordState::Acquired(lock) if lock.until <= now => delivery.release(&limits),
+            RecordState::Acquired(lock) if lock.until <= now => {
+                delivery.release(&limits, self.has_dead_letter_queue)
+            }
             _ => None,
         });
     }
@@ -272,6 +340,7 @@ impl Deliveries {
         let is_locked = |delivery: &Delivery| matches!(delivery.state, RecordState::Acquired(_));
         self.writing.is_none()
             && !self.has_news()
+            && self.next_dead_letters().is_none()
             && !self.records.iter().any(|(.., delivery)| is_locked(delivery))
     }
 
@@ -286,10 +355,7 @@ impl Deliveries {
         if self.writing.is_some() || now < self.quiet_until || !self.has_news() {
             return None;
         }
-        let is_open = |delivery: &Delivery| {
-            !matches!(delivery.state, RecordState::Decided { .. } | RecordState::Over(_))
-        };
-        let open = self.records.iter().find(|(.., delivery)| is_open(delivery));
+        let open = self.records.iter().find(|(.., delivery)| !delivery.is_complete());
         let start = open.map_or(self.end, |(first, ..)| first);
         let news = self.records.iter().filter(|(.., delivery)| delivery.is_dirty);
         let news: Vec<_> =
@@ -332,7 +398,8 @@ impl Deliveries {
 
     /// Forgets what is done with at the front.
     fn advance(&mut self) {
-        let is_over = |delivery: &Delivery| matches!(delivery.state, RecordState::Over(_));
+        let is_over =
+            |delivery: &Delivery| matches!(delivery.state, RecordState::Over(_)) && delivery.is_complete();
         let open = self.records.iter().find(|(.., delivery)| !is_over(delivery));
         self.start = open.map_or(self.end, |(first, ..)| first);
         self.records.remove_before(self.start);

@@ -12,6 +12,24 @@ use crate::journal::Millis;
 pub(super) enum End {
     Processed,
     GivenUp,
+    /// Given up, and still to be written to the dead-letter queue.
+    DeadLetter(DeadLetterCause),
+}
+
+/// The reason why a record goes to the dead-letter queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeadLetterCause {
+    /// A member has rejected it.
+    Rejected,
+    /// It has reached `share.delivery.count.limit`.
+    DeliveryCountExceeded,
+}
+
+impl End {
+    /// The end of a record that is given up.
+    pub(super) fn given_up(cause: DeadLetterCause, has_dead_letter_queue: bool) -> Self {
+        if has_dead_letter_queue { Self::DeadLetter(cause) } else { Self::GivenUp }
+    }
 }
 
 /// Where a record stands.
@@ -22,6 +40,7 @@ pub(super) enum End {
 /// | `Acquired` | it is released, or not finished in time | `Waiting`, or `Decided` when that was the last try |
 /// | `Acquired` | it is accepted or rejected | `Decided` |
 /// | `Decided` | that is written | `Over` |
+/// | `Over` as a dead letter | the dead-letter queue has it | `Over` as given up |
 /// | `Decided` | that cannot be written | `Acquired`, as before |
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RecordState {
@@ -49,6 +68,7 @@ pub(super) struct Delivery {
 /// Kafka's numbers for what has become of records.
 const WAITING: i8 = 0;
 pub(super) const PROCESSED: i8 = 2;
+pub(super) const ARCHIVING: i8 = 3;
 pub(super) const GIVEN_UP: i8 = 4;
 
 impl Delivery {
@@ -58,9 +78,9 @@ impl Delivery {
         Some(Self { state, count: self.count, is_dirty: true })
     }
 
-    pub(super) fn release(&self, limits: &DeliveryLimits) -> Option<Self> {
+    pub(super) fn release(&self, limits: &DeliveryLimits, has_dead_letter_queue: bool) -> Option<Self> {
         if self.count >= limits.deliveries_max {
-            return self.decide(End::GivenUp);
+            return self.decide(End::given_up(DeadLetterCause::DeliveryCountExceeded, has_dead_letter_queue));
         }
         Some(Self { state: RecordState::Waiting, count: self.count, is_dirty: true })
     }
@@ -75,10 +95,18 @@ impl Delivery {
         let delivery_state = match self.state {
             RecordState::Decided { end: End::Processed, .. } | RecordState::Over(End::Processed) => PROCESSED,
             RecordState::Decided { end: End::GivenUp, .. } | RecordState::Over(End::GivenUp) => GIVEN_UP,
+            RecordState::Decided { end: End::DeadLetter(_), .. } | RecordState::Over(End::DeadLetter(_)) => {
+                ARCHIVING
+            }
             RecordState::Waiting | RecordState::Acquired(_) => WAITING,
         };
         let (first_offset, last_offset) = (Offset(first), Offset(last));
         StateBatch { first_offset, last_offset, delivery_state, delivery_count: self.count }
+    }
+
+    /// Whether nothing more happens to the record once its state is written.
+    pub(super) fn is_complete(&self) -> bool {
+        matches!(self.state, RecordState::Decided { end, .. } | RecordState::Over(end) if !matches!(end, End::DeadLetter(_)))
     }
 
     pub(super) fn on_its_way(&self) -> Self {
@@ -97,7 +125,9 @@ impl Delivery {
             RecordState::Decided { lock, is_on_its_way: true, .. } => {
                 Some(Self { state: RecordState::Acquired(lock.clone()), ..self.clone() })
             }
-            RecordState::Waiting if !is_written => Some(Self { is_dirty: true, ..self.clone() }),
+            RecordState::Waiting | RecordState::Over(_) if !is_written => {
+                Some(Self { is_dirty: true, ..self.clone() })
+            }
             _ => None,
         }
     }

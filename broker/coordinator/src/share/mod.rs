@@ -11,8 +11,10 @@ mod state;
 mod states;
 
 pub use deliveries::{
-    AcknowledgeType, Acknowledgement, AcquireSize, Acquired, Deliveries, DeliveryChange, DeliveryLimits,
+    AcknowledgeType, Acknowledgement, AcquireSize, Acquired, DeadLetters, Deliveries, DeliveryChange,
+    DeliveryLimits,
 };
+pub use delivery::DeadLetterCause;
 pub use state::ShareState;
 pub use states::{ShareStates, StateWrite};
 

@@ -1,13 +1,16 @@
 //! The persisted state of one share partition, and its log records.
 
 use wire::ids::{LeaderEpoch, Offset};
-use wire::records::share_state::{ShareSnapshotValue, ShareUpdateValue, StateBatch};
+use wire::records::share_state::{ShareSnapshotValue, StateBatch};
 
 use super::ranges::Ranges;
 use crate::journal::Millis;
 
 /// The start of a partition that nobody of the group has read: its leader decides where to begin.
 pub(super) const UNDECIDED: Offset = Offset(-1);
+
+/// The count of completed deliveries from a leader that does not report one.
+pub(super) const UNKNOWN_COUNT: i32 = -1;
 
 /// A share group's progress in a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +21,8 @@ pub struct ShareState {
     pub leader_epoch: LeaderEpoch,
     /// Everything before is done with; -1 where nobody has read yet.
     pub start: Offset,
+    /// The number of completed deliveries from there on, as the leader last reported it; -1 if unknown.
+    pub complete_count: i32,
     /// The delivery state code and delivery count of the records from there on.
     batches: Ranges<(i8, i16)>,
 }
@@ -25,7 +30,8 @@ pub struct ShareState {
 impl ShareState {
     /// The state of a group that is to begin at `start`.
     pub(super) fn new(state_epoch: i32, start: Offset) -> Self {
-        Self { state_epoch, leader_epoch: LeaderEpoch(0), start, batches: Ranges::default() }
+        let complete_count = if start == UNDECIDED { UNKNOWN_COUNT } else { 0 };
+        Self { state_epoch, leader_epoch: LeaderEpoch(0), start, complete_count, batches: Ranges::default() }
     }
 
     /// The record states from the start offset on. Unlisted records await their first delivery.
@@ -40,7 +46,14 @@ impl ShareState {
         self.batches.iter().map(batch).collect()
     }
 
-    pub(super) fn update(&mut self, leader_epoch: LeaderEpoch, start: Offset, batches: &[StateBatch]) {
+    pub(super) fn update(
+        &mut self,
+        leader_epoch: LeaderEpoch,
+        start: Offset,
+        complete_count: i32,
+        batches: &[StateBatch],
+    ) {
+        self.complete_count = complete_count;
         self.leader_epoch = self.leader_epoch.max(leader_epoch);
         self.start = self.start.max(start);
         for batch in batches {
@@ -59,7 +72,7 @@ impl ShareState {
             create_timestamp: now,
             write_timestamp: now,
             state_batches: self.batches(),
-            ..ShareSnapshotValue::default()
+            delivery_complete_count: self.complete_count,
         }
     }
 }
@@ -67,23 +80,12 @@ impl ShareState {
 impl From<&ShareSnapshotValue> for ShareState {
     fn from(value: &ShareSnapshotValue) -> Self {
         let mut state = Self::new(value.state_epoch, value.start_offset);
-        state.update(value.leader_epoch, value.start_offset, &value.state_batches);
+        state.update(
+            value.leader_epoch,
+            value.start_offset,
+            value.delivery_complete_count,
+            &value.state_batches,
+        );
         state
-    }
-}
-
-/// The record of a change to the snapshot of that epoch.
-pub(super) fn update_record(
-    snapshot_epoch: i32,
-    leader_epoch: LeaderEpoch,
-    start: Offset,
-    batches: &[StateBatch],
-) -> ShareUpdateValue {
-    ShareUpdateValue {
-        snapshot_epoch,
-        leader_epoch,
-        start_offset: start,
-        state_batches: batches.to_vec(),
-        ..ShareUpdateValue::default()
     }
 }

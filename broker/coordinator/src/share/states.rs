@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kafka_protocol::ResponseError;
 use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId};
-use wire::records::share_state::{SharePartitionKey, ShareStateRecord, StateBatch};
+use wire::records::share_state::{SharePartitionKey, ShareStateRecord, ShareUpdateValue, StateBatch};
 
-use super::state::{ShareState, UNDECIDED, update_record};
+use super::state::{ShareState, UNDECIDED, UNKNOWN_COUNT};
 use crate::journal::{Appended, Content, CoordinatorShard, Entry, Millis, Record, Reply};
 
 /// After so many changes to a snapshot a new one is written
@@ -45,7 +45,7 @@ pub struct StateWrite {
 enum Operation {
     Initialize { state_epoch: i32, start: Offset, reply: Answer<()> },
     Read { leader_epoch: LeaderEpoch, reply: Answer<ShareState> },
-    Write { write: StateWrite, reply: Answer<()> },
+    Write { write: StateWrite, complete_count: i32, reply: Answer<()> },
     Delete { reply: Answer<()> },
 }
 
@@ -58,7 +58,7 @@ enum Step {
     /// There is a new snapshot.
     Snapshot { state: ShareState, reply: Option<Answer<()>> },
     /// Something has changed.
-    Update { write: StateWrite, answer: Done },
+    Update { value: ShareUpdateValue, answer: Done },
     /// It is forgotten.
     Deleted { reply: Answer<()> },
 }
@@ -118,9 +118,21 @@ impl ShareStates {
         self.ask(key, Operation::Read { leader_epoch, reply }, now);
     }
 
-    /// WriteShareGroupState.
+    /// WriteShareGroupState version 0, which has no count of completed deliveries.
     pub fn write(&mut self, key: SharePartitionKey, write: StateWrite, reply: Answer<()>, now: Millis) {
-        self.ask(key, Operation::Write { write, reply }, now);
+        self.write_with_count(key, write, UNKNOWN_COUNT, reply, now);
+    }
+
+    /// WriteShareGroupState, with the number of completed deliveries from the start offset on.
+    pub fn write_with_count(
+        &mut self,
+        key: SharePartitionKey,
+        write: StateWrite,
+        complete_count: i32,
+        reply: Answer<()>,
+        now: Millis,
+    ) {
+        self.ask(key, Operation::Write { write, complete_count, reply }, now);
     }
 
     /// DeleteShareGroupState. What is not there is deleted.
@@ -244,21 +256,21 @@ impl Slot {
             (Operation::Read { leader_epoch, reply }, Some(state)) => {
                 let state_epoch = state.state_epoch;
                 let write = StateWrite { state_epoch, leader_epoch, start: UNDECIDED, batches: Vec::new() };
-                return Some(self.update(key, write, Done::Read(reply)));
+                return Some(self.update(key, write, state.complete_count, Done::Read(reply)));
             }
             (Operation::Write { reply, .. }, None) => reply.send(Err(UNKNOWN)),
-            (Operation::Write { write, reply }, Some(state)) => {
+            (Operation::Write { write, complete_count, reply }, Some(state)) => {
                 if write.leader_epoch < state.leader_epoch {
                     reply.send(Err(ResponseError::FencedLeaderEpoch));
                 } else if write.state_epoch < state.state_epoch {
                     reply.send(Err(ResponseError::FencedStateEpoch));
                 } else if self.changes >= CHANGES_MAX {
                     let mut state = state.clone();
-                    state.update(write.leader_epoch, write.start, &write.batches);
+                    state.update(write.leader_epoch, write.start, complete_count, &write.batches);
                     let record = self.snapshot(key, &state, now);
                     return Some((record, Step::Snapshot { state, reply: Some(reply) }));
                 } else {
-                    return Some(self.update(key, write, Done::Written(reply)));
+                    return Some(self.update(key, write, complete_count, Done::Written(reply)));
                 }
             }
             (Operation::Delete { reply }, None) => reply.send(Ok(())),
@@ -275,9 +287,21 @@ impl Slot {
         ShareStateRecord::Snapshot(key.clone(), Some(state.snapshot(self.snapshot_epoch, now)))
     }
 
-    fn update(&self, key: &SharePartitionKey, write: StateWrite, answer: Done) -> (ShareStateRecord, Step) {
-        let value = update_record(self.snapshot_epoch, write.leader_epoch, write.start, &write.batches);
-        (ShareStateRecord::Update(key.clone(), Some(value)), Step::Update { write, answer })
+    fn update(
+        &self,
+        key: &SharePartitionKey,
+        write: StateWrite,
+        complete_count: i32,
+        answer: Done,
+    ) -> (ShareStateRecord, Step) {
+        let value = ShareUpdateValue {
+            snapshot_epoch: self.snapshot_epoch,
+            leader_epoch: write.leader_epoch,
+            start_offset: write.start,
+            delivery_complete_count: complete_count,
+            state_batches: write.batches,
+        };
+        (ShareStateRecord::Update(key.clone(), Some(value.clone())), Step::Update { value, answer })
     }
 }
 
@@ -299,7 +323,12 @@ impl CoordinatorShard for ShareStates {
                 if let Some((slot, value)) = slot.zip(value)
                     && let Some(state) = &mut slot.state
                 {
-                    state.update(value.leader_epoch, value.start_offset, &value.state_batches);
+                    state.update(
+                        value.leader_epoch,
+                        value.start_offset,
+                        value.delivery_complete_count,
+                        &value.state_batches,
+                    );
                     slot.changes += 1;
                 }
             }
@@ -349,7 +378,7 @@ impl CoordinatorShard for ShareStates {
                 }
                 reply.send(outcome.map(|_| ()));
             }
-            Step::Update { write, answer } => self.updated(&key, &write, answer, outcome),
+            Step::Update { value, answer } => self.updated(&key, &value, answer, outcome),
         }
         self.advance(&key, now);
         self.renew_oldest(now);
@@ -364,14 +393,19 @@ impl ShareStates {
     fn updated(
         &mut self,
         key: &SharePartitionKey,
-        write: &StateWrite,
+        value: &ShareUpdateValue,
         answer: Done,
         outcome: Result<Offset, ResponseError>,
     ) {
         let Some(slot) = self.slots.get_mut(key) else { return };
         let Some(state) = &mut slot.state else { return };
         if outcome.is_ok() {
-            state.update(write.leader_epoch, write.start, &write.batches);
+            state.update(
+                value.leader_epoch,
+                value.start_offset,
+                value.delivery_complete_count,
+                &value.state_batches,
+            );
             slot.changes += 1;
         }
         match answer {

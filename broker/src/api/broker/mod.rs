@@ -4,12 +4,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kafka_protocol::messages::*;
-use wire::messages::{
-    AddRaftVoterRequest, ApiVersionsRequest, DeleteGroupsRequest, DescribeLogDirsRequest, ListOffsetsRequest,
-    OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest, UnregisterControllerRequest,
-    WriteTxnMarkersRequest,
+use wire::messages::streams::{
+    StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest, StreamsGroupTopologyDescriptionUpdateRequest,
 };
-use wire::share::{ShareAcknowledgeRequest, ShareFetchRequest};
+use wire::messages::{
+    AddRaftVoterRequest, ApiVersionsRequest, DeleteGroupsRequest, DescribeLogDirsRequest,
+    DescribeShareGroupOffsetsRequest, ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest,
+    ReadShareGroupStateSummaryRequest, ShareAcknowledgeRequest, ShareFetchRequest, TxnOffsetCommitRequest,
+    UnregisterControllerRequest, WriteShareGroupStateRequest, WriteTxnMarkersRequest,
+};
 
 use self::log_dirs::{DropDamagedRequest, LogDirsReportRequest, RestoreLogDirsRequest};
 use self::strays::StraysRequest;
@@ -78,19 +81,22 @@ apis! { Broker, permits, left:
     DeleteGroupsRequest 0..=3 => group::delete,
     ConsumerGroupHeartbeatRequest 0..=1 => group::consumer_heartbeat,
     ConsumerGroupDescribeRequest 0..=1 => group::consumer_describe,
+    StreamsGroupHeartbeatRequest 0..=1 => group::streams_heartbeat,
+    StreamsGroupDescribeRequest 0..=1 => group::streams_describe,
+    StreamsGroupTopologyDescriptionUpdateRequest 0..=0 => group::streams_description,
 
     ShareGroupHeartbeatRequest 1..=1 => share::heartbeat,
     ShareGroupDescribeRequest 1..=1 => share::describe,
     ShareFetchRequest 1..=2 => share::fetch,
     ShareAcknowledgeRequest 1..=2 => share::acknowledge,
-    DescribeShareGroupOffsetsRequest 0..=0 => share::describe_offsets,
+    DescribeShareGroupOffsetsRequest 0..=1 => share::describe_offsets,
     AlterShareGroupOffsetsRequest 0..=0 => share::alter_offsets,
     DeleteShareGroupOffsetsRequest 0..=0 => share::delete_offsets,
     InitializeShareGroupStateRequest 0..=0 => share_state::initialize,
     ReadShareGroupStateRequest 0..=0 => share_state::read,
-    WriteShareGroupStateRequest 0..=0 => share_state::write,
+    WriteShareGroupStateRequest 0..=1 => share_state::write,
     DeleteShareGroupStateRequest 0..=0 => share_state::delete,
-    ReadShareGroupStateSummaryRequest 0..=0 => share_state::summary,
+    ReadShareGroupStateSummaryRequest 0..=1 => share_state::summary,
 
     InitProducerIdRequest 0..=5 => transaction::init_producer_id,
     AddPartitionsToTxnRequest 0..=5 => transaction::add_partitions,

@@ -7,7 +7,7 @@ use metadata::{Holds, MetadataImage};
 
 use crate::config::{
     BrokerConfig, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey, Update, broker_key, check_group,
-    client_conditions, client_metrics_key, group_key,
+    check_group_configs, client_conditions, client_metrics_key, group_key,
 };
 
 /// The keys for the shortest and the longest compaction lag, of topics and of brokers.
@@ -22,13 +22,14 @@ const COMPACTION_LAGS: [&str; 4] = [
 #[derive(Debug)]
 pub(super) struct ConfigRules {
     file: Properties,
+    config: BrokerConfig,
     topic_size: (i32, i16),
 }
 
 impl ConfigRules {
     pub(super) fn new(config: &BrokerConfig, file: Properties) -> Self {
         let replicas = i16::try_from(config.default_replication_factor).unwrap_or(i16::MAX);
-        Self { file, topic_size: (config.num_partitions, replicas) }
+        Self { file, config: config.clone(), topic_size: (config.num_partitions, replicas) }
     }
 
     /// The value from the file, or else the default.
@@ -117,6 +118,11 @@ impl Rules for ConfigRules {
         let mut checked = Ok(());
         if changed.iter().any(|key| COMPACTION_LAGS.contains(key)) {
             checked = check_compaction_lags(&Levels::of(&self.file, image, node), image, resource);
+        }
+        if let ConfigResource::Group(_) = resource {
+            let own =
+                image.configs(resource).map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+            checked = check_group_configs(&own, changed, &self.config).map_err(|error| error.to_string());
         }
         checked.map_err(|message| ApiError::new(self.error_for(resource, "", ""), message))
     }

@@ -9,6 +9,12 @@ mod list_offsets;
 mod log_dirs;
 mod offset_commit;
 mod offset_fetch;
+mod same_layout;
+mod share_acknowledge;
+mod share_fetch;
+mod share_offsets;
+mod share_state;
+pub mod streams;
 mod txn_markers;
 mod txn_offset_commit;
 
@@ -31,6 +37,23 @@ pub use log_dirs::{
 pub use offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 pub use offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
+use same_layout::same_layout;
+pub use share_acknowledge::{
+    LeaderIdAndEpoch, NodeEndpoint, ShareAcknowledgePartitionResponse, ShareAcknowledgeRequest,
+    ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
+};
+pub use share_fetch::{
+    AcknowledgementBatch, ForgottenShareTopic, ShareFetchRequest, ShareFetchResponse, SharePartition,
+    ShareTopic,
+};
+pub use share_offsets::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, ShareOffsetsGroup,
+    ShareOffsetsPartition, ShareOffsetsRequestGroup, ShareOffsetsRequestTopic, ShareOffsetsTopic,
+};
+pub use share_state::{
+    ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse, StateSummary, StateSummaryTopic,
+    WriteShareGroupStateRequest, WriteShareGroupStateResponse, WriteStatePartition, WriteStateTopic,
 };
 pub use txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopic,

@@ -7,4 +7,5 @@ pub mod metadata;
 pub mod schema;
 pub mod share_group;
 pub mod share_state;
+pub mod streams_group;
 pub mod transaction;

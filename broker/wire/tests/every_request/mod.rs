@@ -25,6 +25,7 @@ macro_rules! every_request {
             InitializeShareGroupStateRequest ReadShareGroupStateRequest WriteShareGroupStateRequest
             DeleteShareGroupStateRequest ReadShareGroupStateSummaryRequest DescribeShareGroupOffsetsRequest
             AlterShareGroupOffsetsRequest DeleteShareGroupOffsetsRequest
+            StreamsGroupHeartbeatRequest StreamsGroupDescribeRequest StreamsGroupTopologyDescriptionUpdateRequest
         }
     };
 }

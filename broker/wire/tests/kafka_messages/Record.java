@@ -18,6 +18,7 @@ import org.apache.kafka.common.message.RequestHeaderData;
 import org.apache.kafka.common.message.ResponseHeaderData;
 import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
+import org.apache.kafka.common.protocol.MessageUtil;
 import org.apache.kafka.common.protocol.ObjectSerializationCache;
 import org.apache.kafka.common.record.internal.BaseRecords;
 import org.apache.kafka.common.record.internal.MemoryRecords;
@@ -36,6 +37,25 @@ public class Record {
             for (boolean isRequest : new boolean[] {true, false}) {
                 new Record().print(api, isRequest);
             }
+        }
+        for (var type : org.apache.kafka.coordinator.group.generated.CoordinatorRecordType.values()) {
+            new Record().printRecord("group", type.id(), type.newRecordKey(), type.newRecordValue());
+        }
+        for (var type : org.apache.kafka.coordinator.share.generated.CoordinatorRecordType.values()) {
+            new Record().printRecord("share", type.id(), type.newRecordKey(), type.newRecordValue());
+        }
+    }
+
+    /** Prints a coordinator's record in every version, as `COORDINATOR TYPE VERSION VERSION KEY VALUE`. */
+    private void printRecord(String coordinator, short type, ApiMessage key, ApiMessage value) throws Exception {
+        for (short version = value.lowestSupportedVersion(); version <= value.highestSupportedVersion(); version++) {
+            next = 1;
+            fill(key);
+            fill(value);
+            var base64 = Base64.getEncoder();
+            String keyBytes = base64.encodeToString(MessageUtil.toCoordinatorTypePrefixedBytes(key));
+            String valueBytes = base64.encodeToString(MessageUtil.toVersionPrefixedBytes(version, value));
+            System.out.printf("%s %d %d %d %s %s%n", coordinator, type, version, version, keyBytes, valueBytes);
         }
     }
 

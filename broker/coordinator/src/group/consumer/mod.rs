@@ -35,11 +35,10 @@ pub use topics::{Topic, Topics};
 pub(crate) use assignor::{Assignment, GroupSpec, Partitions, shared};
 pub(crate) use classic_member::ClassicMetadata;
 pub(crate) use heartbeat::ApiError;
-pub(crate) use record::{by_topic, changes, differences, from_target, tombstones};
-pub(crate) use state::{GroupState, Member};
+pub(crate) use record::{by_topic, changes, differences, from_target, tombstones, with_epochs};
+pub(crate) use state::{GroupState, Member, MemberState};
 
 use heartbeat::{HeartbeatResult, assignment, is_complete, owned_partitions};
-use state::MemberState;
 
 /// The backoff before a failed member removal is written again.
 const RETRY_MS: Millis = 1_000;

@@ -19,6 +19,7 @@ use wire::ids::{Offset, TopicId, TopicPartition};
 
 use crate::group::classic::Client;
 use crate::group::consumer::{ApiError, Topics, by_topic};
+use crate::group::settings::may_assign;
 use crate::group::{Context, Step};
 use crate::journal::{Appended, Millis, Reply};
 
@@ -154,9 +155,8 @@ impl ShareGroup {
                 "the group has reached its maximum size",
             ));
         }
-        let is_settled = member.is_some_and(|member| {
-            member.epoch == request.member_epoch && member.epoch == self.state.target_epoch
-        });
+        let is_settled = member
+            .is_some_and(|member| member.epoch == request.member_epoch && member.epoch == self.state.epoch);
         let says_more = request.subscribed_topic_names.is_some() || request.rack_id.is_some();
         let has_news = self.topics_version != context.topics.version() || self.is_due(context);
         let until = context.now + context.config.share_session_timeout_ms;
@@ -234,7 +234,17 @@ impl ShareGroup {
                 Err(refusal) => heartbeat.refuse(&refusal),
             }
         }
-        next.assign(context.topics, context.now);
+        let spec = next.update_subscriptions(self.state.epoch, context.topics);
+        let interval_ms = context.topics.protocol_settings(&self.id).share_assignment_interval_ms;
+        // A member that joins does not wait for the interval: that would leave it idle for a whole heartbeat.
+        let is_due = may_assign(next.target_at, interval_ms, context.now);
+        if result
+            .iter()
+            .map(|heartbeat| heartbeat.request.member_epoch)
+            .any(|epoch| epoch == 0 || (epoch > 0 && is_due))
+        {
+            next.assign(&spec, context.now);
+        }
         result.iter().for_each(|heartbeat| next.catch_up(&heartbeat.request.member_id));
         let answers = result.into_iter().map(|heartbeat| {
             let answer = self.answer(&next, &heartbeat.request, context);
@@ -375,7 +385,7 @@ impl ShareGroup {
         let Some(member) = next.members.get(&request.member_id) else {
             return told.with_member_epoch(request.member_epoch);
         };
-        let is_dirty = request.member_epoch != member.epoch;
+        let is_dirty = request.member_epoch != member.epoch || request.subscribed_topic_names.is_some();
         told.with_member_epoch(member.epoch)
             .with_heartbeat_interval_ms(context.config.share_heartbeat_interval_ms)
             .with_assignment(is_dirty.then(|| {

@@ -21,7 +21,19 @@ pub(super) fn changes(
 ) -> Vec<GroupRecord> {
     let (group_id, exists) = (group_id.clone(), *next != ShareGroupState::default());
     let mut records = Vec::new();
-    for (member_id, member) in differences(&former.members, &next.members) {
+    // Kafka's loader demands this order of a removed member's tombstones.
+    for member_id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
+        let (group_id, member_id) = (|| group_id.clone(), || member_id.clone());
+        let current = ShareGroupCurrentMemberAssignmentKey { group_id: group_id(), member_id: member_id() };
+        let target = ShareGroupTargetAssignmentMemberKey { group_id: group_id(), member_id: member_id() };
+        let metadata = ShareGroupMemberMetadataKey { group_id: group_id(), member_id: member_id() };
+        records.extend([
+            GroupRecord::ShareGroupCurrentMemberAssignment(current, None),
+            GroupRecord::ShareGroupTargetAssignmentMember(target, None),
+            GroupRecord::ShareGroupMemberMetadata(metadata, None),
+        ]);
+    }
+    for (member_id, member) in differences(&former.members, &next.members).filter(|(_, now)| now.is_some()) {
         let before = former.members.get(&member_id);
         let key = ShareGroupMemberMetadataKey { group_id: group_id.clone(), member_id: member_id.clone() };
         let metadata = member.map(ShareGroupMemberMetadataValue::from);
@@ -34,7 +46,8 @@ pub(super) fn changes(
             records.push(GroupRecord::ShareGroupCurrentMemberAssignment(key, current));
         }
     }
-    for (member_id, partitions) in differences(&former.target, &next.target) {
+    for (member_id, partitions) in differences(&former.target, &next.target).filter(|(_, now)| now.is_some())
+    {
         let key = ShareGroupTargetAssignmentMemberKey { group_id: group_id.clone(), member_id };
         let value = partitions.map(|partitions| ShareGroupTargetAssignmentMemberValue {
             topic_partitions: by_topic(partitions, |topic_id, partitions| TargetPartitions {

@@ -7,6 +7,7 @@ use kafka_protocol::messages::ShareGroupHeartbeatRequest;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
 
+use crate::group::FIRST_EPOCH;
 use crate::group::classic::Client;
 use crate::group::consumer::{ApiError, Assignment, GroupSpec, Partitions, Topics, shared};
 use crate::journal::{Millis, owned_text};
@@ -75,7 +76,7 @@ impl ShareGroupState {
             (Some(known), epoch) if epoch == known.epoch || epoch == known.former_epoch => known.clone(),
             _ => return Err(ApiError(ResponseError::FencedMemberEpoch, "the member must join again")),
         };
-        member.client = Client { id: owned_text(&client.id), host: owned_text(&client.host) };
+        member.client = client.owned();
         if let Some(rack_id) = &request.rack_id {
             member.rack_id = Some(owned_text(rack_id));
         }
@@ -83,7 +84,7 @@ impl ShareGroupState {
             member.topics = names.iter().map(|name| owned_text(name)).collect();
         }
         if known.map(|known| &known.topics) != Some(&member.topics) {
-            self.epoch += 1;
+            self.epoch = self.epoch.max(FIRST_EPOCH) + 1;
         }
         self.members.insert(owned_text(&request.member_id), member);
         Ok(())
@@ -93,11 +94,14 @@ impl ShareGroupState {
         if self.members.remove(member_id).is_some() {
             self.target.remove(member_id);
             self.epoch += 1;
+            if self.members.is_empty() {
+                (self.target_epoch, self.target_at) = (self.epoch, 0);
+            }
         }
     }
 
-    /// Makes a new target where members, subscriptions or topics have changed.
-    pub(super) fn assign(&mut self, topics: &dyn Topics, now: Millis) {
+    /// Looks up the subscribed topics. If they have changed, the epoch is to be higher than `epoch`.
+    pub(super) fn update_subscriptions(&mut self, epoch: i32, topics: &dyn Topics) -> GroupSpec {
         let mut spec = GroupSpec::default();
         for (id, member) in &self.members {
             let known: Vec<_> = member.topics.iter().filter_map(|name| topics.by_name(name)).collect();
@@ -113,10 +117,15 @@ impl ShareGroupState {
         let topics_hash = spec.topics_hash();
         if self.topics_hash != topics_hash {
             self.topics_hash = topics_hash;
-            self.epoch += 1;
+            self.epoch = self.epoch.max(epoch + 1);
         }
+        spec
+    }
+
+    /// Makes a new target where members, subscriptions or topics have changed.
+    pub(super) fn assign(&mut self, spec: &GroupSpec, now: Millis) {
         if self.epoch > self.target_epoch {
-            self.target = shared(&spec, &self.target);
+            self.target = shared(spec, &self.target);
             self.target_epoch = self.epoch;
             self.target_at = now;
         }

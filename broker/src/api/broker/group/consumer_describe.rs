@@ -6,6 +6,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
+use super::{authorized_operations, distinct, require_group_id};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -14,14 +15,19 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
+    let operations = authorized_operations(request.include_authorized_operations);
     let describe = |group_id: GroupId| {
-        let described =
-            broker.coordinators.with_groups(&group_id, |groups, _| groups.describe_consumer_group(&group_id));
-        let described = described.and_then(|group| group.ok_or(ResponseError::GroupIdNotFound));
-        described.unwrap_or_else(|error| {
-            DescribedGroup::default().with_group_id(group_id).with_error_code(error.code())
-        })
+        let described = require_group_id(&group_id).and_then(|()| {
+            broker.coordinators.with_groups(&group_id, |groups, _| groups.describe_consumer_group(&group_id))
+        });
+        let nothing = DescribedGroup::default().with_group_id(group_id);
+        match described {
+            Ok(Some(group)) => group.with_authorized_operations(operations),
+            Ok(None) => nothing
+                .with_error_code(ResponseError::GroupIdNotFound.code())
+                .with_error_message(Some("There is no consumer group with this id.".into())),
+            Err(error) => nothing.with_error_code(error.code()),
+        }
     };
-    ConsumerGroupDescribeResponse::default()
-        .with_groups(request.group_ids.into_iter().map(describe).collect())
+    ConsumerGroupDescribeResponse::default().with_groups(distinct(request.group_ids).map(describe).collect())
 }

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use coordinator::group::ConsumerHeartbeat;
+use coordinator::group::{ConsumerHeartbeat, is_blank};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::{client, is_blank};
+use super::client;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 

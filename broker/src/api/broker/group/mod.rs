@@ -11,11 +11,14 @@ pub(super) mod list;
 pub(super) mod offset_commit;
 pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
+pub(super) mod streams_describe;
+pub(super) mod streams_description;
+pub(super) mod streams_heartbeat;
 pub(super) mod sync;
 
 use std::collections::BTreeSet;
 
-use coordinator::group::{Client, CommittedOffset};
+use coordinator::group::{Client, CommittedOffset, StreamsError};
 use coordinator::journal::{Millis, owned_text};
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
@@ -39,18 +42,26 @@ pub(super) fn error_code(outcome: Result<(), ResponseError>) -> i16 {
     outcome.map_or_else(|error| error.code(), |()| 0)
 }
 
-/// The first of each id, in order.
+/// The bits of the operations that the caller may perform on a group, if it asks. Without an authorizer these
+/// are READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
+pub(super) fn authorized_operations(is_requested: bool) -> i32 {
+    if is_requested { 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11 } else { i32::MIN }
+}
+
+/// The first of each id, in order. A repeated id would repeat a whole group in the response.
 pub(super) fn distinct<T: Ord + Clone>(ids: Vec<T>) -> impl Iterator<Item = T> {
     let mut seen = BTreeSet::new();
     ids.into_iter().filter(move |id| seen.insert(id.clone()))
 }
 
-/// Whether a field is present and has nothing but white space, which Kafka takes for empty.
-pub(super) fn is_blank(text: Option<&StrBytes>) -> bool {
-    text.is_some_and(|text| text.chars().all(|character| character <= ' '))
+/// Refuses the requests of streams groups until the cluster has enabled them.
+fn require_streams_groups(broker: &Broker) -> Result<(), StreamsError> {
+    let message = "Streams groups need the feature level streams.version=1.";
+    let is_enabled = broker.metadata.borrow().image.feature("streams.version") >= 1;
+    if is_enabled { Ok(()) } else { Err(StreamsError::new(ResponseError::UnsupportedVersion, message)) }
 }
 
-fn require_group_id(group_id: &str) -> Result<(), ResponseError> {
+pub(super) fn require_group_id(group_id: &str) -> Result<(), ResponseError> {
     if group_id.is_empty() { Err(ResponseError::InvalidGroupId) } else { Ok(()) }
 }
 

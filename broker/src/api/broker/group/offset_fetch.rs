@@ -1,6 +1,6 @@
 //! OffsetFetch: how far groups have read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use coordinator::group::Groups;
@@ -34,7 +34,13 @@ pub(in crate::api::broker) async fn handle(
 ) -> OffsetFetchResponse {
     let fetcher = Fetcher { broker, by_id: context.api_version >= BY_ID, stable: request.require_stable };
     if context.api_version >= BATCHED {
-        let groups = request.groups.into_iter().map(|group| fetcher.fetch(group)).collect();
+        // A repeated id would repeat all of a group's offsets in the response.
+        let mut in_full = BTreeSet::new();
+        let groups = request
+            .groups
+            .into_iter()
+            .filter(|group| group.topics.is_some() || in_full.insert(group.group_id.clone()));
+        let groups = groups.map(|group| fetcher.fetch(group)).collect();
         return OffsetFetchResponse::default().with_groups(groups);
     }
     let topics = request.topics.map(|topics| {

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::ShareAcknowledgeResponse as Response;
-use kafka_protocol::messages::share_acknowledge_response::{
-    LeaderIdAndEpoch, PartitionData, ShareAcknowledgeTopicResponse,
+use wire::ids::{BrokerId, LeaderEpoch};
+use wire::messages::{
+    LeaderIdAndEpoch, ShareAcknowledgePartitionResponse, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
+    ShareAcknowledgeTopicResponse,
 };
-use wire::ids::TopicId;
-use wire::share::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 
-use super::{Asked, Given, GivenBatch, abandon, by_topic, member};
+use super::{Asked, abandon, by_topic, given, member};
 use crate::api::broker::Broker;
+use crate::api::broker::group::error_code;
 use crate::network::{Answer, RequestContext};
 use crate::share::SessionAction;
 
@@ -25,56 +25,43 @@ pub(in crate::api::broker) async fn handle(
     let (broker, peer) = (Arc::clone(broker), context.peer);
     let answer = async move {
         let acquisition_lock_timeout_ms =
-            broker.shares.lock_ms(request.body.group_id.as_ref().map_or("", |id| id));
-        ShareAcknowledgeResponse {
-            body: acknowledge(&broker, peer, request).await,
-            acquisition_lock_timeout_ms,
+            broker.shares.lock_ms(request.group_id.as_deref().unwrap_or_default());
+        let response = ShareAcknowledgeResponse::default();
+        match acknowledge(&broker, peer, request).await {
+            Ok(responses) => ShareAcknowledgeResponse { responses, acquisition_lock_timeout_ms, ..response },
+            Err(error) => ShareAcknowledgeResponse { error_code: error.code(), ..response },
         }
     };
     Answer::Later(answer.boxed())
 }
 
-async fn acknowledge(broker: &Broker, peer: SocketAddr, request: ShareAcknowledgeRequest) -> Response {
-    let request = request.body;
-    let given = request.topics.into_iter().flat_map(|topic| {
-        let id = TopicId(topic.topic_id);
-        topic.partitions.into_iter().map(move |partition| {
-            let batches = partition.acknowledgement_batches.into_iter().map(|batch| GivenBatch {
-                first: batch.first_offset,
-                last: batch.last_offset,
-                types: batch.acknowledge_types,
-            });
-            Given { partition: (id, partition.partition_index), batches: batches.collect() }
-        })
-    });
+async fn acknowledge(
+    broker: &Broker,
+    peer: SocketAddr,
+    request: ShareAcknowledgeRequest,
+) -> Result<Vec<ShareAcknowledgeTopicResponse>, ResponseError> {
     let asked = Asked {
         peer,
         member: member(request.group_id, request.member_id),
         epoch: request.share_session_epoch,
-        given: given.collect(),
+        given: given(request.topics),
         forgotten: Vec::new(),
     };
     if asked.epoch == 0 {
-        let error_code = ResponseError::InvalidShareSessionEpoch.code();
-        return Response::default().with_error_code(error_code);
+        return Err(ResponseError::InvalidShareSessionEpoch);
     }
-    let turn = match asked.begin(broker, false).await {
-        Ok(turn) => turn,
-        Err(error) => return Response::default().with_error_code(error.code()),
-    };
+    let turn = asked.begin(broker, false).await?;
     let outcomes = asked.acknowledge(broker).await;
     if let SessionAction::End(partitions) = turn {
         abandon(broker, &asked.member, &partitions).await;
     }
-    let topic = |topic: TopicId| ShareAcknowledgeTopicResponse::default().with_topic_id(topic.0);
-    let topics = by_topic(outcomes, topic, |topic, index, outcome| {
-        let nobody = LeaderIdAndEpoch::default().with_leader_id(-1).with_leader_epoch(-1);
-        topic.partitions.push(
-            PartitionData::default()
-                .with_partition_index(index)
-                .with_current_leader(nobody)
-                .with_error_code(outcome.map_or_else(|error| error.code(), |()| 0)),
-        );
-    });
-    Response::default().with_responses(topics)
+    let topic = |topic_id| ShareAcknowledgeTopicResponse { topic_id, partitions: Vec::new() };
+    Ok(by_topic(outcomes, topic, |topic, partition_index, outcome| {
+        topic.partitions.push(ShareAcknowledgePartitionResponse {
+            partition_index,
+            error_code: error_code(outcome),
+            error_message: None,
+            current_leader: LeaderIdAndEpoch { leader_id: BrokerId::NONE, leader_epoch: LeaderEpoch::NONE },
+        });
+    }))
 }

@@ -1,70 +1,115 @@
-//! DescribeShareGroupOffsets: where share groups stand in the partitions that they read.
+//! DescribeShareGroupOffsets: the start offsets and the lag of share groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures::future::join_all;
-use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use kafka_protocol::messages::describe_share_group_offsets_response::{
-    DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
-    DescribeShareGroupOffsetsResponseTopic,
-};
-use kafka_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
+use futures::{FutureExt as _, StreamExt as _, stream};
+use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
-use wire::ids::{TopicId, TopicPartition};
+use wire::ids::{TopicName, TopicPartition};
+use wire::messages::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, ShareOffsetsGroup,
+    ShareOffsetsPartition, ShareOffsetsRequestGroup, ShareOffsetsTopic,
+};
 use wire::records::share_state::SharePartitionKey;
 
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
+/// The number of partitions whose coordinators and leaders are asked at the same time.
+const CONCURRENCY: usize = 64;
+
+/// The first version with the lag.
+const WITH_LAG: i16 = 1;
+
+type Partitions = BTreeMap<TopicName, BTreeSet<i32>>;
+
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
-    _context: &RequestContext,
+    context: &RequestContext,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
-    let groups = request.groups.into_iter().map(|group| describe(broker, group));
-    DescribeShareGroupOffsetsResponse::default().with_groups(join_all(groups).await)
+    let (mut groups, mut in_full) = (Vec::new(), BTreeSet::new());
+    for ShareOffsetsRequestGroup { group_id, topics } in request.groups {
+        // A repeated id would repeat a whole group in the response.
+        if topics.is_none() && !in_full.insert(group_id.clone()) {
+            continue;
+        }
+        let named = topics.map(|topics| {
+            let mut named = Partitions::new();
+            topics
+                .into_iter()
+                .for_each(|topic| named.entry(topic.topic_name).or_default().extend(topic.partitions));
+            named
+        });
+        let mut group = ShareOffsetsGroup { group_id, ..ShareOffsetsGroup::default() };
+        match named.map_or_else(|| all_partitions(broker, &group.group_id), Ok) {
+            Ok(partitions) => {
+                group.topics =
+                    describe(broker, &group.group_id, partitions, context.api_version >= WITH_LAG).await
+            }
+            Err(error) => group.error_code = error.code(),
+        }
+        groups.push(group);
+    }
+    DescribeShareGroupOffsetsResponse { groups, throttle_time_ms: 0 }
+}
+
+/// The partitions that the group has state for. A group that does not exist has none, as in Kafka.
+fn all_partitions(broker: &Broker, group_id: &StrBytes) -> Result<Partitions, ResponseError> {
+    let known = broker.coordinators.with_groups(group_id, |groups, _| groups.shared_partitions(group_id))?;
+    let (image, mut partitions) = (broker.image(), Partitions::new());
+    for (topic_id, TopicPartition { topic, partition }) in known.unwrap_or_default() {
+        if image.topic_by_id(topic_id).is_some() {
+            partitions.entry(topic).or_default().insert(partition);
+        }
+    }
+    Ok(partitions)
 }
 
 async fn describe(
     broker: &Broker,
-    asked: DescribeShareGroupOffsetsRequestGroup,
-) -> DescribeShareGroupOffsetsResponseGroup {
-    let id = asked.group_id.clone();
-    let response = DescribeShareGroupOffsetsResponseGroup::default().with_group_id(id.clone());
-    let known = broker.coordinators.with_groups(&id, |groups, _| groups.shared_partitions(&id)).flatten();
-    let mut partitions = match known {
-        Ok(partitions) => partitions,
-        Err(error) => return response.with_error_code(error.code()),
-    };
-    if let Some(topics) = &asked.topics {
-        partitions.retain(|(_, known)| {
-            let topic = topics.iter().find(|topic| *topic.topic_name.0 == *known.topic.as_str());
-            topic.is_some_and(|topic| {
-                topic.partitions.is_empty() || topic.partitions.contains(&known.partition)
-            })
-        });
-    }
-    let described = partitions.into_iter().map(async |(topic_id, TopicPartition { topic, partition })| {
-        let key = SharePartitionKey { group_id: id.0.clone(), topic_id, partition };
-        let described = DescribeShareGroupOffsetsResponsePartition::default().with_partition_index(partition);
-        let described = match broker.coordinators.persister().summary(&key).await {
-            Ok(summary) => {
-                described.with_start_offset(summary.start.0).with_leader_epoch(summary.leader_epoch.0)
+    group_id: &StrBytes,
+    asked: Partitions,
+    with_lag: bool,
+) -> Vec<ShareOffsetsTopic> {
+    let (image, mut topics) = (broker.image(), Vec::new());
+    for (topic_name, indexes) in asked {
+        let topic_id = image.topic(topic_name.as_str()).map(|topic| topic.id).unwrap_or_default();
+        let describe = |partition: i32| {
+            let key = SharePartitionKey { group_id: group_id.clone(), topic_id, partition };
+            let exists = image.partition(topic_id, partition).is_some();
+            async move {
+                let nothing =
+                    ShareOffsetsPartition { partition_index: partition, ..ShareOffsetsPartition::default() };
+                let described =
+                    if exists { progress(broker, &key, with_lag).await } else { Ok(nothing.clone()) };
+                described
+                    .unwrap_or_else(|error| ShareOffsetsPartition { error_code: error.code(), ..nothing })
             }
-            Err(error) => described.with_start_offset(-1).with_error_code(error.code()),
         };
-        ((topic, topic_id), described)
-    });
-    let mut topics = BTreeMap::<_, Vec<_>>::new();
-    for (topic, described) in join_all(described).await {
-        topics.entry(topic).or_default().push(described);
+        let partitions = stream::iter(indexes).map(describe).buffered(CONCURRENCY).collect().boxed().await;
+        topics.push(ShareOffsetsTopic { topic_name, topic_id, partitions });
     }
-    let topic = |((name, id), partitions): ((wire::ids::TopicName, TopicId), _)| {
-        DescribeShareGroupOffsetsResponseTopic::default()
-            .with_topic_name(StrBytes::from_string(name.to_string()).into())
-            .with_topic_id(id.0)
-            .with_partitions(partitions)
+    topics
+}
+
+async fn progress(
+    broker: &Broker,
+    key: &SharePartitionKey,
+    with_lag: bool,
+) -> Result<ShareOffsetsPartition, ResponseError> {
+    let summary = broker.coordinators.persister().summary(key).await?;
+    let mut progress = ShareOffsetsPartition {
+        partition_index: key.partition,
+        start_offset: summary.start_offset,
+        leader_epoch: summary.leader_epoch,
+        ..ShareOffsetsPartition::default()
     };
-    response.with_topics(topics.into_iter().map(topic).collect())
+    // The count is unknown while the leader or the coordinator is of a release without it.
+    if with_lag && summary.start_offset.0 >= 0 && summary.delivery_complete_count >= 0 {
+        let end = broker.coordinators.leaders().high_watermark(key.topic_id, key.partition).await?;
+        progress.lag = (end.0 - summary.start_offset.0 - i64::from(summary.delivery_complete_count)).max(0);
+    }
+    Ok(progress)
 }

@@ -1,5 +1,6 @@
 //! ShareFetch: records for a member of a share group, and what it says of those that it had.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,22 +8,25 @@ use std::time::Duration;
 use futures::future::join_all;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::ShareFetchResponse as Response;
 use kafka_protocol::messages::share_fetch_response::{
     AcquiredRecords, LeaderIdAndEpoch, PartitionData, ShareFetchableTopicResponse,
 };
-use kafka_protocol::messages::{self, ShareFetchResponse as Response};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use wire::ids::TopicId;
-use wire::share::{ShareFetchRequest, ShareFetchResponse};
+use wire::messages::{ShareFetchRequest, ShareFetchResponse};
 
-use super::{Asked, Given, GivenBatch, abandon, by_topic, member};
+use super::{Asked, abandon, by_topic, given, member};
 use crate::api::broker::Broker;
 use crate::network::{Answer, RequestContext};
 use crate::share::{AcquiredBatches, SessionAction, Shared, Wanted};
 
 /// A member that names no limit gets so many records.
 const RECORDS_MAX: i32 = 500;
+
+/// The acquire mode in which not even a batch may exceed the limit of records.
+const RECORD_LIMIT: i8 = 1;
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
@@ -41,13 +45,12 @@ struct Outcome {
 }
 
 async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) -> Response {
-    let ShareFetchRequest { body: request, is_limit_strict, .. } = request;
     let now = Instant::now();
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or_default());
     let wanted = Wanted {
         bytes_max: usize::try_from(request.max_bytes.min(broker.config.fetch_max_bytes)).unwrap_or_default(),
         records_max: if request.max_records > 0 { request.max_records } else { RECORDS_MAX }.into(),
-        is_limit_strict,
+        is_limit_strict: request.share_acquire_mode == RECORD_LIMIT,
         portion: request.batch_size.max(1).into(),
     };
     let asked = asked(peer, request);
@@ -55,9 +58,9 @@ async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) ->
         Ok(turn) => turn,
         Err(error) => return Response::default().with_error_code(error.code()),
     };
-    let mut outcomes: Vec<(Shared, Outcome)> = Vec::new();
+    let mut outcomes = BTreeMap::<Shared, Outcome>::new();
     for (partition, acknowledged) in asked.acknowledge(broker).await {
-        outcomes.push((partition, Outcome { acknowledged: Some(acknowledged), fetched: None }));
+        outcomes.entry(partition).or_default().acknowledged = Some(acknowledged);
     }
     match turn {
         SessionAction::End(partitions) => abandon(broker, &asked.member, &partitions).await,
@@ -66,18 +69,12 @@ async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) ->
                 check(broker, &asked, &partitions).await;
             }
             for (partition, fetched) in read(broker, &asked, &partitions, wanted, now + wait).await {
-                match outcomes.iter_mut().find(|(known, _)| *known == partition) {
-                    Some((_, outcome)) => outcome.fetched = Some(fetched),
-                    None => {
-                        outcomes.push((partition, Outcome { acknowledged: None, fetched: Some(fetched) }))
-                    }
-                }
+                outcomes.entry(partition).or_default().fetched = Some(fetched);
             }
         }
     }
-    outcomes.sort_by_key(|(partition, _)| *partition);
     let topic = |topic: TopicId| ShareFetchableTopicResponse::default().with_topic_id(topic.0);
-    let topics = by_topic(outcomes, topic, |topic, index, outcome| {
+    let topics = by_topic(outcomes.into_iter().collect(), topic, |topic, index, outcome| {
         topic.partitions.push(answer(index, outcome));
     });
     Response::default()
@@ -85,27 +82,16 @@ async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) ->
         .with_responses(topics)
 }
 
-fn asked(peer: SocketAddr, request: messages::ShareFetchRequest) -> Asked {
-    let given = request.topics.into_iter().flat_map(|topic| {
-        let id = TopicId(topic.topic_id);
-        topic.partitions.into_iter().map(move |partition| {
-            let batches = partition.acknowledgement_batches.into_iter().map(|batch| GivenBatch {
-                first: batch.first_offset,
-                last: batch.last_offset,
-                types: batch.acknowledge_types,
-            });
-            Given { partition: (id, partition.partition_index), batches: batches.collect() }
-        })
-    });
-    let forgotten = request.forgotten_topics_data.into_iter().flat_map(|topic| {
-        let id = TopicId(topic.topic_id);
-        topic.partitions.into_iter().map(move |partition| (id, partition))
-    });
+fn asked(peer: SocketAddr, request: ShareFetchRequest) -> Asked {
+    let forgotten = request
+        .forgotten_topics_data
+        .into_iter()
+        .flat_map(|topic| topic.partitions.into_iter().map(move |partition| (topic.topic_id, partition)));
     Asked {
         peer,
         member: member(request.group_id, request.member_id),
         epoch: request.share_session_epoch,
-        given: given.collect(),
+        given: given(request.topics),
         forgotten: forgotten.collect(),
     }
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use coordinator::group::{Groups, ShareHeartbeat};
+use coordinator::group::{Groups, ShareHeartbeat, is_blank};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::broker::Broker;
-use crate::api::broker::group::{client, is_blank};
+use crate::api::broker::group::client;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(

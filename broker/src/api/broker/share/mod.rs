@@ -12,11 +12,13 @@ pub(super) mod heartbeat;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use coordinator::share::AcknowledgeType;
 use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
 use wire::ids::TopicId;
+use wire::messages::{AcknowledgementBatch, ShareTopic};
 
 use crate::api::broker::Broker;
 use crate::share::{Member, SessionAction, Shared};
@@ -63,8 +65,12 @@ impl Asked {
         let outcomes = given.map(async |Given { partition, batches }| {
             let outcome = async {
                 let acknowledgements = acknowledgements(batches)?;
+                let renews = acknowledgements.iter().any(|given| given.verdict == AcknowledgeType::Renew);
+                if renews && !broker.shares.may_renew(&self.member.group_id) {
+                    return Err(ResponseError::InvalidRecordState);
+                }
                 let open = broker.shares.open(&self.member.group_id, *partition).await?;
-                open.acknowledge(&self.member.member_id, &acknowledgements, broker.shares.now()).await
+                open.acknowledge(&broker.shares, &self.member.member_id, &acknowledgements).await
             };
             (*partition, outcome.await)
         });
@@ -94,8 +100,23 @@ async fn abandon(broker: &Broker, member: &Member, partitions: &[Shared]) {
     }
 }
 
-fn member(group_id: Option<kafka_protocol::messages::GroupId>, member_id: Option<StrBytes>) -> Member {
-    Member { group_id: group_id.map(|id| id.0).unwrap_or_default(), member_id: member_id.unwrap_or_default() }
+fn given(topics: Vec<ShareTopic>) -> Vec<Given> {
+    let batch = |batch: AcknowledgementBatch| GivenBatch {
+        first: batch.first_offset,
+        last: batch.last_offset,
+        types: batch.acknowledge_types,
+    };
+    let partitions = topics.into_iter().flat_map(|ShareTopic { topic_id, partitions }| {
+        partitions.into_iter().map(move |partition| Given {
+            partition: (topic_id, partition.partition_index),
+            batches: partition.acknowledgement_batches.into_iter().map(batch).collect(),
+        })
+    });
+    partitions.collect()
+}
+
+fn member(group_id: Option<StrBytes>, member_id: Option<StrBytes>) -> Member {
+    Member { group_id: group_id.unwrap_or_default(), member_id: member_id.unwrap_or_default() }
 }
 
 /// Results of partitions by their topics.

@@ -1,0 +1,173 @@
+//! The sticky task assignor: members get equal numbers of tasks, and keep those whose state they have.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_protocol::protocol::StrBytes;
+
+use super::configure::ConfiguredSubtopology;
+use super::tasks::{Role, TaskId, Tasks};
+
+/// The name of the only task assignor.
+pub(super) const NAME: &str = "sticky";
+
+/// The assignor's view of a member.
+#[derive(Debug)]
+pub(super) struct MemberSpec<'a> {
+    pub(super) process_id: &'a StrBytes,
+    /// Its last target assignment.
+    pub(super) previous: &'a Tasks,
+    /// The reported positions of its local state.
+    pub(super) offsets: &'a BTreeMap<TaskId, i64>,
+}
+
+/// The tasks of each member, in the order of `members`. No process gets a task twice, so there are fewer
+/// standbys than `standbys` where processes are too few.
+pub(super) fn assign(
+    subtopologies: &BTreeMap<StrBytes, ConfiguredSubtopology>,
+    members: &[MemberSpec<'_>],
+    standbys: usize,
+) -> Vec<Tasks> {
+    let tasks = |stateful_only: bool| {
+        let chosen = subtopologies.iter().filter(|(_, sub)| sub.is_stateful || !stateful_only);
+        let mut tasks: Vec<TaskId> =
+            chosen.flat_map(|(id, sub)| (0..sub.tasks).map(|at| (id.clone(), at))).collect();
+        // In this order, a member that must give tasks away keeps some of each subtopology.
+        tasks.sort_by_key(|(_, partition)| *partition);
+        tasks
+    };
+    let mut builder = Builder::new(members);
+    let (active, stateful) = (tasks(false), tasks(true));
+    let standbys = standbys.min(builder.processes.len().saturating_sub(1));
+    let total = active.len() + stateful.len() * standbys;
+    let history = History::new(members);
+    builder.place(Role::Active, active.len(), active, &history);
+    let replicas = std::iter::repeat_n(stateful, standbys).flatten().collect();
+    builder.place(Role::Standby, total, replicas, &history);
+    builder.assigned
+}
+
+/// Whether the state is only left on disk, its offset, and the member that has it.
+type Replica = (bool, Reverse<i64>, usize);
+
+/// The members that have a task's state.
+#[derive(Default)]
+struct History<'a> {
+    active: BTreeMap<&'a TaskId, usize>,
+    /// Standbys first, then members with state left on disk, each by descending offset.
+    replicas: BTreeMap<&'a TaskId, BTreeSet<Replica>>,
+}
+
+impl<'a> History<'a> {
+    fn new(members: &[MemberSpec<'a>]) -> Self {
+        let mut history = Self::default();
+        for (at, member) in members.iter().enumerate() {
+            for (role, task) in member.previous {
+                let offset = Reverse(member.offsets.get(task).copied().unwrap_or(0));
+                if *role == Role::Active {
+                    history.active.insert(task, at);
+                } else {
+                    history.replicas.entry(task).or_default().insert((false, offset, at));
+                }
+            }
+            for (task, offset) in member.offsets {
+                history.replicas.entry(task).or_default().insert((true, Reverse(*offset), at));
+            }
+        }
+        history
+    }
+
+    fn replicas(&self, task: &TaskId) -> impl Iterator<Item = usize> + use<'_> {
+        self.replicas.get(task).into_iter().flatten().map(|(.., member)| *member)
+    }
+}
+
+/// The assignment under construction. Members and processes are identified by their indexes.
+struct Builder {
+    assigned: Vec<Tasks>,
+    process_of: Vec<usize>,
+    /// Each process's members with their numbers of tasks, the least loaded first.
+    processes: Vec<BTreeSet<(usize, usize)>>,
+    /// The processes by the load of their least loaded member, then by that member's rank in its process, so
+    /// that tasks spread over processes before they spread over threads.
+    by_load: BTreeSet<(usize, usize, usize)>,
+    rank: Vec<usize>,
+    /// The processes that have each task.
+    hosts: BTreeSet<(TaskId, usize)>,
+}
+
+impl Builder {
+    fn new(members: &[MemberSpec<'_>]) -> Self {
+        let mut indexes = BTreeMap::new();
+        let mut builder = Self {
+            assigned: vec![Tasks::new(); members.len()],
+            process_of: Vec::new(),
+            processes: Vec::new(),
+            by_load: BTreeSet::new(),
+            rank: Vec::new(),
+            hosts: BTreeSet::new(),
+        };
+        for (at, member) in members.iter().enumerate() {
+            let process = *indexes.entry(member.process_id).or_insert(builder.processes.len());
+            builder.processes.resize_with(indexes.len(), BTreeSet::new);
+            builder.process_of.push(process);
+            if let Some(threads) = builder.processes.get_mut(process) {
+                builder.rank.push(threads.len());
+                threads.insert((0, at));
+            }
+        }
+        builder.by_load = (0..indexes.len()).map(|process| (0, 0, process)).collect();
+        builder
+    }
+
+    /// Places `tasks`, after which the members have `total` together.
+    fn place(&mut self, role: Role, total: usize, mut tasks: Vec<TaskId>, history: &History<'_>) {
+        let Some(quota) = total.checked_div(self.assigned.len()) else { return };
+        let above = self.assigned.iter().filter(|tasks| tasks.len() > quota).count();
+        // So many members can have one task more than the quota.
+        let mut spare = (total % self.assigned.len()).saturating_sub(above);
+        let mut try_give = |builder: &mut Self, member: usize, task: &TaskId| {
+            let load = builder.assigned.get(member).map_or(0, Tasks::len);
+            let is_given = (load < quota || (load == quota && spare > 0)) && builder.give(member, role, task);
+            spare -= usize::from(is_given && load == quota);
+            is_given
+        };
+        tasks.retain(|task| !history.active.get(task).is_some_and(|member| try_give(self, *member, task)));
+        tasks.retain(|task| !history.replicas(task).any(|member| try_give(self, member, task)));
+        // One subtopology after the other, so that each spreads over the members.
+        tasks.sort();
+        for task in tasks {
+            let mut processes = self.by_load.iter().map(|(.., process)| *process);
+            let process = processes.find(|process| !self.hosts.contains(&(task.clone(), *process)));
+            if let Some(&(_, member)) = process.and_then(|process| self.processes.get(process)?.first()) {
+                self.give(member, role, &task);
+            }
+        }
+    }
+
+    /// Gives a member a task, unless its process has it.
+    fn give(&mut self, member: usize, role: Role, task: &TaskId) -> bool {
+        let Some(&process) = self.process_of.get(member) else { return false };
+        if !self.hosts.insert((task.clone(), process)) {
+            return false;
+        }
+        if let Some(key) = self.load_key(process) {
+            self.by_load.remove(&key);
+        }
+        if let Some((tasks, threads)) = self.assigned.get_mut(member).zip(self.processes.get_mut(process)) {
+            threads.remove(&(tasks.len(), member));
+            tasks.insert((role, task.clone()));
+            threads.insert((tasks.len(), member));
+        }
+        self.by_load.extend(self.load_key(process));
+        true
+    }
+
+    fn load_key(&self, process: usize) -> Option<(usize, usize, usize)> {
+        let (load, member) = self.processes.get(process)?.first()?;
+        Some((*load, *self.rank.get(*member)?, process))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,99 @@
+//! A streams group in StreamsGroupDescribe and ListGroups.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::list_groups_response::ListedGroup;
+use kafka_protocol::protocol::StrBytes;
+use wire::messages::streams::{
+    DescribedGroup, DescribedMember, DescribedSubtopology, DescribedTopology, Subtopology, TaskOffset,
+    TopicInfo,
+};
+
+use super::configure::ConfiguredTopology;
+use super::state::Member;
+use super::tasks::{self, TaskId};
+use super::topology::GroupTopology;
+use super::{StreamsGroup, assignor};
+
+impl StreamsGroup {
+    pub(super) fn describe(&self) -> DescribedGroup {
+        let state = &self.state;
+        let configured = state.configured.as_ref().map(|(_, configured)| &**configured);
+        let configured = configured.filter(|configured| configured.is_ready());
+        DescribedGroup {
+            group_id: self.id.clone(),
+            group_state: state.name().into(),
+            group_epoch: state.epoch,
+            assignment_epoch: state.target_epoch,
+            topology: state.topology.as_ref().map(|topology| describe_topology(topology, configured)),
+            members: state.members.iter().map(|(id, member)| self.describe_member(id, member)).collect(),
+            assignor_name: Some(assignor::NAME.into()),
+            ..DescribedGroup::default()
+        }
+    }
+
+    fn describe_member(&self, member_id: &StrBytes, member: &Member) -> DescribedMember {
+        let metadata = member.metadata.clone();
+        DescribedMember {
+            member_id: member_id.clone(),
+            member_epoch: member.current.epoch,
+            instance_id: metadata.instance_id,
+            rack_id: metadata.rack_id,
+            client_id: metadata.client_id,
+            client_host: metadata.client_host,
+            topology_epoch: metadata.topology_epoch,
+            process_id: metadata.process_id,
+            user_endpoint: metadata.user_endpoint,
+            client_tags: metadata.client_tags,
+            task_offsets: offsets(&member.offsets),
+            task_end_offsets: offsets(&member.end_offsets),
+            assignment: tasks::assignment(&member.current.assigned),
+            target_assignment: self.state.target.get(member_id).map(tasks::assignment).unwrap_or_default(),
+            is_classic: false,
+        }
+    }
+
+    pub(crate) fn list(&self) -> ListedGroup {
+        ListedGroup::default()
+            .with_group_id(self.id.clone().into())
+            .with_protocol_type("streams".into())
+            .with_group_state(self.state.name().into())
+            .with_group_type("streams".into())
+    }
+}
+
+/// The topology with sorted lists, and with the partition counts of its internal topics once they exist.
+fn describe_topology(topology: &GroupTopology, configured: Option<&ConfiguredTopology>) -> DescribedTopology {
+    let names = |names: &[StrBytes]| {
+        let mut names = names.to_vec();
+        names.sort();
+        names
+    };
+    let internal = |topics: &[TopicInfo]| {
+        let mut topics = topics.to_vec();
+        topics.sort_by(|one, other| one.name.cmp(&other.name));
+        for topic in &mut topics {
+            let count = configured.and_then(|configured| configured.counts.get(&topic.name));
+            topic.partitions = count.copied().unwrap_or(topic.partitions);
+        }
+        topics
+    };
+    let subtopology = |sub: &Subtopology| DescribedSubtopology {
+        subtopology_id: sub.subtopology_id.clone(),
+        source_topics: names(&sub.source_topics),
+        repartition_sink_topics: names(&sub.repartition_sink_topics),
+        state_changelog_topics: internal(&sub.state_changelog_topics),
+        repartition_source_topics: internal(&sub.repartition_source_topics),
+    };
+    let subtopologies = Some(topology.subtopologies().iter().map(subtopology).collect());
+    DescribedTopology { epoch: topology.epoch(), subtopologies }
+}
+
+fn offsets(offsets: &BTreeMap<TaskId, i64>) -> Vec<TaskOffset> {
+    let offset = |((id, partition), offset): (&TaskId, &i64)| TaskOffset {
+        subtopology_id: id.clone(),
+        partition: *partition,
+        offset: *offset,
+    };
+    offsets.iter().map(offset).collect()
+}

@@ -1,0 +1,43 @@
+//! The rules for a streams group's committed offsets.
+
+use std::collections::BTreeSet;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::protocol::StrBytes;
+use wire::ids::TopicPartition;
+
+use super::StreamsGroup;
+use crate::group::Commit;
+
+impl StreamsGroup {
+    /// An earlier member epoch is accepted for the inputs of tasks that the member has owned since that epoch.
+    pub(crate) fn may_commit(&self, commit: &Commit, has_member_epochs: bool) -> Result<(), ResponseError> {
+        let current =
+            &self.state.members.get(&commit.member_id).ok_or(ResponseError::UnknownMemberId)?.current;
+        if !has_member_epochs {
+            return Err(ResponseError::UnsupportedVersion);
+        }
+        let owned_since = |TopicPartition { topic, partition }: &TopicPartition| {
+            let subtopology =
+                self.state.topology.as_ref()?.readers.get(&StrBytes::from(topic.to_string()))?;
+            current.assignment_epochs.get(&(subtopology.clone(), *partition))
+        };
+        let is_owned = |partition| owned_since(partition).is_some_and(|since| *since <= commit.generation);
+        let is_valid = commit.generation == current.epoch
+            || commit.generation < current.epoch
+                && commit.offsets.iter().all(|(partition, _)| is_owned(partition));
+        if is_valid { Ok(()) } else { Err(ResponseError::StaleMemberEpoch) }
+    }
+
+    pub(crate) fn may_fetch(&self, member_id: Option<&StrBytes>, epoch: i32) -> Result<(), ResponseError> {
+        let member =
+            member_id.and_then(|id| self.state.members.get(id)).ok_or(ResponseError::UnknownMemberId)?;
+        if member.current.epoch == epoch { Ok(()) } else { Err(ResponseError::StaleMemberEpoch) }
+    }
+
+    /// The topics whose offsets neither expire nor can be deleted.
+    pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
+        let topology = self.state.topology.iter().filter(|_| !self.state.members.is_empty());
+        topology.flat_map(|topology| topology.readers.keys()).map(ToString::to_string).collect()
+    }
+}

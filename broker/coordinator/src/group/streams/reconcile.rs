@@ -1,0 +1,77 @@
+//! Reconciles a member with its target assignment: it revokes tasks first, then gets those that others have
+//! released.
+
+use kafka_protocol::protocol::StrBytes;
+
+use super::state::StreamsState;
+use super::tasks::{ROLES, Role, TaskId, Tasks};
+use crate::group::consumer::MemberState;
+
+impl StreamsState {
+    /// Takes a member as far towards its target as it can go now. `owned` is what it reports, if it does.
+    pub(super) fn reconcile(&mut self, member_id: &StrBytes, owned: Option<&Tasks>) {
+        let Some(member) = self.members.get(member_id) else { return };
+        let current = &member.current;
+        let still_owns =
+            |tasks: &Tasks| !tasks.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(tasks));
+        if self.is_reconciled(member) || still_owns(&current.revoking) {
+            return;
+        }
+        let target = self.target.get(member_id).cloned().unwrap_or_default();
+        let free = self.released(member_id, &member.metadata.process_id, &target - &current.assigned);
+        let as_active = |task: &TaskId| (Role::Active, task.clone());
+        // A replica that is to become active is not closed: it changes its role in place, and so does an
+        // active task that is to become a standby.
+        let (promoted, revoking): (Tasks, Tasks) = (&current.assigned - &target)
+            .into_iter()
+            .partition(|(_, task)| target.contains(&as_active(task)));
+        let demoted = free.iter().filter(|(_, task)| current.assigned.contains(&as_active(task)));
+        let mut assigned: Tasks = current.assigned.intersection(&target).chain(demoted).cloned().collect();
+        let must_revoke = still_owns(&revoking);
+        if !must_revoke {
+            assigned.extend(free);
+        }
+        let waiting: Vec<_> =
+            promoted.into_iter().filter(|(_, task)| !assigned.contains(&as_active(task))).collect();
+        assigned.extend(waiting);
+
+        let target_epoch = self.target_epoch;
+        let Some(current) = self.members.get_mut(member_id).map(|member| &mut member.current) else { return };
+        current.previous_epoch = current.epoch;
+        if must_revoke {
+            // A further revocation gets an epoch, and with it a rebalance timeout, of its own.
+            current.epoch +=
+                i32::from(current.state == MemberState::Revoking && current.epoch < target_epoch);
+            (current.state, current.revoking) = (MemberState::Revoking, revoking);
+        } else {
+            current.state = if assigned == target { MemberState::Stable } else { MemberState::Waiting };
+            (current.epoch, current.revoking) = (target_epoch, Tasks::new());
+        }
+        let since = |task: &TaskId| {
+            let kept =
+                current.assignment_epochs.get(task).filter(|_| current.assigned.contains(&as_active(task)));
+            kept.copied().unwrap_or(target_epoch)
+        };
+        let active = assigned.iter().chain(&current.revoking).filter(|(role, _)| *role == Role::Active);
+        current.assignment_epochs = active.map(|(_, task)| (task.clone(), since(task))).collect();
+        current.assigned = assigned;
+    }
+
+    /// Those of `tasks` that the member can start: a task is active once, and a process has one state
+    /// directory for it.
+    fn released(&self, member_id: &StrBytes, process_id: &StrBytes, mut tasks: Tasks) -> Tasks {
+        for (_, other) in self.members.iter().filter(|(id, _)| *id != member_id) {
+            let is_same_process = other.metadata.process_id == *process_id;
+            for held in other.current.assigned.iter().chain(&other.current.revoking) {
+                if is_same_process {
+                    for role in ROLES {
+                        tasks.remove(&(role, held.1.clone()));
+                    }
+                } else if held.0 == Role::Active {
+                    tasks.remove(held);
+                }
+            }
+        }
+        tasks
+    }
+}

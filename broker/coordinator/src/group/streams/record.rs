@@ -1,0 +1,186 @@
+//! A streams group's records: the difference between two states, and its replay.
+
+use std::sync::Arc;
+
+use kafka_protocol::protocol::StrBytes;
+use wire::messages::streams::TaskIds;
+use wire::records::streams_group::{
+    CurrentAssignmentValue, CurrentTasks, GroupKey, MemberKey, MetadataValue, StreamsGroupRecord as Record,
+    TargetAssignmentMetadataValue,
+};
+
+use super::state::{AssignmentInputs, CurrentAssignment, StreamsState};
+use super::tasks::{self, ROLES, Role, Tasks};
+use super::topology::GroupTopology;
+use crate::group::consumer::{MemberState, differences, with_epochs};
+
+/// Kafka's numbers for the member states.
+const STATES: [(i8, MemberState); 3] =
+    [(1, MemberState::Stable), (2, MemberState::Revoking), (3, MemberState::Waiting)];
+
+/// The records that lead from `former` to `next`, in the order that Kafka's loader demands.
+pub(super) fn changes(group_id: &StrBytes, former: &StreamsState, next: &StreamsState) -> Vec<Record> {
+    let group = || GroupKey { group_id: group_id.clone() };
+    let key = |member_id: &StrBytes| MemberKey { group_id: group_id.clone(), member_id: member_id.clone() };
+    let mut records = Vec::new();
+    for id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
+        records.push(Record::CurrentAssignment(key(id), None));
+        records.push(Record::TargetAssignment(key(id), None));
+        records.push(Record::MemberMetadata(key(id), None));
+    }
+    for (id, member) in &next.members {
+        if former.members.get(id).is_none_or(|before| before.metadata != member.metadata) {
+            records.push(Record::MemberMetadata(key(id), Some(member.metadata.clone())));
+        }
+    }
+    if let (None, Some(topology)) = (&former.topology, &next.topology) {
+        records.push(Record::Topology(group(), Some(topology.definition.clone())));
+    }
+    if former.epoch != next.epoch {
+        let value = MetadataValue {
+            epoch: next.epoch,
+            metadata_hash: next.inputs.topics_hash,
+            validated_topology_epoch: next.inputs.validated_topology_epoch.unwrap_or(-1),
+            last_assignment_configs: Some(next.inputs.configs.clone()),
+            ..MetadataValue::default()
+        };
+        records.push(Record::Metadata(group(), Some(value)));
+    }
+    for (id, target) in differences(&former.target, &next.target) {
+        records
+            .extend(target.map(|target| Record::TargetAssignment(key(&id), Some(tasks::assignment(target)))));
+    }
+    if former.target_epoch != next.target_epoch {
+        let value = TargetAssignmentMetadataValue {
+            assignment_epoch: next.target_epoch,
+            assignment_timestamp: next.target_at,
+        };
+        records.push(Record::TargetAssignmentMetadata(group(), Some(value)));
+    }
+    for (id, member) in &next.members {
+        if former.members.get(id).is_none_or(|before| before.current != member.current) {
+            records.push(Record::CurrentAssignment(key(id), Some(member.current.value())));
+        }
+    }
+    records
+}
+
+/// The records that take an empty group out of the log.
+pub(crate) fn tombstones(group_id: &StrBytes) -> Vec<Record> {
+    let group = || GroupKey { group_id: group_id.clone() };
+    vec![
+        Record::TargetAssignmentMetadata(group(), None),
+        Record::Metadata(group(), None),
+        Record::Topology(group(), None),
+    ]
+}
+
+impl StreamsState {
+    pub(super) fn replay(&mut self, record: Record) {
+        match record {
+            Record::Metadata(_, value) => {
+                let value = value.unwrap_or_default();
+                self.epoch = value.epoch;
+                self.inputs = AssignmentInputs {
+                    topics_hash: value.metadata_hash,
+                    validated_topology_epoch: Some(value.validated_topology_epoch)
+                        .filter(|epoch| *epoch != -1),
+                    configs: value.last_assignment_configs.unwrap_or_default(),
+                };
+            }
+            Record::Topology(_, value) => {
+                self.topology = value.map(|value| Arc::new(GroupTopology::new(value)))
+            }
+            Record::MemberMetadata(key, Some(mut value)) => {
+                value.client_tags.sort_by(|one, other| one.key.cmp(&other.key));
+                self.members.entry(key.member_id).or_default().metadata = value;
+            }
+            Record::MemberMetadata(key, None) => {
+                self.members.remove(&key.member_id);
+            }
+            Record::CurrentAssignment(key, Some(value)) => {
+                self.members.entry(key.member_id).or_default().current = CurrentAssignment::from_value(value);
+            }
+            // The member's other tombstone follows.
+            Record::CurrentAssignment(_, None) => {}
+            Record::TargetAssignmentMetadata(_, value) => {
+                let value = value.unwrap_or_default();
+                (self.target_epoch, self.target_at) = (value.assignment_epoch, value.assignment_timestamp);
+            }
+            Record::TargetAssignment(key, Some(value)) => {
+                let tasks =
+                    tasks::from_lists([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks]);
+                self.target.insert(key.member_id, tasks);
+            }
+            Record::TargetAssignment(key, None) => {
+                self.target.remove(&key.member_id);
+            }
+        }
+    }
+}
+
+impl CurrentAssignment {
+    fn value(&self) -> CurrentAssignmentValue {
+        let [active_tasks, standby_tasks, warmup_tasks] = ROLES.map(|role| self.list(&self.assigned, role));
+        let [active, standby, warmup] = ROLES.map(|role| self.list(&self.revoking, role));
+        CurrentAssignmentValue {
+            member_epoch: self.epoch,
+            previous_member_epoch: self.previous_epoch,
+            state: STATES.iter().find(|(_, state)| *state == self.state).map_or(0, |(code, _)| *code),
+            active_tasks,
+            standby_tasks,
+            warmup_tasks,
+            active_tasks_pending_revocation: active,
+            standby_tasks_pending_revocation: standby,
+            warmup_tasks_pending_revocation: warmup,
+        }
+    }
+
+    fn list(&self, tasks: &Tasks, role: Role) -> Vec<CurrentTasks> {
+        let with_epochs = |TaskIds { subtopology_id, partitions }| {
+            let epoch =
+                |partition: &i32| self.assignment_epochs.get(&(subtopology_id.clone(), *partition)).copied();
+            let assignment_epochs = partitions.iter().filter(|_| role == Role::Active).map(epoch).collect();
+            CurrentTasks { subtopology_id, partitions, assignment_epochs }
+        };
+        tasks::list(tasks, &[role]).into_iter().map(with_epochs).collect()
+    }
+
+    fn from_value(value: CurrentAssignmentValue) -> Self {
+        let mut current = Self {
+            epoch: value.member_epoch,
+            previous_epoch: value.previous_member_epoch,
+            state: STATES
+                .iter()
+                .find(|(code, _)| *code == value.state)
+                .map_or(MemberState::Waiting, |(_, state)| *state),
+            ..Self::default()
+        };
+        current.assigned = current.read([value.active_tasks, value.standby_tasks, value.warmup_tasks]);
+        current.revoking = current.read([
+            value.active_tasks_pending_revocation,
+            value.standby_tasks_pending_revocation,
+            value.warmup_tasks_pending_revocation,
+        ]);
+        current
+    }
+
+    /// Reads the lists of the three roles, and notes the epochs of the active tasks.
+    fn read(&mut self, lists: [Vec<CurrentTasks>; 3]) -> Tasks {
+        let mut tasks = Tasks::new();
+        for (role, ids) in
+            ROLES.into_iter().zip(&lists).flat_map(|(role, list)| list.iter().map(move |ids| (role, ids)))
+        {
+            for (partition, epoch) in
+                with_epochs(&ids.partitions, ids.assignment_epochs.as_deref(), self.epoch)
+            {
+                let task = (ids.subtopology_id.clone(), partition);
+                if role == Role::Active {
+                    self.assignment_epochs.insert(task.clone(), epoch);
+                }
+                tasks.insert((role, task));
+            }
+        }
+        tasks
+    }
+}

@@ -1,0 +1,111 @@
+//! The state of a streams group. A change is made on a copy, which replaces it once the log has the
+//! difference.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kafka_protocol::protocol::StrBytes;
+use wire::messages::streams::KeyValue;
+use wire::records::streams_group::MemberMetadataValue;
+
+use super::configure::ConfiguredTopology;
+use super::tasks::{TaskId, Tasks};
+use super::topology::GroupTopology;
+use crate::group::consumer::MemberState;
+use crate::journal::Millis;
+
+/// The member epochs with which a member joins, leaves, and leaves to return as a static member.
+pub(super) const JOINS: i32 = 0;
+pub(super) const LEAVES: i32 = -1;
+pub(super) const AWAY: i32 = -2;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct StreamsState {
+    /// Grows whenever members, topics or the assignor's configs change. 0 before the first record.
+    pub(super) epoch: i32,
+    /// The inputs for which `epoch` was last raised.
+    pub(super) inputs: AssignmentInputs,
+    pub(super) topology: Option<Arc<GroupTopology>>,
+    pub(super) members: BTreeMap<StrBytes, Member>,
+    /// The group epoch that `target` was computed for, and the time of that.
+    pub(super) target_epoch: i32,
+    pub(super) target_at: Millis,
+    pub(super) target: BTreeMap<StrBytes, Tasks>,
+
+    // The remaining fields are not in the log.
+    /// The topology as it fitted the topics at that [`version`](crate::group::Topics::version).
+    pub(super) configured: Option<(i64, Arc<ConfiguredTopology>)>,
+    /// The end of the initial rebalance delay.
+    pub(super) delayed_until: Option<Millis>,
+    /// The first member that asked for a shutdown, until the group is empty.
+    pub(super) shutdown_by: Option<StrBytes>,
+    /// Grows whenever the tasks at a member's endpoint change.
+    pub(super) endpoints_epoch: i32,
+}
+
+/// The inputs of an assignment, apart from the members.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct AssignmentInputs {
+    pub(super) topics_hash: i64,
+    /// The topology epoch, if all of the topology's topics are in order.
+    pub(super) validated_topology_epoch: Option<i32>,
+    pub(super) configs: Vec<KeyValue>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Member {
+    pub(super) metadata: MemberMetadataValue,
+    pub(super) current: CurrentAssignment,
+    /// The reported positions of the local state, and the ends of the changelogs. They are not in the log.
+    pub(super) offsets: Arc<BTreeMap<TaskId, i64>>,
+    pub(super) end_offsets: Arc<BTreeMap<TaskId, i64>>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct CurrentAssignment {
+    pub(super) epoch: i32,
+    /// The epoch before: the response with `epoch` may have been lost.
+    pub(super) previous_epoch: i32,
+    pub(super) state: MemberState,
+    pub(super) assigned: Tasks,
+    pub(super) revoking: Tasks,
+    /// The epoch in which each active task of `assigned` and `revoking` was assigned.
+    pub(super) assignment_epochs: BTreeMap<TaskId, i32>,
+}
+
+impl StreamsState {
+    pub(super) fn static_member(&self, instance_id: &StrBytes) -> Option<&StrBytes> {
+        let has_it = |member: &Member| member.metadata.instance_id.as_ref() == Some(instance_id);
+        self.members.iter().find(|(_, member)| has_it(member)).map(|(id, _)| id)
+    }
+
+    pub(super) fn is_reconciled(&self, member: &Member) -> bool {
+        member.current.state == MemberState::Stable && member.current.epoch == self.target_epoch
+    }
+
+    pub(super) fn remove(&mut self, member_id: &StrBytes) {
+        if self.members.remove(member_id).is_none() {
+            return;
+        }
+        self.target.remove(member_id);
+        self.epoch += 1;
+        if self.members.is_empty() {
+            (self.target_epoch, self.target_at) = (self.epoch, 0);
+            (self.shutdown_by, self.delayed_until) = (None, None);
+        }
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        if self.members.is_empty() {
+            "Empty"
+        } else if self.inputs.validated_topology_epoch.is_none() {
+            "NotReady"
+        } else if self.epoch > self.target_epoch {
+            "Assigning"
+        } else if self.members.values().all(|member| self.is_reconciled(member)) {
+            "Stable"
+        } else {
+            "Reconciling"
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Creates topics for groups in the background, and remembers failures for their next heartbeats.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::error::ParseResponseErrorCode as _;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::lifecycle::Controllers;
+
+/// The pause between attempts to create the same topic.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The timeout of an attempt, and the time for which its failure is reported.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The limits of one request to the controller, which refuses larger ones. A larger topology takes several
+/// heartbeats.
+const REQUEST_TOPICS_MAX: usize = 500;
+const REQUEST_PARTITIONS_MAX: i64 = 5_000;
+
+/// The limit of remembered attempts. Further topics wait.
+const ATTEMPTS_MAX: usize = 20_000;
+
+#[derive(Debug)]
+struct Attempt {
+    retry_at: Instant,
+    failure: Option<String>,
+}
+
+/// Asks the controller for topics, once at a time for each, however many members miss it.
+#[derive(Debug)]
+pub(crate) struct TopicCreator {
+    controllers: Arc<Controllers>,
+    attempts: Mutex<HashMap<TopicName, Attempt>>,
+    tasks: TaskTracker,
+    stop: CancellationToken,
+}
+
+impl TopicCreator {
+    pub(super) fn new(
+        controllers: Arc<Controllers>,
+        tasks: TaskTracker,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
+        Arc::new(Self { controllers, attempts: Mutex::default(), tasks, stop })
+    }
+
+    /// Starts the attempts that are due. Returns each topic whose last attempt failed, with the reason.
+    pub(crate) fn create(self: &Arc<Self>, topics: Vec<CreatableTopic>) -> Vec<String> {
+        if topics.is_empty() {
+            return Vec::new();
+        }
+        let (now, mut attempts) = (Instant::now(), self.attempts.lock());
+        attempts.retain(|_, attempt| attempt.retry_at + TIMEOUT > now);
+        let (mut due, mut partitions, mut failures) = (Vec::new(), 0, Vec::new());
+        for topic in topics {
+            let known = attempts.get(&topic.name);
+            let failure = known.and_then(|attempt| attempt.failure.clone());
+            failures.extend(failure.iter().map(|failure| format!("{} ({failure})", topic.name.0)));
+            let has_room = due.len() < REQUEST_TOPICS_MAX
+                && partitions + i64::from(topic.num_partitions) <= REQUEST_PARTITIONS_MAX;
+            if known.map_or(attempts.len() < ATTEMPTS_MAX, |attempt| attempt.retry_at <= now)
+                && (has_room || due.is_empty())
+            {
+                attempts.insert(topic.name.clone(), Attempt { retry_at: now + TIMEOUT, failure });
+                partitions += i64::from(topic.num_partitions);
+                due.push(topic);
+            }
+        }
+        if !due.is_empty() {
+            let creator = Arc::clone(self);
+            self.tasks.spawn(async move { creator.stop.run_until_cancelled(creator.attempt(due)).await });
+        }
+        failures
+    }
+
+    async fn attempt(&self, topics: Vec<CreatableTopic>) {
+        let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
+        let timeout_ms = i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX);
+        let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
+        match self.controllers.call(request).await {
+            Ok(response) => {
+                for topic in response.topics {
+                    let error =
+                        topic.error_code.err().filter(|error| *error != ResponseError::TopicAlreadyExists);
+                    let reason = |error: ResponseError| {
+                        topic.error_message.map_or(error.to_string(), |text| text.to_string())
+                    };
+                    self.record(topic.name, error.map(reason));
+                }
+            }
+            Err(error) => names.into_iter().for_each(|name| self.record(name, Some(error.to_string()))),
+        }
+    }
+
+    fn record(&self, name: TopicName, failure: Option<String>) {
+        if let Some(reason) = &failure {
+            tracing::warn!(topic = name.as_str(), reason, "cannot create a topic for a group");
+        }
+        self.attempts.lock().insert(name, Attempt { retry_at: Instant::now() + RETRY_INTERVAL, failure });
+    }
+}

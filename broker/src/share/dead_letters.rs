@@ -1,0 +1,151 @@
+//! Writes the records that a share group has given up to its dead-letter queue (KIP-1191).
+//!
+//! A record is persisted as archiving before it is written, and as archived after. So it reaches the queue at
+//! least once, also if the leader changes.
+
+use coordinator::share::DeadLetters;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::protocol::StrBytes;
+use metadata::image::ConfigResource;
+use wire::ids::{Offset, TopicId, TopicName};
+
+use super::dead_letter_batch::DeadLetterBatch;
+use super::{SharePartition, Shares};
+use crate::config::GroupOverrides;
+use crate::network::Backoff;
+
+/// The topic config by which a topic agrees to be a dead-letter queue.
+const ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
+
+/// The amount of the source partition that is read for one batch of dead letters.
+const READ_BYTES_MAX: usize = 1 << 20;
+
+#[derive(Debug, thiserror::Error)]
+enum DeadLetterError {
+    /// The records are archived without a dead letter, as in Kafka.
+    #[error("{0}")]
+    Refused(String),
+    /// The records wait.
+    #[error("{0}")]
+    Retriable(String),
+}
+
+impl From<ResponseError> for DeadLetterError {
+    fn from(error: ResponseError) -> Self {
+        if error.is_retriable() {
+            Self::Retriable(error.to_string())
+        } else {
+            Self::Refused(error.to_string())
+        }
+    }
+}
+
+/// The partition that takes a share partition's dead letters.
+struct Queue {
+    topic_id: TopicId,
+    partition: i32,
+    batch_bytes_max: usize,
+    copies_records: bool,
+}
+
+impl SharePartition {
+    /// Runs until the share partition is closed.
+    pub(super) async fn write_dead_letters(&self, shares: &Shares) {
+        let (group, partition) = (&self.key.group_id, self.replica.name());
+        let mut backoff = None;
+        while let Ok(next) = self.with(|deliveries| deliveries.next_dead_letters()) {
+            let Some(letters) = next else {
+                self.persisted.notified().await;
+                continue;
+            };
+            let last = match self.write_batch(shares, letters).await {
+                Ok(last) => last,
+                Err(DeadLetterError::Refused(reason)) => {
+                    let (first, last) = (letters.first, letters.last);
+                    tracing::error!(%group, %partition, %first, %last, reason, "archiving records without a dead letter");
+                    last
+                }
+                Err(DeadLetterError::Retriable(reason)) => {
+                    if backoff.is_none() {
+                        tracing::warn!(%group, %partition, reason, "cannot write to the dead-letter queue; retrying");
+                    }
+                    backoff.get_or_insert_with(Backoff::default).wait().await;
+                    continue;
+                }
+            };
+            backoff = None;
+            // If it is closed meanwhile, the next leader writes them again.
+            let _ = self.with(|deliveries| deliveries.archive(letters.first, last));
+            self.stepped.notify_one();
+        }
+    }
+
+    /// Writes the first of `letters`, as many as one batch takes, and returns the last offset that is done.
+    async fn write_batch(&self, shares: &Shares, letters: DeadLetters) -> Result<Offset, DeadLetterError> {
+        let queue = self.queue(shares)?;
+        let (source, log) = (self.replica.name(), self.replica.log());
+        let mut batch =
+            DeadLetterBatch::new(&self.key.group_id, source, letters, shares.now(), queue.batch_bytes_max);
+        if letters.first < log.start_offset() {
+            batch.add_unreadable(log.start_offset().plus(-1));
+        } else {
+            let read =
+                log.read(letters.first, READ_BYTES_MAX, self.replica.reached().high_watermark, true).await;
+            let read = read.map_err(|error| DeadLetterError::Retriable(error.to_string()))?;
+            batch.add_stored(read.into_bytes(), queue.copies_records);
+        }
+        let (last, batch) = batch.finish();
+        if let Some(batch) = batch {
+            shares.coordinators.leaders().produce(queue.topic_id, queue.partition, batch).await?;
+        }
+        Ok(last)
+    }
+
+    fn queue(&self, shares: &Shares) -> Result<Queue, DeadLetterError> {
+        let (image, config) = (shares.metadata.borrow().image.clone(), &shares.config);
+        let own = GroupOverrides::new(&image, &self.key.group_id, shares.replicas.node_id());
+        let refuse = |reason: String| Err(DeadLetterError::Refused(reason));
+        let name = own.text("errors.deadletterqueue.topic.name").unwrap_or_default();
+        let prefix = own.broker_text("errors.deadletterqueue.topic.name.prefix");
+        let prefix = prefix.unwrap_or(&config.groups.dead_letter_topic_prefix);
+        if !TopicName::is_valid(name) || name.starts_with("__") || !name.starts_with(prefix) {
+            return refuse(format!("the queue {name:?} is not a topic name that starts with {prefix:?}"));
+        }
+        let is_true = |value: &str| value.trim().eq_ignore_ascii_case("true");
+        let Some(topic) = image.topic(name) else {
+            let creates = own.broker_text("errors.deadletterqueue.auto.create.topics.enable");
+            if !creates.map_or(config.groups.dead_letter_auto_create, is_true) {
+                return refuse(format!("topic {name} does not exist"));
+            }
+            let failure = shares.coordinators.topic_creator().create(vec![creatable(name)]).pop();
+            return Err(DeadLetterError::Retriable(
+                failure.unwrap_or_else(|| format!("topic {name} is being created")),
+            ));
+        };
+        let topic_config = |key| image.config(&ConfigResource::Topic(topic.name.clone()), key);
+        if !topic_config(ENABLE_KEY).is_some_and(is_true) {
+            return refuse(format!("topic {name} does not have {ENABLE_KEY}=true"));
+        }
+        let bytes_max = topic_config("max.message.bytes").or_else(|| own.broker_text("message.max.bytes"));
+        let bytes_max =
+            bytes_max.and_then(|value| value.trim().parse().ok()).unwrap_or(config.message_max_bytes);
+        Ok(Queue {
+            topic_id: topic.id,
+            partition: self.key.partition % i32::try_from(topic.partitions.len().max(1)).unwrap_or(i32::MAX),
+            batch_bytes_max: usize::try_from(bytes_max).unwrap_or(0),
+            copies_records: own.get("errors.deadletterqueue.copy.record.enable", false),
+        })
+    }
+}
+
+fn creatable(name: &str) -> CreatableTopic {
+    let config = |(key, value): (&'static str, &'static str)| {
+        CreatableTopicConfig::default().with_name(key.into()).with_value(Some(value.into()))
+    };
+    CreatableTopic::default()
+        .with_name(StrBytes::from_string(name.to_owned()).into())
+        .with_num_partitions(-1)
+        .with_replication_factor(-1)
+        .with_configs([(ENABLE_KEY, "true"), ("message.timestamp.type", "CreateTime")].map(config).into())
+}

@@ -1,0 +1,44 @@
+//! Declares that a message's newer versions have the layout of one that kafka-protocol knows.
+
+/// Wraps kafka-protocol's message of the same name, and reads and writes every version as the given one.
+macro_rules! same_layout {
+    ($($(#[$doc:meta])* pub struct $name:ident(versions $min:literal..=$max:literal, as version $known:literal);)*) => {$(
+        $(#[$doc])*
+        #[derive(Clone, Debug, Default, PartialEq)]
+        pub struct $name(pub kafka_protocol::messages::$name);
+
+        const _: () = {
+            use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
+            use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, VersionRange};
+
+            impl Message for $name {
+                const VERSIONS: VersionRange = VersionRange { min: $min, max: $max };
+                const DEPRECATED_VERSIONS: Option<VersionRange> = None;
+            }
+
+            impl HeaderVersion for $name {
+                fn header_version(_version: i16) -> i16 {
+                    kafka_protocol::messages::$name::header_version($known)
+                }
+            }
+
+            impl Decodable for $name {
+                fn decode<B: ByteBuf>(buffer: &mut B, _version: i16) -> anyhow::Result<Self> {
+                    Decodable::decode(buffer, $known).map(Self)
+                }
+            }
+
+            impl Encodable for $name {
+                fn encode<B: ByteBufMut>(&self, buffer: &mut B, _version: i16) -> anyhow::Result<()> {
+                    self.0.encode(buffer, $known)
+                }
+
+                fn compute_size(&self, _version: i16) -> anyhow::Result<usize> {
+                    self.0.compute_size($known)
+                }
+            }
+        };
+    )*};
+}
+
+pub(super) use same_layout;

@@ -1,0 +1,112 @@
+//! StreamsGroupHeartbeat.
+
+use kafka_protocol::protocol::StrBytes;
+
+use super::{Endpoint, KeyValue, TaskIds, TaskOffset, Topology};
+use crate::messages::{message, request};
+use crate::records::schema::schema;
+
+schema! {
+    /// Joins, stays in or leaves a streams group. A null field is unchanged since the last heartbeat.
+    pub struct StreamsGroupHeartbeatRequest(versions 0..=1, flexible 0..) {
+        /// The group id, which is the `application.id`.
+        group_id: StrBytes [0..],
+        /// The id that the member has chosen.
+        member_id: StrBytes [0..],
+        /// The member epoch; 0 to join, -1 to leave, -2 for a static member that will return.
+        member_epoch: i32 [0..],
+        /// The version of the endpoint information that the member has.
+        endpoint_information_epoch: i32 [0..],
+        /// `group.instance.id`
+        instance_id: Option<StrBytes> [0..],
+        /// `client.rack`
+        rack_id: Option<StrBytes> [0..],
+        /// The time that the member has to revoke tasks; -1 if unchanged.
+        rebalance_timeout_ms: i32 [0..] = -1,
+        /// The topology, when joining.
+        topology: Option<Topology> [0..],
+        /// The active tasks that the member owns.
+        active_tasks: Option<Vec<TaskIds>> [0..],
+        /// The standby tasks that it owns.
+        standby_tasks: Option<Vec<TaskIds>> [0..],
+        /// The warm-up tasks that it owns.
+        warmup_tasks: Option<Vec<TaskIds>> [0..],
+        /// The instance that the member is a thread of.
+        process_id: Option<StrBytes> [0..],
+        /// `application.server`
+        user_endpoint: Option<Endpoint> [0..],
+        /// `client.tag.*`
+        client_tags: Option<Vec<KeyValue>> [0..],
+        /// The positions of its local state.
+        task_offsets: Option<Vec<TaskOffset>> [0..],
+        /// The ends of the changelogs.
+        task_end_offsets: Option<Vec<TaskOffset>> [0..],
+        /// Whether all members are to shut down.
+        shutdown_application: bool [0..],
+    }
+
+    /// The response to a [`StreamsGroupHeartbeatRequest`].
+    pub struct StreamsGroupHeartbeatResponse(versions 0..=1, flexible 0..) {
+        /// The quota throttle time.
+        throttle_time_ms: i32 [0..],
+        /// The error code, or 0.
+        error_code: i16 [0..],
+        /// The cause of the error.
+        error_message: Option<StrBytes> [0..],
+        /// The member id.
+        member_id: StrBytes [0..],
+        /// The member epoch.
+        member_epoch: i32 [0..],
+        /// The interval between heartbeats.
+        heartbeat_interval_ms: i32 [0..],
+        /// Unused.
+        acceptable_recovery_lag_legacy: i32 [0..=0],
+        /// The interval between reports of task offsets.
+        task_offset_interval_ms: i32 [0..],
+        /// The lag up to which a task's state counts as caught up.
+        acceptable_recovery_lag: i64 [1..] = -1,
+        /// Conditions that the member must know of.
+        status: Option<Vec<Status>> [0..] = Some(Vec::new()),
+        /// The assigned active tasks; null if the assignment is unchanged.
+        active_tasks: Option<Vec<TaskIds>> [0..],
+        /// The assigned standby tasks.
+        standby_tasks: Option<Vec<TaskIds>> [0..],
+        /// The assigned warm-up tasks.
+        warmup_tasks: Option<Vec<TaskIds>> [0..],
+        /// Whether the member is to send its topology description.
+        topology_description_required: bool [1..],
+        /// The version of the endpoint information.
+        endpoint_information_epoch: i32 [0..],
+        /// The endpoint information; null if the member has this version.
+        partitions_by_user_endpoint: Option<Vec<EndpointToPartitions>> [0..],
+    }
+
+    /// A condition of the group that is not an error.
+    pub struct Status {
+        /// Kafka's number for it.
+        status_code: i8 [0..],
+        /// The explanation.
+        status_detail: StrBytes [0..],
+    }
+
+    /// The input partitions whose state can be queried at a member's endpoint.
+    pub struct EndpointToPartitions {
+        /// The endpoint.
+        user_endpoint: Endpoint [0..],
+        /// The partitions of its active tasks.
+        active_partitions: Vec<TopicPartitions> [0..],
+        /// The partitions of its standby and warm-up tasks.
+        standby_partitions: Vec<TopicPartitions> [0..],
+    }
+
+    /// Partitions of one topic.
+    pub struct TopicPartitions {
+        /// The topic name.
+        topic: StrBytes [0..],
+        /// The partition indexes.
+        partitions: Vec<i32> [0..],
+    }
+}
+
+request!(StreamsGroupHeartbeatRequest, api 88 => StreamsGroupHeartbeatResponse);
+message!(StreamsGroupHeartbeatResponse, header 0);

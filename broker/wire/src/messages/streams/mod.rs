@@ -1,0 +1,106 @@
+//! The messages of streams groups (KIP-1071), and the structs that they share with the group's records.
+
+mod describe;
+mod description;
+mod heartbeat;
+
+use kafka_protocol::protocol::StrBytes;
+
+pub use describe::{
+    Assignment, DescribedGroup, DescribedMember, DescribedSubtopology, DescribedTopology,
+    StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
+};
+pub use description::{
+    GlobalStore, StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
+    SubtopologyDescription, TopologyDescription, TopologyNode,
+};
+pub use heartbeat::{
+    EndpointToPartitions, Status, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+    TopicPartitions,
+};
+
+use crate::records::schema::schema;
+
+schema! {
+    /// The structure of an application, as far as the coordinator needs it. It is also a record's value.
+    pub struct Topology(versions 0..=0, flexible 0..) {
+        /// The application's version of it.
+        epoch: i32 [0..],
+        /// Its parts.
+        subtopologies: Vec<Subtopology> [0..],
+    }
+
+    /// A part of a topology, which runs as one task per input partition.
+    pub struct Subtopology {
+        /// The subtopology id.
+        subtopology_id: StrBytes [0..],
+        /// The user's topics that it reads.
+        source_topics: Vec<StrBytes> [0..],
+        /// Regular expressions for more of those.
+        source_topic_regex: Vec<StrBytes> [0..],
+        /// The changelogs of its state stores.
+        state_changelog_topics: Vec<TopicInfo> [0..],
+        /// The internal topics that it writes.
+        repartition_sink_topics: Vec<StrBytes> [0..],
+        /// The internal topics that it reads.
+        repartition_source_topics: Vec<TopicInfo> [0..],
+        /// Sets of inputs that need equal partition counts.
+        copartition_groups: Vec<CopartitionGroup> [0..],
+    }
+
+    /// Inputs that are joined, as indexes into the lists of their subtopology.
+    pub struct CopartitionGroup {
+        /// Indexes of source topics.
+        source_topics: Vec<i16> [0..],
+        /// Indexes of regular expressions.
+        source_topic_regex: Vec<i16> [0..],
+        /// Indexes of repartition source topics.
+        repartition_source_topics: Vec<i16> [0..],
+    }
+
+    /// An internal topic.
+    pub struct TopicInfo {
+        /// The topic name.
+        name: StrBytes [0..],
+        /// The partition count; 0 lets the coordinator derive it.
+        partitions: i32 [0..],
+        /// The replication factor; 0 for the cluster's default.
+        replication_factor: i16 [0..],
+        /// The configs to create it with.
+        topic_configs: Vec<KeyValue> [0..],
+    }
+
+    /// A config or a client tag.
+    pub struct KeyValue {
+        /// The key.
+        key: StrBytes [0..],
+        /// The value.
+        value: StrBytes [0..],
+    }
+
+    /// The address at which an instance serves interactive queries.
+    pub struct Endpoint {
+        /// The host.
+        host: StrBytes [0..],
+        /// The port.
+        port: u16 [0..],
+    }
+
+    /// Tasks of one subtopology.
+    pub struct TaskIds {
+        /// The subtopology id.
+        subtopology_id: StrBytes [0..],
+        /// The input partition of each task.
+        partitions: Vec<i32> [0..],
+    }
+
+    /// The sum of a task's changelog offsets.
+    pub struct TaskOffset {
+        /// The subtopology id.
+        subtopology_id: StrBytes [0..],
+        /// The task's input partition.
+        partition: i32 [0..],
+        /// The sum.
+        offset: i64 [0..],
+    }
+}
