@@ -6,6 +6,7 @@ pub mod chaos;
 pub mod check;
 pub mod cli;
 pub mod cluster;
+mod conformance;
 pub mod operator;
 pub mod report;
 pub mod sabotage;

@@ -1,6 +1,7 @@
 //! The command line.
 
 mod bench;
+mod conformance;
 mod run;
 mod soak;
 mod up;
@@ -51,6 +52,8 @@ enum Command {
     Chaos(up::ChaosArguments),
     /// Measure brokers side by side.
     Bench(bench::Arguments),
+    /// Send the same requests to Plimsoll and to Apache Kafka, and compare the responses.
+    Conformance(conformance::Arguments),
     /// Regenerate the HTML and XML from the run.json in a report directory.
     Report {
         /// The directory that `--report` named.
@@ -124,6 +127,7 @@ pub fn main() -> ExitCode {
         Command::Up(arguments) => arguments.run(),
         Command::Bench(arguments) => arguments.run(),
         Command::Chaos(arguments) => arguments.run(),
+        Command::Conformance(arguments) => arguments.run(),
         Command::Report { folder } => report::write(&folder, &report::read(&folder)?).map(|()| true),
         Command::Agent => agent().map(|()| true),
         Command::Sabotage { sabotage, properties, command } => sabotage::run(sabotage, &properties, &command),

@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use super::Target;
 
 /// The release that Plimsoll is compared with.
-const VERSION: &str = "4.3.0";
+const VERSION: &str = "4.4.0";
 
 const POM: &str = include_str!("apache_kafka.pom.xml");
 const LOGGING: &str = include_str!("apache_kafka.log4j2.properties");

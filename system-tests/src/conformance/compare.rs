@@ -1,0 +1,145 @@
+//! Comparison of two normalized outcomes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde_json::Value;
+
+use super::notation;
+
+/// Fields that identify an element of a list.
+const KEYS: [&str; 16] = [
+    "ApiKey",
+    "Feature",
+    "GroupId",
+    "Index",
+    "Key",
+    "LogDir",
+    "MemberId",
+    "Name",
+    "Partition",
+    "PartitionId",
+    "PartitionIndex",
+    "ResourceName",
+    "SubtopologyId",
+    "Topic",
+    "TopicName",
+    "TransactionalId",
+];
+
+pub(super) fn is_key(name: &str) -> bool {
+    KEYS.contains(&name)
+}
+
+/// Whether a field holds text for people, whose wording is free.
+fn is_message(name: &str) -> bool {
+    name.ends_with("ErrorMessage") || name == "StatusDetail"
+}
+
+pub(super) fn without_messages(value: &Value) -> Value {
+    match value {
+        Value::Array(elements) => elements.iter().map(without_messages).collect(),
+        Value::Object(fields) => {
+            let kept = fields.iter().filter(|(name, _)| !is_message(name));
+            kept.map(|(name, value)| (name.clone(), without_messages(value))).collect()
+        }
+        other => other.clone(),
+    }
+}
+
+/// One place at which two outcomes differ.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Difference {
+    /// A path such as `Topics[@t].ErrorCode`; empty for the whole outcome.
+    pub(super) path: String,
+    /// The value, or `-` for a default or a missing element.
+    pub(super) kafka: String,
+    pub(super) plimsoll: String,
+}
+
+impl Difference {
+    pub(super) fn is_error(&self) -> bool {
+        self.path.is_empty() || self.path.ends_with("ErrorCode")
+    }
+
+    /// The difference without its keys and numbers, which is the same wherever one fault shows.
+    pub(super) fn cause(&self) -> String {
+        let fields = self.path.split('[').map(|piece| piece.rsplit(']').next().unwrap_or(piece));
+        let class = |value: &str| match value {
+            _ if value.starts_with(['{', '[']) => "a structure".to_owned(),
+            _ if self.is_error() || value == "-" => value.to_owned(),
+            _ => "a value".to_owned(),
+        };
+        format!("{}: {} -> {}", fields.collect::<String>(), class(&self.kafka), class(&self.plimsoll))
+    }
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let path = if self.path.is_empty() { "response" } else { &self.path };
+        write!(f, "{path}: {} -> {}", self.kafka, self.plimsoll)
+    }
+}
+
+/// The differences, with those of error codes first.
+pub(super) fn differences(kafka: &Value, plimsoll: &Value) -> Vec<Difference> {
+    let mut found = Vec::new();
+    collect("", Some(&without_messages(kafka)), Some(&without_messages(plimsoll)), &mut found);
+    found.sort_by_key(|difference| !difference.is_error());
+    found
+}
+
+fn collect(path: &str, kafka: Option<&Value>, plimsoll: Option<&Value>, found: &mut Vec<Difference>) {
+    if kafka == plimsoll {
+        return;
+    }
+    let (Some(theirs), Some(ours)) = (kafka.and_then(children), plimsoll.and_then(children)) else {
+        let print = |value: Option<&Value>| value.map_or_else(|| "-".into(), notation::print);
+        let path = path.trim_start_matches('.').into();
+        return found.push(Difference { path, kafka: print(kafka), plimsoll: print(plimsoll) });
+    };
+    for label in theirs.keys().chain(ours.keys()).collect::<BTreeSet<_>>() {
+        collect(&format!("{path}{label}"), theirs.get(label).copied(), ours.get(label).copied(), found);
+    }
+}
+
+/// The fields of a structure, or the structures of a list by their keys or positions.
+fn children(value: &Value) -> Option<BTreeMap<String, &Value>> {
+    if let Some(fields) = value.as_object() {
+        return Some(fields.iter().map(|(name, value)| (format!(".{name}"), value)).collect());
+    }
+    let mut children = BTreeMap::new();
+    for (index, element) in value.as_array()?.iter().enumerate() {
+        let fields = element.as_object()?;
+        let key =
+            KEYS.iter().find_map(|key| fields.get(*key)).map(|key| format!("[{}]", notation::print(key)));
+        let label = key.filter(|key| !children.contains_key(key)).unwrap_or_else(|| format!("[#{index}]"));
+        children.insert(label, element);
+    }
+    Some(children)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn compare(kafka: &str, plimsoll: &str) -> Vec<String> {
+        let found = differences(&notation::parse(kafka).unwrap(), &notation::parse(plimsoll).unwrap());
+        found.iter().map(Difference::to_string).collect()
+    }
+
+    #[test]
+    fn elements_are_matched_by_key_and_messages_are_ignored() {
+        let kafka = "{T=[{Name=a} {Name=b ErrorCode=X ErrorMessage=one}]}";
+        assert_eq!(
+            compare(kafka, "{T=[{Name=b ErrorMessage=two}]}"),
+            ["T[b].ErrorCode: X -> -", "T[a]: {Name=a} -> -"]
+        );
+    }
+
+    #[test]
+    fn a_duplicate_element_and_a_closed_connection_differ() {
+        assert_eq!(compare("{T=[{Name=a}]}", "{T=[{Name=a} {Name=a}]}"), ["T[#1]: - -> {Name=a}"]);
+        assert_eq!(compare("closed", "{}"), ["response: closed -> {}"]);
+    }
+}

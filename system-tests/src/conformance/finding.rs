@@ -1,0 +1,127 @@
+//! The differences of a sequence that no list covers, and their report.
+
+use std::fmt::Write as _;
+
+use serde_json::Value;
+
+use super::compare::{self, Difference};
+use super::listed::List;
+use super::notation;
+use super::script::{Sequence, Step};
+
+/// The number of characters of a request or response that a report shows.
+const SHOWN_CHARACTERS: usize = 700;
+/// The number of differences that a report shows.
+const SHOWN_LINES: usize = 12;
+
+/// A step at which Plimsoll differs from Kafka.
+#[derive(Clone, Debug)]
+pub(super) struct Finding {
+    pub(super) sequence: String,
+    pub(super) index: usize,
+    pub(super) step: Step,
+    /// The same text wherever one fault shows.
+    pub(super) cause: String,
+    differences: Vec<Difference>,
+    kafka: Value,
+    plimsoll: Value,
+    /// For a generated sequence, the steps that lead here, each with its position.
+    pub(super) needed: Vec<(usize, Step)>,
+}
+
+/// The differences that do not fail a run.
+#[derive(Debug, Default)]
+pub(super) struct Lists {
+    pub(super) intended: List,
+    pub(super) known_faults: List,
+}
+
+impl Lists {
+    /// Compares the outcomes of a sequence. A generated one ends at its first finding, known fault or intended
+    /// error, after which the brokers' states may differ.
+    pub(super) fn findings(&self, sequence: &Sequence, kafka: &[Value], plimsoll: &[Value]) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (index, (step, (kafka, plimsoll))) in
+            sequence.steps.iter().zip(kafka.iter().zip(plimsoll)).enumerate()
+        {
+            let (differences, has_diverged) = self.unlisted(sequence, step, kafka, plimsoll);
+            if let Some(first) = differences.first() {
+                // One wrong error code can have a different cause on each line of a case.
+                let place = if first.is_error() && !sequence.is_generated() { &step.origin } else { "" };
+                findings.push(Finding {
+                    sequence: sequence.name.clone(),
+                    index,
+                    step: step.clone(),
+                    cause: format!("{} {} {place}", step.kind(), first.cause()),
+                    differences,
+                    kafka: kafka.clone(),
+                    plimsoll: plimsoll.clone(),
+                    needed: Vec::new(),
+                });
+            }
+            if sequence.is_generated() && (has_diverged || !findings.is_empty()) {
+                break;
+            }
+        }
+        findings
+    }
+
+    /// The differences of a step that no list covers, and whether a listed one may have changed the state. A
+    /// listed difference in an error code also covers the other fields of the response, which follow from it.
+    fn unlisted(
+        &self,
+        sequence: &Sequence,
+        step: &Step,
+        kafka: &Value,
+        plimsoll: &Value,
+    ) -> (Vec<Difference>, bool) {
+        let (mut has_listed_error, mut has_known_fault) = (false, false);
+        let mut differences = compare::differences(kafka, plimsoll);
+        differences.retain(|difference| {
+            let signature = format!("{}: {step} => {difference}", sequence.name);
+            let is_intended = self.intended.covers(&signature);
+            let is_known = !is_intended && self.known_faults.covers(&signature);
+            has_known_fault |= is_known;
+            has_listed_error |= (is_intended || is_known) && difference.is_error();
+            !is_intended && !is_known && (difference.is_error() || !has_listed_error)
+        });
+        (differences, has_listed_error || has_known_fault)
+    }
+}
+
+/// Describes the first of the findings that have one cause, and names the others.
+pub(super) fn report(first: &Finding, others: &[Finding]) -> String {
+    let mut text = format!("DIFFERENT {} ({})\n", first.sequence, first.step.origin);
+    let mut line = |label: &str, content: &str| {
+        let shown: String = content.chars().take(SHOWN_CHARACTERS).collect();
+        let _ = writeln!(text, "  {label:9}{shown}{}", if shown.len() < content.len() { " ..." } else { "" });
+    };
+    first.needed.iter().rev().skip(1).rev().for_each(|(_, step)| line("after", &step.to_string()));
+    line("request", &first.step.to_string());
+    line("kafka", &notation::print(&first.kafka));
+    line("plimsoll", &notation::print(&first.plimsoll));
+    first.differences.iter().take(SHOWN_LINES).for_each(|difference| line("at", &difference.to_string()));
+    if !others.is_empty() {
+        let mut names: Vec<_> = others.iter().map(|other| variant(first, other)).collect();
+        names.dedup();
+        line("also", &format!("{} more: {}", others.len(), names.join(", ")));
+    }
+    let positions: Vec<_> = first.needed.iter().map(|(position, _)| position.to_string()).collect();
+    let steps =
+        if positions.is_empty() { String::new() } else { format!(" --steps {}", positions.join(",")) };
+    line("replay", &format!("system-tests conformance {}{steps}", first.sequence));
+    text
+}
+
+/// The parts of `other`'s name, version and alternatives that set it apart from `first`.
+fn variant(first: &Finding, other: &Finding) -> String {
+    if other.sequence != first.sequence {
+        return other.sequence.clone();
+    }
+    if other.step.origin != first.step.origin {
+        return other.step.origin.clone();
+    }
+    let version = |finding: &Finding| finding.step.request().map(|request| format!("v{}", request.version));
+    let own_version = version(other).filter(|_| version(other) != version(first));
+    own_version.into_iter().chain(other.step.choices.iter().cloned()).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,16 @@
+//! A codec for every version of every API, driven by Kafka's message definitions. It shares no code with the
+//! broker, so that a mistake there cannot cancel out.
+
+mod batch_reader;
+mod batch_writer;
+mod compression;
+mod decode;
+mod encode;
+mod reader;
+mod schema;
+
+pub(super) use decode::response as decode_response;
+pub(super) use encode::request as encode_request;
+#[cfg(test)]
+pub(super) use schema::apis;
+pub(super) use schema::{Api, Field, Kind, ZERO_UUID, api};

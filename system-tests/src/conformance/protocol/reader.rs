@@ -1,0 +1,34 @@
+//! Bounds-checked reading of Kafka's primitive types.
+
+use anyhow::{Context as _, bail};
+
+pub(super) struct Reader<'a>(pub(super) &'a [u8]);
+
+impl<'a> Reader<'a> {
+    pub(super) fn take(&mut self, length: usize) -> anyhow::Result<&'a [u8]> {
+        self.0.split_off(..length).context("the data ends within a value")
+    }
+
+    /// A signed big-endian integer of `width` bytes.
+    pub(super) fn int(&mut self, width: usize) -> anyhow::Result<i64> {
+        let unsigned = self.take(width)?.iter().fold(0, |value, byte| value << 8 | i64::from(*byte));
+        let unused_bits = 64 - 8 * width;
+        Ok(unsigned << unused_bits >> unused_bits)
+    }
+
+    pub(super) fn varint(&mut self) -> anyhow::Result<u64> {
+        let mut value = 0;
+        for shift in (0..64).step_by(7) {
+            let byte = self.int(1)? as u64;
+            value |= (byte & 0x7f) << shift;
+            if byte & 0x80 == 0 {
+                return Ok(value);
+            }
+        }
+        bail!("a varint is longer than 10 bytes")
+    }
+
+    pub(super) fn zigzag(&mut self) -> anyhow::Result<i64> {
+        self.varint().map(|value| (value >> 1) as i64 ^ -((value & 1) as i64))
+    }
+}

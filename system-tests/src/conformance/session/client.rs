@@ -1,0 +1,103 @@
+//! Requests that the tool makes for itself: warming up, waiting for asynchronous effects, cleaning up.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail, ensure};
+use serde_json::{Value, json};
+
+use super::connection::{Connection, RESPONSE_TIMEOUT, Received};
+use super::{Variables, errors};
+use crate::conformance::notation::{self, select};
+use crate::conformance::protocol;
+use crate::wait;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A connection with a topic of its own, whose configuration marks how far metadata has propagated.
+pub(crate) struct Client {
+    connection: Connection,
+    marker_topic: String,
+    marker: i64,
+}
+
+impl Client {
+    pub(crate) fn open(address: SocketAddr) -> anyhow::Result<Self> {
+        let marker_topic = format!("{}marker", Variables::new().prefix);
+        let topic = json!({"Name": marker_topic, "NumPartitions": 1, "ReplicationFactor": 1});
+        let mut client = Self { connection: Connection::open(address)?, marker_topic, marker: 1 };
+        client.call_until("CreateTopics", 4, &json!({"Topics": [topic]}), |response| {
+            errors(response).is_empty()
+        })?;
+        Ok(client)
+    }
+
+    pub(crate) fn call(&mut self, name: &str, version: i16, fields: &Value) -> anyhow::Result<Value> {
+        let api = protocol::api(name).with_context(|| format!("there is no API {name}"))?;
+        self.connection.send(&protocol::encode_request(api, version, fields)?);
+        match self.connection.receive(RESPONSE_TIMEOUT) {
+            Received::Frame(frame) => protocol::decode_response(api, version, &frame),
+            Received::Nothing => bail!("the broker did not respond to {name} {}", notation::print(fields)),
+            Received::Closed => {
+                bail!("the broker closed the connection on {name} {}", notation::print(fields))
+            }
+        }
+    }
+
+    pub(crate) fn call_until(
+        &mut self,
+        name: &str,
+        version: i16,
+        fields: &Value,
+        is_done: impl Fn(&Value) -> bool,
+    ) -> anyhow::Result<()> {
+        let started = Instant::now();
+        for attempt in 1.. {
+            let response = self.call(name, version, fields)?;
+            if is_done(&response) {
+                break;
+            }
+            ensure!(!wait::is_interrupted(), "interrupted");
+            ensure!(started.elapsed() < wait::TIMEOUT, "{name} still returns {}", notation::print(&response));
+            std::thread::sleep(POLL_INTERVAL * attempt.min(20));
+        }
+        Ok(())
+    }
+
+    /// Waits until the broker has acted on all metadata changes so far. A broker shows a change before it has
+    /// finished acting on it, so only a second marker proves that the work before the first is done.
+    pub(super) fn await_metadata(&mut self) -> anyhow::Result<()> {
+        for _ in 0..2 {
+            self.marker += 1;
+            let (topic, marker) = (self.marker_topic.clone(), Value::from(self.marker.to_string()));
+            let configs = json!([{"Name": "retention.ms", "Value": marker}]);
+            let alter =
+                json!({"Resources": [{"ResourceType": 2, "ResourceName": topic, "Configs": configs}]});
+            self.call_until("IncrementalAlterConfigs", 1, &alter, |response| errors(response).is_empty())?;
+            let resource =
+                json!({"ResourceType": 2, "ResourceName": topic, "ConfigurationKeys": ["retention.ms"]});
+            self.call_until("DescribeConfigs", 4, &json!({"Resources": [resource]}), |response| {
+                select(response, "Results.0.Configs.0.Value").contains(&marker)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the markers of an ended transaction are written.
+    pub(super) fn await_transaction(&mut self, id: &Value) -> anyhow::Result<()> {
+        self.call_until("DescribeTransactions", 0, &json!({"TransactionalIds": [id]}), |response| {
+            let states = select(response, "TransactionStates.0.TransactionState");
+            !states.iter().any(|state| notation::text(state).starts_with("Prepare"))
+        })
+    }
+
+    /// Deletes the topics whose names start with `prefix`, which keeps the broker small over many sequences.
+    pub(super) fn delete_topics(&mut self, prefix: &str) -> anyhow::Result<()> {
+        let mut names = select(&self.call("Metadata", 4, &json!({"Topics": null}))?, "Topics.*.Name");
+        names.retain(|name| notation::text(name).starts_with(prefix));
+        if !names.is_empty() {
+            self.call("DeleteTopics", 5, &json!({"TopicNames": names, "TimeoutMs": 30_000}))?;
+        }
+        Ok(())
+    }
+}

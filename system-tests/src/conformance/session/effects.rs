@@ -1,0 +1,61 @@
+//! The effects of a request on the broker and on the variables.
+
+use serde_json::Value;
+
+use super::{Client, Variables, errors};
+use crate::conformance::notation::select;
+use crate::conformance::script::Request;
+
+/// The APIs whose response may come before the broker has applied the change.
+const CHANGING_METADATA: [&str; 10] = [
+    "AlterConfigs",
+    "AlterPartitionReassignments",
+    "BrokerRegistration",
+    "CreatePartitions",
+    "CreateTopics",
+    "DeleteTopics",
+    "ElectLeaders",
+    "IncrementalAlterConfigs",
+    "UnregisterBroker",
+    "UpdateFeatures",
+];
+
+/// Waits until what a request started is done, so that the next step sees the same state on every run.
+pub(super) fn wait(client: &mut Client, request: &Request, fields: &Value) -> anyhow::Result<()> {
+    if CHANGING_METADATA.contains(&request.api.name) && fields.get("ValidateOnly") != Some(&Value::Bool(true))
+    {
+        return client.await_metadata();
+    }
+    match (request.api.name, fields.get("TransactionalId")) {
+        ("EndTxn" | "InitProducerId", Some(id @ Value::String(_))) => client.await_transaction(id),
+        _ => Ok(()),
+    }
+}
+
+/// Whether a response has an error that depends on timing alone, and that every client retries.
+pub(super) fn is_transient(response: &Value) -> bool {
+    errors(response)
+        .iter()
+        .any(|error| matches!(*error, "CoordinatorLoadInProgress" | "ConcurrentTransactions"))
+}
+
+/// Sets the variables of a successful request. Null, -1 and a missing path leave a variable as it is.
+pub(super) fn capture(variables: &mut Variables, request: &Request, response: &Value) {
+    if !response.is_object() || errors(response).iter().any(|error| *error != "MemberIdRequired") {
+        return;
+    }
+    for (name, source) in &request.captures {
+        match source.as_str().filter(|path| path.starts_with(char::is_uppercase)) {
+            Some(path) => {
+                let found = select(response, path).into_iter().find(|value| !value.is_null() && *value != -1);
+                found.into_iter().for_each(|value| variables.capture(name, value, path));
+            }
+            None => {
+                let value = variables.resolve(source);
+                if !value.is_null() {
+                    variables.set(name, value);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! One run of a sequence against one broker.
+
+mod client;
+mod connection;
+mod effects;
+mod normalize;
+mod variables;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use serde_json::{Value, json};
+
+use super::broker::Broker;
+use super::notation::select;
+use super::protocol;
+use super::script::{Action, Listener, Request, Step};
+use crate::wait;
+pub(super) use client::Client;
+use connection::{Connection, RESPONSE_TIMEOUT, Received};
+use normalize::Normalizer;
+pub(super) use variables::{PREDEFINED, Variables};
+
+/// The outcome of a request that the broker is holding back.
+const PENDING: &str = "pending";
+/// The field that holds the last response to a request whose condition was never met.
+pub(super) const UNMET: &str = "Unmet";
+/// The time after which a request on a named connection counts as held back, unless a response is expected.
+const PENDING_AFTER: Duration = Duration::from_millis(150);
+/// The time for which a request is repeated, or a response that the other broker gave is awaited.
+const UNTIL_TIMEOUT: Duration = Duration::from_secs(20);
+const REPEAT_INTERVAL: Duration = Duration::from_millis(25);
+
+type ConnectionName = (Listener, Option<String>);
+
+/// Runs the steps, and returns a normalized response or a word such as `closed` for each.
+///
+/// `expected` holds the other broker's outcomes, if known. They only decide how long to wait for a response.
+pub(super) fn run(
+    broker: &Broker,
+    client: &mut Client,
+    steps: &[Step],
+    expected: &[Value],
+) -> anyhow::Result<Vec<Value>> {
+    let mut session = Session::new(broker, client, steps);
+    let mut outcomes = Vec::new();
+    for (index, step) in steps.iter().enumerate() {
+        ensure!(!wait::is_interrupted(), "interrupted");
+        let expects_response = expected.get(index).is_some_and(|outcome| outcome != PENDING);
+        let outcome = session.step(step, expects_response);
+        outcomes.push(outcome.with_context(|| format!("{}: {step}", step.origin))?);
+    }
+    session.client.delete_topics(&session.variables.prefix)?;
+    Ok(outcomes)
+}
+
+/// The names of the errors anywhere in a response.
+pub(super) fn errors(value: &Value) -> Vec<&str> {
+    match value {
+        Value::Array(elements) => elements.iter().flat_map(errors).collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .flat_map(|(name, value)| match value {
+                Value::String(error) if name.ends_with("ErrorCode") => vec![error.as_str()],
+                other => errors(other),
+            })
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
+struct Session<'a> {
+    broker: &'a Broker,
+    client: &'a mut Client,
+    variables: Variables,
+    literals: String,
+    connections: BTreeMap<ConnectionName, Connection>,
+    /// The unanswered request of each named connection.
+    outstanding: BTreeMap<String, &'a Request>,
+}
+
+impl<'a> Session<'a> {
+    fn new(broker: &'a Broker, client: &'a mut Client, steps: &[Step]) -> Self {
+        let mut variables = Variables::new();
+        for (own, name) in &broker.names {
+            variables.set(name.trim_start_matches('$'), own.as_str().into());
+        }
+        variables.set("host", broker.held.ip().to_string().into());
+        variables.set("port", broker.held.port().into());
+        let literals = steps.iter().map(Step::to_string).collect();
+        Self {
+            broker,
+            client,
+            variables,
+            literals,
+            connections: BTreeMap::new(),
+            outstanding: BTreeMap::new(),
+        }
+    }
+
+    fn step(&mut self, step: &'a Step, expects_response: bool) -> anyhow::Result<Value> {
+        let (request, response) = match &step.action {
+            Action::Send(request @ Request { connection: None, .. }) => (request, self.call(request)?),
+            Action::Send(request) => {
+                self.send(request)?;
+                (request, self.receive_held(request, expects_response)?)
+            }
+            Action::Await(name) | Action::Poll(name) => {
+                let Some(request) = self.outstanding.remove(name) else { return Ok("idle".into()) };
+                let expects_response = expects_response || matches!(step.action, Action::Await(_));
+                (request, self.receive_held(request, expects_response)?)
+            }
+        };
+        effects::capture(&mut self.variables, request, &response);
+        let Self { broker, variables, literals, .. } = self;
+        Ok(Normalizer { broker, variables, request, literals }.response(&response))
+    }
+
+    /// Sends a request until it meets its condition and has no transient error, and waits for its effects.
+    fn call(&mut self, request: &Request) -> anyhow::Result<Value> {
+        let started = Instant::now();
+        loop {
+            let fields = self.send(request)?;
+            let response = if request.api.name == "Produce" && fields.get("Acks").is_none_or(|acks| acks == 0)
+            {
+                self.receive_nothing(request)?
+            } else {
+                self.receive(request, RESPONSE_TIMEOUT)
+            };
+            if response == PENDING {
+                self.connections.remove(&connection_name(request));
+            }
+            effects::wait(self.client, request, &fields)?;
+            let holds = |(path, value): &(String, Value)| {
+                select(&response, path).contains(&self.variables.resolve(value))
+            };
+            if !response.is_object() || request.until.iter().all(holds) && !effects::is_transient(&response) {
+                return Ok(response);
+            }
+            if started.elapsed() > UNTIL_TIMEOUT || wait::is_interrupted() {
+                return Ok(json!({UNMET: response}));
+            }
+            std::thread::sleep(REPEAT_INTERVAL);
+        }
+    }
+
+    /// Sends a request and returns its fields. Like a client that gives up on a request, it replaces a
+    /// connection that has one outstanding.
+    fn send(&mut self, request: &Request) -> anyhow::Result<Value> {
+        let mut fields = self.variables.resolve(&request.fields);
+        variables::confine_endpoints(&mut fields, self.broker.held);
+        let frame = protocol::encode_request(request.api, request.version, &fields)?;
+        if request.connection.as_ref().is_some_and(|name| self.outstanding.remove(name).is_some()) {
+            self.connections.remove(&connection_name(request));
+        }
+        match self.connections.entry(connection_name(request)) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Connection::open(self.broker.address(request.listener))?),
+        }
+        .send(&frame);
+        Ok(fields)
+    }
+
+    fn receive(&mut self, request: &Request, timeout: Duration) -> Value {
+        let name = connection_name(request);
+        let failure = match self.connections.get_mut(&name).map(|connection| connection.receive(timeout)) {
+            Some(Received::Nothing) => return PENDING.into(),
+            Some(Received::Closed) | None => "closed".to_owned(),
+            Some(Received::Frame(frame)) => {
+                match protocol::decode_response(request.api, request.version, &frame) {
+                    Ok(response) => return response,
+                    Err(error) => format!("undecodable: {error:#}"),
+                }
+            }
+        };
+        self.connections.remove(&name);
+        failure.into()
+    }
+
+    fn receive_held(&mut self, request: &'a Request, expects_response: bool) -> anyhow::Result<Value> {
+        let mut response =
+            self.receive(request, if expects_response { UNTIL_TIMEOUT } else { PENDING_AFTER });
+        if response == PENDING {
+            // A round trip through the group coordinator makes the wait as long as the broker is slow.
+            self.client.call("ListGroups", 4, &json!({"StatesFilter": ["Dead"]}))?;
+            response = self.receive(request, REPEAT_INTERVAL);
+        }
+        if response == PENDING {
+            self.outstanding.extend(request.connection.clone().map(|name| (name, request)));
+        }
+        Ok(response)
+    }
+
+    /// A produce without acknowledgements reports an error by closing the connection, which a second request
+    /// reveals.
+    fn receive_nothing(&mut self, produce: &Request) -> anyhow::Result<Value> {
+        let api = protocol::api("ApiVersions").context("there is no API ApiVersions")?;
+        let probe = Request { api, version: 0, fields: json!({}), ..produce.clone() };
+        self.send(&probe)?;
+        let response = self.receive(&probe, RESPONSE_TIMEOUT);
+        Ok(if response.is_object() { "unacknowledged".into() } else { response })
+    }
+}
+
+fn connection_name(request: &Request) -> ConnectionName {
+    (request.listener, request.connection.clone())
+}

@@ -1,0 +1,122 @@
+//! Removal of everything from a response that two correct brokers may disagree on.
+
+use serde_json::{Map, Value, json};
+
+use super::UNMET;
+use super::variables::{Variables, now_ms};
+use crate::conformance::broker::Broker;
+use crate::conformance::compare::is_key;
+use crate::conformance::notation;
+use crate::conformance::protocol::{Field, Kind, ZERO_UUID};
+use crate::conformance::script::Request;
+
+/// Fields of which only the presence is compared.
+const OPAQUE: [&str; 8] = [
+    "BrokerEpoch",
+    "Documentation",
+    "FinalizedFeaturesEpoch",
+    "ProducerIdStart",
+    "SessionId",
+    "SubscriptionId",
+    "TotalBytes",
+    "UsableBytes",
+];
+/// Lists whose order has a meaning.
+const ORDERED: [&str; 4] = ["Records", "Headers", "Synonyms", "AcquiredRecords"];
+/// Producer ids from here on are written in cases; a broker assigns smaller ones.
+const LITERAL_PRODUCER_IDS: i64 = 1_000_000_000;
+const DAY_MS: u64 = 86_400_000;
+/// The shortest repetition of a character that is written as `x^count`.
+const LONG_RUN: usize = 32;
+
+pub(super) struct Normalizer<'a> {
+    pub(super) broker: &'a Broker,
+    pub(super) variables: &'a Variables,
+    pub(super) request: &'a Request,
+    /// The text of all steps, which contains every id that the sequence chose itself.
+    pub(super) literals: &'a str,
+}
+
+impl Normalizer<'_> {
+    pub(super) fn response(&self, response: &Value) -> Value {
+        match response.get(UNMET) {
+            Some(last) => json!({UNMET: self.response(last)}),
+            None => self.value("", Some(self.request.api.response), response, false),
+        }
+    }
+
+    fn value(&self, name: &str, field: Option<&Field>, value: &Value, in_assignment: bool) -> Value {
+        let in_assignment = in_assignment || name.ends_with("Assignment") || name.ends_with("Tasks");
+        match value {
+            Value::Object(fields) => self.structure(field, fields, in_assignment),
+            // The number of partitions that a member gets is specified, but not which ones.
+            Value::Array(all) if in_assignment && name == "Partitions" => format!("<{}>", all.len()).into(),
+            Value::Array(all) => {
+                let own = all.iter().filter(|element| !self.is_foreign(element));
+                let mut all: Vec<_> =
+                    own.map(|element| self.value(name, field, element, in_assignment)).collect();
+                if !ORDERED.contains(&name) {
+                    all.sort_by_cached_key(notation::print);
+                }
+                all.into()
+            }
+            _ if OPAQUE.contains(&name) && !value.is_null() && *value != -1 => "<set>".into(),
+            Value::String(text) if field.is_some_and(|field| field.kind == Kind::Uuid) => self.id(text),
+            Value::String(text) if name == "MemberId" || name == "Leader" => self.id(text),
+            Value::String(text) => self.text(text).into(),
+            _ => {
+                value.as_i64().and_then(|number| self.number(name, number)).map_or(value.clone(), Value::from)
+            }
+        }
+    }
+
+    fn structure(&self, parent: Option<&Field>, fields: &Map<String, Value>, in_assignment: bool) -> Value {
+        let normalized = fields.iter().filter_map(|(name, value)| {
+            let field = parent.and_then(|parent| parent.child(name));
+            let normalized = self.value(name, field, value, in_assignment);
+            let is_default = field.is_some_and(|field| [value, &normalized].contains(&&field.default()));
+            let is_kept = (is_key(name) || !is_default) && !self.request.ignored.contains(name);
+            is_kept.then(|| (name.clone(), normalized))
+        });
+        normalized.collect()
+    }
+
+    /// Whether an element of a list describes something of another sequence.
+    fn is_foreign(&self, element: &Value) -> bool {
+        let mut texts = element.as_object().into_iter().flat_map(Map::values).filter_map(Value::as_str);
+        if element.is_object() && matches!(self.request.api.name, "ListGroups" | "ListTransactions") {
+            // These also list ids without a prefix, such as the empty one.
+            return !texts.any(|text| text.starts_with(&self.variables.prefix));
+        }
+        texts.any(|text| self.variables.is_foreign(text))
+    }
+
+    fn id(&self, id: &str) -> Value {
+        let text = self.text(id);
+        let literal = (id == ZERO_UUID || self.literals.contains(&text)).then_some(text);
+        literal.or_else(|| self.variables.name_of(&id.into())).unwrap_or_else(|| "<id>".into()).into()
+    }
+
+    fn number(&self, name: &str, number: i64) -> Option<String> {
+        if name == "ProducerId" && (0..LITERAL_PRODUCER_IDS).contains(&number) {
+            Some(self.variables.name_of(&number.into()).unwrap_or_else(|| "<id>".into()))
+        } else if name == "Port" && number == i64::from(self.broker.held.port()) {
+            Some("$port".into())
+        } else {
+            (name.contains("Time") && number.abs_diff(now_ms()) < 2 * DAY_MS).then(|| "<now>".into())
+        }
+    }
+
+    fn text(&self, text: &str) -> String {
+        let mut text = text.replace(&self.variables.prefix, "@");
+        for (own, name) in &self.broker.names {
+            text = text.replace(own, name);
+        }
+        let characters: Vec<_> = text.chars().collect();
+        let abbreviate = |run: &[char]| match run {
+            [first, ..] if run.len() >= LONG_RUN => format!("{first}^{}", run.len()),
+            _ => run.iter().collect(),
+        };
+        characters.chunk_by(|first, second| first == second).map(abbreviate).collect()
+    }
+}

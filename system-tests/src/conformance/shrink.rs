@@ -1,0 +1,34 @@
+//! Reduction of a failing sequence to the steps that it needs.
+
+/// Removes ever smaller runs of `items` for as long as the rest still `fails`. The last item stays.
+pub(super) fn shrink<T: Clone>(
+    mut items: Vec<T>,
+    mut fails: impl FnMut(&[T]) -> anyhow::Result<bool>,
+) -> anyhow::Result<Vec<T>> {
+    let mut run = items.len() / 2;
+    while run > 0 {
+        let mut end = items.len() - 1;
+        while end > 0 {
+            let start = end.saturating_sub(run);
+            let mut candidate = items.clone();
+            candidate.drain(start..end);
+            if fails(&candidate)? {
+                items = candidate;
+            }
+            end = start;
+        }
+        run /= 2;
+    }
+    Ok(items)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_needed_items_remain() {
+        let shrunk = shrink((0..30).collect(), |items| Ok(items.contains(&3) && items.contains(&17)));
+        assert_eq!(shrunk.unwrap(), [3, 17, 29]);
+    }
+}

@@ -1,0 +1,242 @@
+//! A whole run: choosing the sequences, starting the brokers, and reporting.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+
+use super::broker::{Broker, Process};
+use super::finding::{self, Finding, Lists};
+use super::listed::List;
+use super::recording::Recordings;
+use super::script::{Library, Sequence};
+use super::worker::{self, Runner, Source, Worker};
+use crate::target::{ApacheKafka, Plimsoll};
+use crate::wait::{self, Probe};
+
+#[derive(Debug)]
+pub(crate) struct Options {
+    /// The directory with the cases, recordings and lists.
+    pub(crate) directory: PathBuf,
+    /// Areas, cases or `generated/SEED`. Without names, files or seeds, all written cases run.
+    pub(crate) names: Vec<String>,
+    /// Further case files, whose cases run.
+    pub(crate) files: Vec<PathBuf>,
+    pub(crate) seeds: Range<u64>,
+    /// The positions of the steps to keep; all if empty.
+    pub(crate) steps: Vec<usize>,
+    /// An Apache Kafka that `serve` started.
+    pub(crate) kafka: Option<SocketAddr>,
+    pub(crate) jobs: usize,
+    pub(crate) shrinks: bool,
+    pub(crate) is_strict: bool,
+    pub(crate) is_verbose: bool,
+}
+
+pub(crate) struct Suite {
+    options: Options,
+    cases: Vec<Sequence>,
+    selected: Vec<Sequence>,
+}
+
+impl Suite {
+    pub(crate) fn load(options: Options) -> anyhow::Result<Self> {
+        let files = [super::files_in(&options.directory.join("cases"))?, options.files.clone()].concat();
+        let library = Library::read(&files)?;
+        let cases = library.cases()?;
+        let selected = select(&options, &library, &cases)?;
+        Ok(Self { options, cases, selected })
+    }
+
+    /// Compares Plimsoll with the recordings. Returns whether they agree.
+    pub(crate) fn replay(&self) -> anyhow::Result<bool> {
+        let recordings = Recordings::read(&self.options.directory.join("recorded"))?;
+        self.selected.iter().try_for_each(|sequence| recordings.outcomes(sequence).map(drop))?;
+        self.compare_with(Source::Recorded(&recordings))
+    }
+
+    /// Compares Plimsoll with a running Apache Kafka. Returns whether they agree.
+    pub(crate) fn compare(&self) -> anyhow::Result<bool> {
+        let (kafka, _process) = self.kafka()?;
+        self.compare_with(Source::Live(&kafka))
+    }
+
+    /// Records Kafka's outcomes for the cases in which two runs agree. Returns whether all do.
+    pub(crate) fn record(&self) -> anyhow::Result<bool> {
+        let is_lasting = self.options.files.is_empty() && !self.selected.iter().any(Sequence::is_generated);
+        ensure!(is_lasting, "only the written cases in {} can be recorded", self.options.directory.display());
+        let directory = self.options.directory.join("recorded");
+        let mut recordings = Recordings::read(&directory)?;
+        let (kafka, _process) = self.kafka()?;
+        let sequences: Vec<_> = self.selected.iter().collect();
+        let new_runner = || Runner::new(Source::Live(&kafka));
+        let mut is_complete = true;
+        for (case, result) in worker::for_each(&sequences, self.options.jobs, new_runner, Runner::run_twice)?
+        {
+            match result {
+                (outcomes, None) => recordings.insert(case, &outcomes),
+                (_, Some(change)) => {
+                    println!(
+                        "NOT RECORDED {}: Kafka's response varies, or never meets the condition, at {change}",
+                        case.name
+                    );
+                    is_complete = false;
+                }
+            }
+        }
+        recordings.write(&directory, &self.cases)?;
+        Ok(is_complete)
+    }
+
+    /// Leaves Apache Kafka running until Ctrl-C.
+    pub(crate) fn serve(&self) -> anyhow::Result<bool> {
+        let process = self.start_kafka()?;
+        println!("Apache Kafka is running: pass `--kafka {}`. Ctrl-C stops it.", process.address()?);
+        let death = wait::until(Duration::MAX, || {
+            Ok(process.cluster.death().map_or_else(|| Probe::NotYet(String::new()), Probe::Ready))
+        });
+        Ok(death.inspect(|death| println!("{death}")).is_err())
+    }
+
+    fn start_kafka(&self) -> anyhow::Result<Process> {
+        let target = ApacheKafka::prepare(|line| eprintln!("{line}"))?;
+        Process::start(target, &self.options.directory.join("server.properties"))
+            .context("starting Apache Kafka")
+    }
+
+    fn kafka(&self) -> anyhow::Result<(Broker, Option<Process>)> {
+        if let Some(address) = self.options.kafka {
+            return Ok((Broker::connect(address)?, None));
+        }
+        let process = self.start_kafka()?;
+        Ok((Broker::connect(process.address()?)?, Some(process)))
+    }
+
+    fn compare_with(&self, kafka: Source<'_>) -> anyhow::Result<bool> {
+        let directory = &self.options.directory;
+        let mut lists =
+            Lists { intended: List::read(&directory.join("intended-differences.md"))?, ..Lists::default() };
+        if !self.options.is_strict {
+            lists.known_faults = List::read(&directory.join("known-faults.md"))?;
+        }
+        let target = Plimsoll::prepare(|line| eprintln!("{line}"))?;
+        let process =
+            Process::start(target, &directory.join("server.properties")).context("starting Plimsoll")?;
+        let plimsoll = Broker::connect(process.address()?)?;
+        let new_worker = || Worker {
+            kafka: Runner::new(kafka),
+            plimsoll: Runner::new(Source::Live(&plimsoll)),
+            lists: &lists,
+        };
+        let failed = self.find_and_report(new_worker).map_err(|error| match process.cluster.death() {
+            Some(death) => error.context(death),
+            None => error,
+        })?;
+        let ran_all_cases =
+            self.cases.iter().all(|case| self.selected.iter().any(|other| other.name == case.name));
+        let stale: Vec<_> =
+            lists.intended.unused().chain(lists.known_faults.unused()).filter(|_| ran_all_cases).collect();
+        stale
+            .iter()
+            .for_each(|origin| println!("STALE {origin}: no case differs like this any more; remove it"));
+        Ok(failed == 0 && stale.is_empty())
+    }
+
+    /// Runs the sequences and prints each cause of differences once. Returns the number of sequences that differ.
+    fn find_and_report<'a>(&self, new_worker: impl Fn() -> Worker<'a> + Sync) -> anyhow::Result<usize> {
+        let Options { jobs, is_verbose, .. } = self.options;
+        let sequences: Vec<_> = self.selected.iter().collect();
+        let results = worker::for_each(&sequences, jobs, &new_worker, |worker, sequence| {
+            let started = Instant::now();
+            let result = worker.check(sequence, is_verbose);
+            let outcome = match &result {
+                Ok(findings) if findings.is_empty() => "agrees".into(),
+                Ok(_) => "differs".into(),
+                // A broker that cannot be reached would fail all the remaining sequences too.
+                Err(error) if wait::is_interrupted() || error.is::<io::Error>() => return result.map(Some),
+                Err(error) => format!("FAILED: {error:#}"),
+            };
+            eprintln!("{:5.1} s  {} {outcome}", started.elapsed().as_secs_f64(), sequence.name);
+            Ok(result.ok())
+        })?;
+        let failed =
+            results.iter().filter(|(_, found)| found.as_ref().is_none_or(|found| !found.is_empty())).count();
+        let mut causes = group_by_cause(results.into_iter().filter_map(|(_, findings)| findings).flatten());
+        if self.options.shrinks && self.options.steps.is_empty() {
+            self.shrink(&mut causes, &new_worker)?;
+        }
+        for (first, others) in causes.iter().filter_map(|findings| findings.split_first()) {
+            println!("{}", finding::report(first, others));
+        }
+        let steps: usize = sequences.iter().map(|sequence| sequence.steps.len()).sum();
+        println!(
+            "{} sequences, {steps} steps: {failed} sequences differ, in {} ways",
+            sequences.len(),
+            causes.len()
+        );
+        Ok(failed)
+    }
+
+    /// Shrinks the first generated sequence of each cause.
+    fn shrink<'a>(
+        &self,
+        causes: &mut [Vec<Finding>],
+        new_worker: impl Fn() -> Worker<'a> + Sync,
+    ) -> anyhow::Result<()> {
+        let firsts = causes.iter_mut().filter_map(|findings| findings.first_mut());
+        let mut firsts: BTreeMap<_, _> = firsts.map(|first| (first.sequence.clone(), first)).collect();
+        let is_first = |sequence: &&Sequence| sequence.is_generated() && firsts.contains_key(&sequence.name);
+        let sequences: Vec<_> = self.selected.iter().filter(is_first).collect();
+        let shrunk = worker::for_each(&sequences, self.options.jobs, new_worker, |worker, sequence| {
+            worker.shrink(sequence, firsts.get(&sequence.name).context("the sequence has no finding")?)
+        })?;
+        for (sequence, needed) in shrunk {
+            firsts.entry(sequence.name.clone()).and_modify(|first| first.needed = needed);
+        }
+        Ok(())
+    }
+}
+
+/// Groups findings in the order in which their causes first appear.
+fn group_by_cause(findings: impl Iterator<Item = Finding>) -> Vec<Vec<Finding>> {
+    let mut groups: Vec<Vec<Finding>> = Vec::new();
+    for finding in findings {
+        match groups.iter_mut().find(|group| group.first().is_some_and(|first| first.cause == finding.cause))
+        {
+            Some(group) => group.push(finding),
+            None => groups.push(vec![finding]),
+        }
+    }
+    groups
+}
+
+fn select(options: &Options, library: &Library, cases: &[Sequence]) -> anyhow::Result<Vec<Sequence>> {
+    let areas =
+        options.files.iter().filter_map(|file| Some(file.file_stem()?.to_string_lossy().into_owned()));
+    let names: Vec<_> = options.names.iter().cloned().chain(areas).collect();
+    if names.is_empty() && options.seeds.is_empty() {
+        return Ok(cases.to_vec());
+    }
+    let mut selected = Vec::new();
+    for name in &names {
+        let before = selected.len();
+        match name.strip_prefix("generated/").and_then(|seed| seed.parse().ok()) {
+            Some(seed) => selected.push(library.generate(seed)?),
+            None => selected.extend(cases.iter().filter(|case| case.is_named(name)).cloned()),
+        }
+        ensure!(selected.len() > before, "`{name}` is not an area, area/case or generated/SEED");
+    }
+    for seed in options.seeds.clone() {
+        selected.push(library.generate(seed)?);
+    }
+    for sequence in selected.iter_mut().filter(|_| !options.steps.is_empty()) {
+        let step =
+            |at: &usize| sequence.steps.get(*at).cloned().with_context(|| format!("there is no step {at}"));
+        sequence.steps = options.steps.iter().map(step).collect::<anyhow::Result<_>>()?;
+    }
+    Ok(selected)
+}
