@@ -20,7 +20,7 @@ pub use log::{
     SendError, Slice, TimedOffset,
 };
 pub use manager::{
-    CreateError, LogIdentity, LogManager, Placement, RelocateError, RestoredDirectory, StartError, Stray,
-    StrayError, check,
+    CreateError, LogIdentity, LogManager, LogUsage, OldestSegment, Pace, Placement, Released, RelocateError,
+    RemovalError, RestoredDirectory, SegmentUsage, StartError, Steering, Stray, StrayError, check,
 };
 pub use partition::{PartitionError, PartitionLog, Piece, Queued, Records, Repair, StoredRecords, Transfer};

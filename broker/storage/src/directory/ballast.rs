@@ -8,8 +8,11 @@
 //! | `.plimsoll_ballast` | the directory was online; the file's blocks are the ballast |
 //! | `.plimsoll_saturated` | the directory is saturated; the file is empty |
 
+mod scale;
+
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -28,11 +31,21 @@ pub(super) struct Ballast {
     directory: PathBuf,
     /// `log.dir.ballast.bytes`.
     pub(super) size_bytes: u64,
+    /// The size that each log of the directory calls for; 0 for a ballast of fixed size.
+    bytes_per_log: AtomicU64,
+    /// The size that all of them call for.
+    scaled_bytes: AtomicU64,
 }
 
 impl Ballast {
     pub(super) fn new(directory: &Path, size_bytes: u64) -> Self {
-        Self { directory: directory.to_owned(), size_bytes }
+        let (bytes_per_log, scaled_bytes) = Default::default();
+        Self { directory: directory.to_owned(), size_bytes, bytes_per_log, scaled_bytes }
+    }
+
+    /// The size that it is to have: the configured one, or more for many logs.
+    pub(super) fn size_bytes(&self) -> u64 {
+        self.size_bytes.max(self.scaled_bytes.load(Ordering::Relaxed))
     }
 
     fn path(&self) -> PathBuf {
@@ -55,8 +68,10 @@ impl Ballast {
     /// Writes and syncs the ballast, unless it is there from before. When there is no room for it, what was
     /// written of it is removed again.
     pub(super) fn hold(&self) -> Result<(), FileError> {
-        if self.held_bytes() != self.size_bytes || self.size_bytes == 0 {
-            self.write().inspect_err(|_| drop(io::remove(&self.path())))?;
+        let size_bytes = self.size_bytes();
+        if self.held_bytes() != size_bytes || size_bytes == 0 {
+            let written = DiskFile::create(self.path()).and_then(|file| write(&file, 0, size_bytes));
+            written.inspect_err(|_| drop(io::remove(&self.path())))?;
         }
         io::sync_folder(&self.directory)
     }
@@ -91,23 +106,21 @@ impl Ballast {
             _ => 0,
         }
     }
+}
 
-    /// Random bytes, so that no filesystem can compress or share them away.
-    fn write(&self) -> Result<(), FileError> {
-        let file = DiskFile::create(self.path())?;
-        let mut random = SmallRng::from_rng(&mut rand::rng());
-        let mut chunk = vec![0; CHUNK_BYTES];
-        let mut written_bytes = 0;
-        while written_bytes < self.size_bytes {
-            let left_bytes = self.size_bytes - written_bytes;
-            chunk.truncate(usize::try_from(left_bytes).unwrap_or(CHUNK_BYTES));
-            random.fill_bytes(&mut chunk);
-            file.write_at(&mut [IoSlice::new(&chunk)], written_bytes)
-                .map_err(|error| FileError { needed_bytes: left_bytes, ..error })?;
-            written_bytes += chunk.len() as u64;
-        }
-        file.sync()
+/// Extends a file with random bytes, so that no filesystem can compress or share them away.
+fn write(file: &DiskFile, mut written_bytes: u64, size_bytes: u64) -> Result<(), FileError> {
+    let mut random = SmallRng::from_rng(&mut rand::rng());
+    let mut chunk = vec![0; CHUNK_BYTES];
+    while written_bytes < size_bytes {
+        let left_bytes = size_bytes - written_bytes;
+        chunk.truncate(usize::try_from(left_bytes).unwrap_or(CHUNK_BYTES));
+        random.fill_bytes(&mut chunk);
+        file.write_at(&mut [IoSlice::new(&chunk)], written_bytes)
+            .map_err(|error| FileError { needed_bytes: left_bytes, ..error })?;
+        written_bytes += chunk.len() as u64;
     }
+    file.sync()
 }
 
 #[cfg(test)]

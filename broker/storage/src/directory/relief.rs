@@ -58,8 +58,8 @@ fn return_margin_bytes(ballast_bytes: u64) -> u64 {
 
 impl LogDirectory {
     /// The free bytes that a saturated directory needs to come back online.
-    pub(super) fn return_bytes(&self) -> u64 {
-        self.ballast.size_bytes + return_margin_bytes(self.ballast.size_bytes)
+    pub(crate) fn return_bytes(&self) -> u64 {
+        self.ballast.size_bytes() + return_margin_bytes(self.ballast.size_bytes())
     }
 
     /// Writes `meta.properties` if there was no room for it at start-up.

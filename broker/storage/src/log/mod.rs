@@ -45,6 +45,7 @@ mod tail_cache;
 mod transaction_index;
 mod transactions;
 mod truncate;
+mod untimed;
 mod validate;
 mod view;
 mod walk;

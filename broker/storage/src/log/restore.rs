@@ -39,7 +39,7 @@ pub struct Restored {
 }
 
 /// The result for one segment.
-enum SegmentOutcome {
+pub(super) enum SegmentOutcome {
     /// Its file was there.
     InPlace,
     /// Its file is there again.
@@ -57,15 +57,26 @@ impl Log {
     pub(crate) fn restore(&mut self, now_ms: i64) -> Result<Restored, OpenError> {
         let mut restored = Restored::default();
         io::create_folder(&self.folder)?;
+        let segments: Vec<_> = self.shared.read().segments().cloned().collect();
+        self.clear_strangers(&segments, &mut restored)?;
+        self.rebuild(restored, put_back, now_ms)
+    }
+
+    /// Lets `reconcile` handle the file of each segment, told whether it is the last, and reopens the log.
+    pub(super) fn rebuild(
+        &mut self,
+        mut restored: Restored,
+        reconcile: impl Fn(&Segment, bool, &mut Restored) -> Result<SegmentOutcome, FileError>,
+        now_ms: i64,
+    ) -> Result<Restored, OpenError> {
         let (segments, end_offset) = {
             let view = self.shared.read();
             (view.segments().cloned().collect::<Vec<_>>(), view.end_offset)
         };
-        self.clear_strangers(&segments, &mut restored)?;
         let next_offsets = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
         let mut changed_from = None;
         for (segment, next_offset) in segments.iter().zip(next_offsets) {
-            match put_back(segment, next_offset == end_offset, &mut restored)? {
+            match reconcile(segment, next_offset == end_offset, &mut restored)? {
                 SegmentOutcome::InPlace => continue,
                 SegmentOutcome::Back => {
                     restored.bytes += segment.size_bytes();

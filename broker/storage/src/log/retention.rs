@@ -1,5 +1,8 @@
 //! Which segments go: by time, by size, and below the log's start.
 
+mod removed;
+mod usage;
+
 use wire::ids::Offset;
 
 use super::names::EPOCHS;
@@ -131,8 +134,18 @@ impl Log {
             return Ok(false);
         };
         let is_old = |time_ms: i64| now_ms.saturating_sub(time_ms) > retention_ms;
-        if !is_old(segment.latest_ms()?) {
-            return Ok(false);
+        match segment.latest_ms() {
+            // Its file was removed while it was not open. Its records are older than those that follow.
+            Err(error) if io::is_not_found(&error) => {
+                let later = self.shared.read().segments_from(segment.base_offset);
+                return Ok(later
+                    .iter()
+                    .find_map(|later| later.first_ms().ok().flatten())
+                    .is_some_and(is_old));
+            }
+            Err(error) => return Err(error),
+            Ok(latest_ms) if !is_old(latest_ms) || segment.has_young_untimed(is_old)? => return Ok(false),
+            Ok(_) => {}
         }
         let view = self.shared.read().view_at(segment.base_offset);
         let end_offset = view.bounds.offsets.end;

@@ -1,6 +1,6 @@
 //! Making a replica's log, and choosing where.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -21,6 +21,15 @@ pub enum Placement {
     Any,
     /// The directory that the controller assigned. Its reserved ids mean any.
     Directory(DirectoryId),
+}
+
+/// Preferences for logs that may go to any directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Steering {
+    /// The directories that are short of space. One with a higher rank is avoided more.
+    pub avoided: HashMap<DirectoryId, u8>,
+    /// The directories in which space is reserved for a partition.
+    pub reserved: HashMap<TopicPartition, DirectoryId>,
 }
 
 /// Why a log was not made.
@@ -70,6 +79,11 @@ impl Drop for Claim {
 }
 
 impl LogManager {
+    /// Sets the preferences for the logs that are created from now on.
+    pub fn steer(&self, steering: Steering) {
+        *self.moves.steering.lock() = steering;
+    }
+
     /// Makes a replica's log, or answers the one that is there, with new settings.
     ///
     /// # Errors
@@ -92,7 +106,7 @@ impl LogManager {
             let failure = unopened.failure.get().cloned().map(CreateError::Unopenable);
             return Err(failure.unwrap_or_else(|| unopened.directory.unavailable().into()));
         }
-        let directory = self.choose(placement)?;
+        let directory = self.choose(name, placement)?;
         let _placement_guard = PlacementGuard::take(&directory);
         let (topic_id, folder) = (partition.topic_id, directory.path.join(name.to_string()));
         let path = folder.clone();
@@ -116,7 +130,7 @@ impl LogManager {
         Ok(log)
     }
 
-    fn choose(&self, placement: Placement) -> Result<Arc<LogDirectory>, CreateError> {
+    fn choose(&self, name: &TopicPartition, placement: Placement) -> Result<Arc<LogDirectory>, CreateError> {
         match placement {
             // The lost directory may come back with the replica's records.
             Placement::Directory(id @ DirectoryId::LOST) if self.has(State::Offline) => {
@@ -134,8 +148,12 @@ impl LogManager {
                     .iter()
                     .filter(|directory| directory.state() == State::Online && !directory.is_stalled());
                 // An explicit assignment to a broker whose directories are all cordoned is honoured.
-                let emptiest =
-                    online.min_by_key(|directory| (directory.is_cordoned(), directory.population()));
+                let steering = self.moves.steering.lock();
+                let emptiest = online.min_by_key(|directory| {
+                    let is_reserved = steering.reserved.get(name) == directory.id.as_ref();
+                    let avoided = directory.id.and_then(|id| steering.avoided.get(&id));
+                    (directory.is_cordoned(), !is_reserved, avoided, directory.population())
+                });
                 emptiest.cloned().ok_or(CreateError::NoneOnline)
             }
         }

@@ -13,14 +13,18 @@ use super::changed_paths::{ChangedPaths, Watches};
 use super::logs::Logs;
 use super::maintenance::Mailbox;
 use crate::PartitionLog;
+use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State, checkpoint};
 use crate::log::Log;
+use crate::log::presence::Missing;
 use crate::partition::Condition;
 
 /// The interval at which inotify is polled.
 const TICK: Duration = Duration::from_millis(200);
 /// The interval at which all paths are compared with the open files.
 const ROUND: Duration = Duration::from_secs(2);
+/// The interval at which the ballast is resized and retention is applied to detached logs.
+const UPKEEP: Duration = Duration::from_secs(1);
 /// A comparison that takes long takes place less often: at most this part of the time.
 const SHARE: u32 = 50;
 /// The number of logs listed in a message.
@@ -41,6 +45,7 @@ struct WatchState {
     /// Files that could not be rebuilt and are not retried.
     given_up: HashMap<TopicPartition, Vec<PathBuf>>,
     has_checkpoints: bool,
+    detached: Vec<TopicPartition>,
     /// The remaining budget of open segment files.
     files_left: usize,
 }
@@ -51,13 +56,19 @@ impl FileWatcher {
             watches: Watches::new(),
             given_up: HashMap::new(),
             has_checkpoints: false,
+            detached: Vec::new(),
             files_left: 0,
         };
-        let mut due = Instant::now();
+        let (mut due, mut upkeep_due) = (Instant::now(), Instant::now());
         while self.mailbox.rest(TICK) {
             let mut changed_paths = state.watches.changed_paths();
             let now = Instant::now();
             changed_paths.all |= now >= due;
+            if now >= upkeep_due {
+                upkeep_due = now + UPKEEP;
+                self.directory.fit_ballast();
+                changed_paths.logs.extend(state.detached.iter().cloned());
+            }
             if !changed_paths.all && changed_paths.logs.is_empty() {
                 continue;
             }
@@ -100,11 +111,14 @@ impl FileWatcher {
             tracing::error!(
                 %path, logs, files = lost.join(", "),
                 "files with records were deleted or replaced: nothing is written to these logs any more. Do not stop the \
-                 broker, which still has them open: run `plimsoll log-dirs --restore`"
+                 broker, which still has them open: run `plimsoll log-dirs --restore`. If they were removed on \
+                 purpose, `plimsoll log-dirs --confirm-removal TOPIC-PARTITION` releases their space"
             );
         }
         let is_detached = |log: &&PartitionLog| matches!(log.place().condition(), Condition::Detached(_));
-        self.directory.note_detached(current.iter().filter(is_detached).count());
+        state.detached =
+            current.iter().filter(is_detached).map(|log| log.topic_partition().clone()).collect();
+        self.directory.note_detached(state.detached.len());
     }
 
     /// Half of the files that the process may open are for connections and indexes.
@@ -144,10 +158,11 @@ impl FileWatcher {
         if let Some(first) = missing.records.first() {
             let reason = format!("{} was deleted or replaced", first.display());
             place.set_condition(Condition::Detached(reason.into()));
+            self.retain_detached(log, writer, &missing);
             return (!was_detached).then(|| first.clone());
         }
         if was_detached {
-            tracing::info!(partition = %log.topic_partition(), "a log's files are back");
+            tracing::info!(partition = %log.topic_partition(), "a log has all its segments again");
             place.set_condition(Condition::Whole);
         }
         if missing.others.is_empty() {
@@ -162,6 +177,23 @@ impl FileWatcher {
         }
         self.hold(writer, state);
         None
+    }
+
+    /// Applies retention, which the maintenance worker does only for logs that have all their files.
+    fn retain_detached(&self, log: &PartitionLog, writer: &mut Log, missing: &Missing) {
+        let Some(config) = log.config() else { return };
+        let delay_ms =
+            if self.directory.state() == State::Saturated { 0 } else { config.file_delete_delay_ms };
+        writer.configure(config);
+        let reclaimed = self.directory.attempt(Access::Administer, || {
+            let reclaimed = writer.reclaim_detached(missing, now_ms())?;
+            writer.remove_deleted(now_ms().saturating_sub(delay_ms)).map(|()| reclaimed)
+        });
+        if let Some(reclaimed) = reclaimed.ok().filter(|reclaimed| reclaimed.segments > 0) {
+            let (partition, segments, bytes) = (log.topic_partition(), reclaimed.segments, reclaimed.bytes);
+            tracing::info!(%partition, segments, bytes, "retention deleted segments of a detached log");
+            self.directory.outdate_checkpoints();
+        }
     }
 
     /// Keeps the files with records open, as far as the limit of open files goes.

@@ -15,12 +15,14 @@ mod maintenance;
 mod parallel;
 mod recover;
 mod relocate;
+mod removal;
 mod restore;
 mod scrubber;
 mod start;
 mod stop;
 mod stray_admin;
 mod strays;
+mod usage;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -28,21 +30,23 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use wire::ids::{BrokerEpoch, TopicPartition};
+use wire::ids::{BrokerEpoch, DirectoryId, TopicPartition};
 
 use crate::directory::{LogDirectory, State, Statuses};
 use crate::{DirectoryStatus, PartitionLog};
 pub use check::check;
 use create::InProgress;
-pub use create::{CreateError, Placement};
+pub use create::{CreateError, Placement, Steering};
 use logs::Logs;
 use maintenance::MaintenanceWorker;
 use relocate::Moves;
-pub use relocate::RelocateError;
+pub use relocate::{Pace, RelocateError};
+pub use removal::{Released, RemovalError};
 pub use restore::RestoredDirectory;
 pub use start::StartError;
 pub use stray_admin::{LogIdentity, StrayError};
 pub use strays::Stray;
+pub use usage::{LogUsage, OldestSegment, SegmentUsage};
 
 /// The broker's log directories and logs.
 #[derive(Debug)]
@@ -100,6 +104,18 @@ impl LogManager {
         for directory in &self.directories {
             *directory.stall.timeout.lock() = timeout;
         }
+    }
+
+    /// Lets each directory's ballast grow beyond `log.dir.ballast.bytes`, to this much for each of its logs.
+    pub fn scale_ballast(&self, bytes_per_log: u64) {
+        self.directories.iter().for_each(|directory| directory.scale_ballast(bytes_per_log));
+    }
+
+    /// The free bytes that a directory needs to come back online once it is saturated.
+    #[must_use]
+    pub fn return_bytes(&self, directory: DirectoryId) -> u64 {
+        let found = self.directories.iter().find(|found| found.id == Some(directory));
+        found.map_or(0, |directory| directory.return_bytes())
     }
 
     /// Keeps full directories from returning although they have space, or lets them.

@@ -1,16 +1,18 @@
 //! Moves a log to another directory of the same broker while it is in use, also out of a saturated one.
 
+mod pace;
+
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use wire::ids::{DirectoryId, LeaderEpoch, Offset, TopicPartition};
 
-use super::create::Claim;
+use super::create::{Claim, Steering};
 use super::directory_kind::{Content, DirectoryKind};
 use super::load::Unopened;
 use super::logs::Logs;
@@ -21,6 +23,8 @@ use crate::directory::{Access, LogDirectory, State, Statuses};
 use crate::log::{LastStop, Log, Offsets, io};
 use crate::partition::Partition;
 use crate::{DirectoryUnavailable, FileError, PartitionError, PartitionLog};
+pub use pace::Pace;
+use pace::{PaceGuard, Paces};
 
 /// Why a log does not move.
 #[derive(Debug, thiserror::Error)]
@@ -59,6 +63,8 @@ enum MoveError {
     NameTaken,
     #[error("the log has no record at its end; it can move once it is written again")]
     NoLastRecord,
+    #[error("it was cancelled")]
+    Cancelled,
     /// The next start continues with the copy.
     #[error("the broker stops")]
     Stopped,
@@ -73,11 +79,16 @@ impl From<DirectoryUnavailable> for MoveError {
 /// The size of one copy step.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
-/// The moves that are under way.
+/// The interval at which a move that waits checks its pace.
+const PACE_CHECK: Duration = Duration::from_millis(10);
+
+/// The moves that are under way, and the preferences for where logs go.
 #[derive(Debug, Default)]
 pub(super) struct Moves {
     stopping: Arc<AtomicBool>,
     running: Mutex<Vec<oneshot::Receiver<()>>>,
+    paces: Paces,
+    pub(super) steering: Mutex<Steering>,
 }
 
 impl Moves {
@@ -118,16 +129,39 @@ impl LogManager {
     /// # Errors
     /// When there is nothing to move, or no place for it.
     pub fn relocate(&self, partition: &TopicPartition, to: DirectoryId) -> Result<(), RelocateError> {
+        self.relocate_at(partition, to, Pace::Unlimited)
+    }
+
+    /// Sets the rate that all moves share: `replica.alter.log.dirs.io.max.bytes.per.second`.
+    pub fn limit_relocations(&self, bytes_per_second: u64) {
+        self.moves.paces.limit(bytes_per_second);
+    }
+
+    /// Changes the pace of a log's move. Returns whether the log is moving.
+    pub fn pace_relocation(&self, partition: &TopicPartition, pace: Pace) -> bool {
+        self.moves.paces.set(partition, pace)
+    }
+
+    /// As [`relocate`](Self::relocate), at the given pace.
+    ///
+    /// # Errors
+    /// When there is nothing to move, or no place for it.
+    pub fn relocate_at(
+        &self,
+        partition: &TopicPartition,
+        to: DirectoryId,
+        pace: Pace,
+    ) -> Result<(), RelocateError> {
         let target = self.directories.iter().find(|directory| directory.id == Some(to));
         let target = Arc::clone(target.ok_or(RelocateError::UnknownDirectory(to))?);
         let folder = target.path.join(DirectoryKind::future(partition));
-        self.begin(partition, target, folder, None)
+        self.begin(partition, target, folder, None, pace)
     }
 
     /// Continues with the move that has left `copy`.
     pub(super) fn resume(&self, copy: &Unopened) -> Result<(), RelocateError> {
         let target = Arc::clone(&copy.directory);
-        self.begin(&copy.partition, target, copy.folder.clone(), Some(copy.last_stop))
+        self.begin(&copy.partition, target, copy.folder.clone(), Some(copy.last_stop), Pace::Unlimited)
     }
 
     fn begin(
@@ -136,6 +170,7 @@ impl LogManager {
         target: Arc<LogDirectory>,
         folder: PathBuf,
         begun: Option<LastStop>,
+        pace: Pace,
     ) -> Result<(), RelocateError> {
         let log = self.get(partition).ok_or_else(|| RelocateError::UnknownPartition(partition.clone()))?;
         if log.is_in(&target) {
@@ -152,6 +187,7 @@ impl LogManager {
             folder,
             begun,
             is_renamed: Cell::new(false),
+            pace: self.moves.paces.register(partition, pace),
             logs: Arc::clone(&self.logs),
             statuses: Arc::clone(&self.statuses),
             source_maintenance: self.maintenance(&source).cloned(),
@@ -178,6 +214,7 @@ struct Relocation {
     begun: Option<LastStop>,
     /// Whether the copy has been given the log's name.
     is_renamed: Cell<bool>,
+    pace: PaceGuard,
     logs: Arc<Logs>,
     statuses: Arc<Statuses>,
     source_maintenance: Option<Arc<MaintenanceWorker>>,
@@ -271,7 +308,7 @@ impl Relocation {
             if source.is_closed() {
                 return Err(PartitionError::Closed.into());
             }
-            let from = agree(source, copy)?;
+            let (from, began) = (agree(source, copy)?, Instant::now());
             let end = source.reader().end_offset();
             if from == end {
                 return Ok(());
@@ -284,8 +321,25 @@ impl Relocation {
                 // The leaders of all epochs have written what is there.
                 log.append_follower(batches.clone(), LeaderEpoch(i32::MAX), now_ms())
             })?;
-            if until == Until::Near && batches.len() < CHUNK_BYTES / 2 {
-                return Ok(());
+            // Writes wait during the last step, so only the steps before it are paced.
+            if until == Until::Near {
+                self.wait_for_pace(source, batches.len(), began)?;
+                // A read also ends at the end of each segment.
+                if batches.len() < CHUNK_BYTES / 2 && copy.reader().end_offset() >= end {
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    fn wait_for_pace(&self, source: &Partition, bytes: usize, began: Instant) -> Result<(), MoveError> {
+        loop {
+            match self.pace.get() {
+                _ if self.stopping.load(Ordering::Relaxed) => return Err(MoveError::Stopped),
+                _ if source.is_closed() => return Err(PartitionError::Closed.into()),
+                Pace::Cancelled => return Err(MoveError::Cancelled),
+                pace if pace.allows(bytes, began) && self.pace.take_shared(bytes) => return Ok(()),
+                _ => std::thread::sleep(PACE_CHECK),
             }
         }
     }

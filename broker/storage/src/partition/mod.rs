@@ -53,6 +53,8 @@ struct Handle {
     gate: Arc<Gate<()>>,
     /// The topic's own settings are known: nothing may be deleted by defaults.
     is_configured: AtomicBool,
+    /// The topic's latest settings, also while the log cannot take them.
+    config: RwLock<Option<LogConfig>>,
 }
 
 impl PartitionLog {
@@ -70,6 +72,7 @@ impl PartitionLog {
         Self(Arc::new(Handle {
             name,
             topic_id: log.topic_id().unwrap_or_default().into(),
+            config: RwLock::new(configured.then(|| log.config().clone())),
             place: RwLock::new(Partition::new(directory, log)),
             gate: Arc::default(),
             is_configured: AtomicBool::new(configured),
@@ -131,6 +134,12 @@ impl PartitionLog {
     #[must_use]
     pub fn directory(&self) -> DirectoryId {
         self.at().directory.id.unwrap_or(DirectoryId::LOST)
+    }
+
+    /// The topic's settings, once they are known.
+    #[must_use]
+    pub fn config(&self) -> Option<LogConfig> {
+        self.0.config.read().clone()
     }
 
     pub(crate) fn is_configured(&self) -> bool {
@@ -427,6 +436,7 @@ impl PartitionLog {
     /// # Errors
     /// When its directory is offline.
     pub async fn configure(&self, config: LogConfig) -> Result<(), PartitionError> {
+        *self.0.config.write() = Some(config.clone());
         self.write(Access::Administer, move |log| {
             log.configure(config.clone());
             Ok::<_, LogError>(())

@@ -1,0 +1,67 @@
+//! A ballast that follows the number of logs, each of which may need space when a full directory is relieved.
+
+use std::sync::atomic::Ordering;
+
+use crate::FileError;
+use crate::directory::space::{MARGIN_BYTES, Space};
+use crate::directory::{LogDirectory, State};
+use crate::log::io::{self, DiskFile};
+
+/// The number of logs is rounded up to a multiple of this, so that the file is seldom resized.
+const STEP_LOGS: u64 = 64;
+
+/// The free space that a growing ballast leaves, so that it is not what fills the directory.
+const SPARE_BYTES: u64 = 4 * MARGIN_BYTES;
+
+impl LogDirectory {
+    pub(crate) fn scale_ballast(&self, bytes_per_log: u64) {
+        self.ballast.bytes_per_log.store(bytes_per_log, Ordering::Relaxed);
+        self.update_ballast_size();
+    }
+
+    /// Resizes the ballast of an online directory for its current logs, as far as there is room.
+    pub(crate) fn fit_ballast(&self) {
+        if self.ballast.bytes_per_log.load(Ordering::Relaxed) == 0 {
+            return;
+        }
+        self.update_ballast_size();
+        // The directory must not release its ballast meanwhile.
+        let changing = self.changing();
+        if self.state() != State::Online {
+            return;
+        }
+        let resized = self.stall.activity.track(|| self.resize_ballast());
+        drop(changing);
+        if let Err(error) = resized
+            && !io::is_not_found(&error)
+        {
+            self.handle_error(self.event_of(&error), &error);
+        }
+    }
+
+    fn update_ballast_size(&self) {
+        let logs = (self.population() as u64).next_multiple_of(STEP_LOGS);
+        let scaled_bytes = logs.saturating_mul(self.ballast.bytes_per_log.load(Ordering::Relaxed));
+        self.ballast.scaled_bytes.store(scaled_bytes, Ordering::Relaxed);
+    }
+
+    fn resize_ballast(&self) -> Result<(), FileError> {
+        let (held_bytes, wanted_bytes) = (self.ballast.held_bytes(), self.ballast.size_bytes());
+        // A missing ballast is rewritten with the directory's other files.
+        if held_bytes == wanted_bytes || held_bytes == 0 {
+            return Ok(());
+        }
+        let room_bytes = Space::of(&self.path)?.usable_bytes.saturating_sub(SPARE_BYTES);
+        let size_bytes = wanted_bytes.min(held_bytes.saturating_add(room_bytes));
+        // Without a descriptor it waits for the next time: that is no fault of the disk.
+        let Ok(file) = DiskFile::open(self.ballast.path()) else { return Ok(()) };
+        match size_bytes.cmp(&held_bytes) {
+            std::cmp::Ordering::Less => file.truncate(size_bytes),
+            std::cmp::Ordering::Equal => Ok(()),
+            std::cmp::Ordering::Greater => match super::write(&file, held_bytes, size_bytes) {
+                Err(error) if io::is_full(&error) && error.operation != io::SYNC => file.truncate(held_bytes),
+                written => written,
+            },
+        }
+    }
+}

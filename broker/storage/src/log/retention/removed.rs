@@ -1,0 +1,138 @@
+//! Segments whose files were removed while the log had them open. Their space stays allocated, and they can
+//! be restored, until retention or an operator gives them up.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use wire::ids::Offset;
+
+use super::Reclaimed;
+use crate::log::names::{Kind, PARTIAL};
+use crate::log::presence::{Identity, Missing};
+use crate::log::restore::SegmentOutcome;
+use crate::log::segment::Segment;
+use crate::log::{Log, OpenError, Restored, io};
+use crate::{FileError, Released};
+
+impl Missing {
+    /// A missing segment whose name another file has taken. That file is not the log's to delete.
+    pub(crate) fn first_replaced(&self) -> Result<Option<PathBuf>, FileError> {
+        for path in &self.records {
+            if Identity::named(path)?.is_some() {
+                return Ok(Some(path.clone()));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn contains(&self, segment: &Segment) -> bool {
+        self.records.contains(&segment.log.path())
+    }
+}
+
+impl Log {
+    /// Applies retention to a log that lacks files. Segments that retention keeps stay restorable.
+    pub(crate) fn reclaim_detached(
+        &mut self,
+        missing: &Missing,
+        now_ms: i64,
+    ) -> Result<Reclaimed, OpenError> {
+        if !self.is_writable() || missing.first_replaced()?.is_some() {
+            return Ok(Reclaimed::default());
+        }
+        let (older, active, high_watermark) = {
+            let view = self.shared.read();
+            (view.older.len(), view.active.clone(), view.high_watermark)
+        };
+        let deletable = self.deletable_segments(now_ms, high_watermark)?;
+        let size_bytes = self.reader().size_bytes();
+        let mut segments = deletable.min(older);
+        self.drop_first(segments, missing, now_ms)?;
+        // A directory that was moved away could not be moved back once a new one has its name.
+        if deletable > older && missing.contains(&active) && Identity::named(&self.folder)?.is_some() {
+            self.give_up_removed(missing, now_ms)?;
+            segments += 1;
+        }
+        Ok(Reclaimed { segments, bytes: size_bytes.saturating_sub(self.reader().size_bytes()) })
+    }
+
+    /// Gives up the `missing` segments, none of which may be [replaced](Missing::first_replaced). The log
+    /// starts after the leading ones. The others become damage, which another replica can repair.
+    pub(crate) fn give_up_removed(&mut self, missing: &Missing, now_ms: i64) -> Result<Released, OpenError> {
+        let (leading, removed) = {
+            let view = self.shared.read();
+            let leading = view.older.iter().take_while(|segment| missing.contains(segment)).count();
+            let removed: Vec<_> =
+                view.segments().filter(|segment| missing.contains(segment)).cloned().collect();
+            (leading, removed)
+        };
+        let bytes = removed.iter().map(|segment| segment.unlinked_bytes()).sum::<Result<_, _>>()?;
+        self.drop_first(leading, missing, now_ms)?;
+        let mut lost = Vec::new();
+        if removed.len() > leading {
+            io::create_folder(&self.folder)?;
+            let give_up = |segment: &Segment, _, _: &mut Restored| {
+                if missing.contains(segment) {
+                    segment.release().map(|()| SegmentOutcome::Gone)
+                } else {
+                    Ok(SegmentOutcome::InPlace)
+                }
+            };
+            lost = self.rebuild(Restored::default(), give_up, now_ms)?.lost;
+        }
+        let start_offset = self.shared.read().start_offset;
+        if let Some(first) = lost.extract_if(.., |offsets| offsets.start <= start_offset).last() {
+            self.start_at(first.end)?;
+            self.reclaim(now_ms, true)?;
+        }
+        self.save_damage()?;
+        Ok(Released { bytes, start_offset: self.shared.read().start_offset, lost })
+    }
+
+    /// Deletes the first `count` segments, which do not include the active one.
+    fn drop_first(&mut self, count: usize, missing: &Missing, now_ms: i64) -> Result<(), FileError> {
+        let segments: Vec<Arc<Segment>> = self.shared.read().segments().take(count + 1).cloned().collect();
+        let Some((first_kept, dropped)) = segments.split_last().filter(|_| count > 0) else { return Ok(()) };
+        self.start_at(first_kept.base_offset)?;
+        for segment in dropped {
+            if !missing.contains(segment) {
+                self.drop_oldest(now_ms)?;
+                continue;
+            }
+            for kind in Kind::SEGMENT.into_iter().chain([Kind::Snapshot]) {
+                self.discard_file(kind, segment.base_offset, now_ms)?;
+            }
+            segment.release()?;
+            self.shared.write().older.remove(0);
+        }
+        Ok(())
+    }
+
+    /// Moves the log's start, also past the high watermark, which does not advance while files are missing.
+    fn start_at(&mut self, offset: Offset) -> Result<(), FileError> {
+        self.shared.write().start_at(offset);
+        match self.save_start_offset(offset) {
+            // The log's directory was removed too. A restore writes the epochs.
+            Err(error) if io::is_not_found(&error) => Ok(()),
+            saved => saved.map(drop),
+        }
+    }
+}
+
+impl Segment {
+    /// The space that only the open descriptor keeps allocated.
+    pub(super) fn unlinked_bytes(&self) -> Result<u64, FileError> {
+        let Some(file) = self.log.opened() else { return Ok(0) };
+        let stat = rustix::fs::fstat(file).map_err(|errno| file.error("stat", errno))?;
+        Ok(if stat.st_nlink == 0 { stat.st_blocks as u64 * 512 } else { 0 })
+    }
+
+    /// Frees that space now, because a reader may keep the descriptor open. A file that was only moved stays.
+    fn release(&self) -> Result<(), FileError> {
+        self.withdraw(0);
+        if self.unlinked_bytes()? > 0 {
+            self.log.get()?.truncate(0)?;
+        }
+        io::remove(&Kind::Log.path_with(self.log.folder(), self.base_offset, PARTIAL))
+    }
+}

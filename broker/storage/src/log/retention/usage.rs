@@ -1,0 +1,64 @@
+//! The disk space that deleting a log's segments would free.
+
+use std::collections::HashMap;
+use std::os::unix::fs::MetadataExt as _;
+
+use wire::ids::Offset;
+
+use crate::log::names::Kind;
+use crate::log::{Log, io};
+use crate::{FileError, LogUsage, OldestSegment, SegmentUsage};
+
+impl Log {
+    /// Measures the blocks of the log's files. A file with another hard link frees nothing.
+    pub(crate) fn usage(&self) -> Result<LogUsage, FileError> {
+        let names = match io::list(&self.folder) {
+            Err(error) if io::is_not_found(&error) => Vec::new(),
+            names => names?,
+        };
+        let mut other_bytes = self.folder.metadata().map_or(0, |folder| folder.blocks() * 512);
+        let mut bytes_by_offset = HashMap::<_, u64>::new();
+        for name in names {
+            let Ok(file) = self.folder.join(&name).symlink_metadata() else { continue };
+            let bytes = if file.nlink() == 1 { file.blocks() * 512 } else { 0 };
+            match Kind::parse(&name) {
+                Some((offset, _)) => *bytes_by_offset.entry(offset).or_default() += bytes,
+                None => other_bytes += bytes,
+            }
+        }
+        let (all, end_offset) = {
+            let view = self.shared.read();
+            (view.segments().cloned().collect::<Vec<_>>(), view.end_offset)
+        };
+        let missing = self.missing()?;
+        let next_offsets = all.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
+        let mut segments = Vec::with_capacity(all.len());
+        for (segment, next_offset) in all.iter().zip(next_offsets) {
+            let named_bytes = bytes_by_offset.remove(&segment.base_offset).unwrap_or_default();
+            segments.push(SegmentUsage {
+                offsets: segment.base_offset..next_offset,
+                size_bytes: segment.size_bytes(),
+                disk_bytes: named_bytes + segment.unlinked_bytes()?,
+                is_removed: missing.contains(segment),
+            });
+        }
+        Ok(LogUsage { segments, other_bytes: other_bytes + bytes_by_offset.values().sum::<u64>() })
+    }
+
+    pub(crate) fn position_of(&self, offset: Offset) -> Result<u64, FileError> {
+        let segment = self.shared.read().segment_at(offset).0;
+        Ok(segment.find(offset)?.map_or_else(|| segment.size_bytes(), |found| found.position))
+    }
+
+    /// The first segment, if it is closed and all its records are committed and decided.
+    pub(crate) fn oldest_segment(&self) -> Result<Option<OldestSegment>, FileError> {
+        let stable_offset = self.reader().last_stable_offset();
+        let first_two: Vec<_> = self.shared.read().segments().take(2).cloned().collect();
+        match first_two.as_slice() {
+            [oldest, next] if next.base_offset <= stable_offset => {
+                Ok(Some(OldestSegment { next_offset: next.base_offset, latest_ms: oldest.latest_ms()? }))
+            }
+            _ => Ok(None),
+        }
+    }
+}

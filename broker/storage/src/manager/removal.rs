@@ -1,0 +1,86 @@
+//! Gives up segments that an operator removed on purpose, which releases their space.
+
+use std::ops::Range;
+use std::path::PathBuf;
+
+use wire::ids::{Offset, TopicPartition};
+
+use super::{LogManager, parallel};
+use crate::clock::now_ms;
+use crate::directory::Access;
+use crate::partition::Condition;
+use crate::{DirectoryUnavailable, FileError, PartitionLog};
+
+/// The result of giving up a log's removed segments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Released {
+    /// The space that was freed.
+    pub bytes: u64,
+    /// The log's start offset now.
+    pub start_offset: Offset,
+    /// Removed offsets that follow remaining records. They count as damage.
+    pub lost: Vec<Range<Offset>>,
+}
+
+/// Why a removal was not confirmed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RemovalError {
+    /// This broker has no such log, or it is being restored or deleted.
+    #[error("this broker has no open log of {0}")]
+    UnknownPartition(TopicPartition),
+    /// The log has all its files.
+    #[error("no segment file of {0} was removed")]
+    NothingRemoved(TopicPartition),
+    /// Another file has taken a segment's name.
+    #[error("{} was replaced, not removed: `plimsoll log-dirs --restore` keeps both files", .0.display())]
+    Replaced(PathBuf),
+    /// The whole log directory is unusable.
+    #[error(transparent)]
+    Unavailable(#[from] DirectoryUnavailable),
+    /// A file cannot be changed.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// The work did not start or did not finish.
+    #[error("the thread that releases the segments failed")]
+    Thread,
+}
+
+impl LogManager {
+    /// Gives up the segments of a log whose files were removed, and puts the log back into use.
+    ///
+    /// # Errors
+    /// See [`RemovalError`]. Only after [`RemovalError::File`] may some segments have been given up.
+    pub async fn confirm_removal(&self, partition: &TopicPartition) -> Result<Released, RemovalError> {
+        let log = self.get(partition).ok_or_else(|| RemovalError::UnknownPartition(partition.clone()))?;
+        let directory = log.place().directory.clone();
+        directory.check_responsive().and_then(|()| directory.admit(Access::Administer))?;
+        let release = parallel::start("release", move || release(&log)).map_err(|_| RemovalError::Thread)?;
+        let released = release.await.map_err(|_| RemovalError::Thread)??;
+        let logs = self.logs.current.within(&directory);
+        directory.note_detached(logs.iter().filter(|log| log.detached_reason().is_some()).count());
+        directory.outdate_checkpoints();
+        directory.announce();
+        Ok(released)
+    }
+}
+
+fn release(log: &PartitionLog) -> Result<Released, RemovalError> {
+    let (place, partition) = (log.place(), log.topic_partition());
+    let _restoring = place.directory.restoring.lock();
+    let mut writer = place.log();
+    let writer = writer.as_mut().ok_or_else(|| RemovalError::UnknownPartition(partition.clone()))?;
+    let missing = writer.missing()?;
+    if missing.records.is_empty() {
+        return Err(RemovalError::NothingRemoved(partition.clone()));
+    }
+    if let Some(replaced) = missing.first_replaced()? {
+        return Err(RemovalError::Replaced(replaced));
+    }
+    let released = writer.give_up_removed(&missing, now_ms()).map_err(FileError::from)?;
+    let Released { bytes, start_offset, lost } = &released;
+    tracing::warn!(%partition, bytes, %start_offset, ?lost, "gave up removed segments at an operator's request");
+    place.set_condition(Condition::Whole);
+    Ok(released)
+}

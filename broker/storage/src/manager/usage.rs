@@ -1,0 +1,102 @@
+//! The disk space of a log, and the deletion of its oldest segments ahead of retention.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use wire::ids::Offset;
+
+use crate::clock::now_ms;
+use crate::directory::Access;
+use crate::log::Log;
+use crate::{FileError, PartitionError, PartitionLog};
+
+/// The disk space of a log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogUsage {
+    /// Its segments, the active one last.
+    pub segments: Vec<SegmentUsage>,
+    /// The space of its directory and of the files that belong to no segment.
+    pub other_bytes: u64,
+}
+
+/// The disk space of a segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SegmentUsage {
+    /// From its base offset to that of the next segment.
+    pub offsets: Range<Offset>,
+    /// The size of its records, which `retention.bytes` counts.
+    pub size_bytes: u64,
+    /// The space that deleting it frees.
+    pub disk_bytes: u64,
+    /// Whether its file was removed or replaced under the running broker.
+    pub is_removed: bool,
+}
+
+/// The first segment of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OldestSegment {
+    /// The base offset of the next segment.
+    pub next_offset: Offset,
+    /// The latest timestamp of its records.
+    pub latest_ms: i64,
+}
+
+impl PartitionLog {
+    /// Measures the log's files.
+    ///
+    /// # Errors
+    /// When its directory is offline or stalled.
+    pub async fn usage(&self) -> Result<LogUsage, PartitionError> {
+        self.administer(|log| log.usage()).await
+    }
+
+    /// The size of the batches that precede `offset` in its segment.
+    ///
+    /// # Errors
+    /// When its directory is offline or stalled.
+    pub async fn position_of(&self, offset: Offset) -> Result<u64, PartitionError> {
+        self.administer(move |log| log.position_of(offset)).await
+    }
+
+    /// The first segment, unless it is the active one or has uncommitted records or an open transaction.
+    ///
+    /// # Errors
+    /// When its directory is offline or stalled.
+    pub async fn oldest_segment(&self) -> Result<Option<OldestSegment>, PartitionError> {
+        self.administer(|log| log.oldest_segment()).await
+    }
+
+    /// Deletes the committed segments before `offset`, without `file.delete.delay.ms`. Returns their size.
+    ///
+    /// # Errors
+    /// When the log lacks files, or its directory is offline or stalled.
+    pub async fn delete_segments_before(&self, offset: Offset) -> Result<u64, PartitionError> {
+        let _staying = self.stay().await;
+        self.place().admit(Access::Administer)?;
+        if !self.is_configured() {
+            return Ok(0);
+        }
+        let delete = move |log: &mut Log| {
+            log.save_start_offset(offset)?;
+            let reclaimed = log.reclaim(now_ms(), false)?;
+            log.remove_deleted(now_ms()).map(|()| reclaimed.bytes)
+        };
+        let bytes = self.administer(delete).await?;
+        self.place().directory.outdate_checkpoints();
+        Ok(bytes)
+    }
+
+    /// Uses the log on a thread of its directory, also while it lacks files.
+    async fn administer<T: Send + 'static>(
+        &self,
+        mut work: impl FnMut(&mut Log) -> Result<T, FileError> + Send + 'static,
+    ) -> Result<T, PartitionError> {
+        let place = self.place();
+        let directory = Arc::clone(&place.directory);
+        let done = directory.run(Access::Administer, move || place.log().as_mut().map(&mut work).transpose());
+        done.await.ok_or(PartitionError::Closed)??.ok_or(PartitionError::Closed)
+    }
+}
