@@ -9,6 +9,7 @@ pub mod log_levels;
 pub mod metrics;
 pub mod network;
 pub mod node;
+mod pressure;
 pub mod program_files;
 pub mod replica;
 pub mod share;

@@ -9,6 +9,7 @@ const LAYERS: &[&str] = &[
     "node",
     "metrics",
     "api",
+    "pressure",
     "share",
     "telemetry",
     "coordinators",

@@ -4,6 +4,7 @@ pub mod controller;
 mod features;
 mod hold;
 pub mod image;
+pub mod pressure;
 pub mod quorum;
 
 pub use features::{KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES};

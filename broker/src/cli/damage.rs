@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use wire::client::Client;
 
+use super::log_dirs::quote;
 use crate::api::broker::log_dirs::{Damaged, DropDamagedRequest};
 
 pub(super) async fn drop_damaged(
@@ -36,6 +37,7 @@ pub(super) fn describe(damaged: &[Damaged], broker: &str) -> String {
         let _ = writeln!(text, "{reason}");
     }
     if damaged.iter().any(|damage| damage.state == "unrepairable") {
+        let broker = quote(broker);
         let _ = writeln!(
             text,
             "\nNo reachable replica has the unrepairable records. Start any broker that is down: the repair is automatic.\n\

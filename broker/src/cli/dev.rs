@@ -122,6 +122,11 @@ fn properties(listen: &str, directory: &Path) -> Properties {
         ("share.coordinator.state.topic.min.isr", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
         ("log.dir.ballast.bytes", "0"),
+        // A workstation's disk is often nearly full, and other programs write to it in bursts.
+        ("log.dir.watermark.low.max.free.bytes", "2147483648"),
+        ("log.dir.watermark.high.max.free.bytes", "1073741824"),
+        ("log.dir.watermark.critical.max.free.bytes", "536870912"),
+        ("log.dir.fill.warning.ms", "60000"),
     ]
     .map(|(key, value)| (key.to_owned(), value.to_owned()))
     .into()

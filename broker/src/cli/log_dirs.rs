@@ -1,17 +1,21 @@
 //! `plimsoll log-dirs`
 
 use std::fmt::Write as _;
+use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Args;
 
-use super::{advice, damage, strays};
+use super::forecast::{self, JsonPressure};
+use super::{advice, damage, removal, strays};
 use crate::api::broker::log_dirs::{
-    Directory, LogDirsReportRequest, Report, Restoration, RestoreLogDirsRequest, RestoredLog,
+    Damaged, Directory, LogDirsReportRequest, Report, Restoration, RestoreLogDirsRequest, RestoredLog,
 };
+use crate::api::broker::strays::StrayLog;
 use crate::network::connector;
+use crate::pressure::report::PressureReport;
 
-/// Shows how the log directories of a running broker are, and puts deleted files back.
+/// Shows a running broker's log directories and how fast they fill, and handles deleted files.
 #[derive(Debug, Args)]
 pub(super) struct LogDirs {
     /// The broker to query.
@@ -20,13 +24,17 @@ pub(super) struct LogDirs {
     /// Restore files that were deleted or replaced while the broker had them open.
     #[arg(long)]
     restore: bool,
+    /// Release the space of segment files that were removed on purpose. They cannot be restored afterwards, and
+    /// other replicas delete the same oldest records when this one leads.
+    #[arg(long, value_name = "TOPIC-PARTITION", num_args = 1.., conflicts_with_all = ["restore", "advise", "drop_damaged", "adopt_stray", "delete_stray"])]
+    confirm_removal: Vec<String>,
     /// Give up the damaged records of a partition that no replica can supply. This cannot be undone.
     #[arg(long, value_name = "TOPIC-PARTITION", conflicts_with_all = ["restore", "advise", "adopt_stray", "delete_stray"])]
     drop_damaged: Option<String>,
     /// Drop them even though a replica that may have them does not respond.
     #[arg(long, requires = "drop_damaged")]
     force: bool,
-    /// List ways to free space in full or nearly full directories, with their commands.
+    /// List ways to free space in full or filling directories, from harmless to destructive, with their commands.
     #[arg(long, conflicts_with = "restore")]
     advise: bool,
     /// Print JSON.
@@ -36,12 +44,34 @@ pub(super) struct LogDirs {
     strays: strays::StrayOptions,
 }
 
+/// A directory in the output of `--json`.
+#[derive(serde::Serialize)]
+struct JsonDirectory<'a> {
+    #[serde(flatten)]
+    directory: &'a Directory,
+    #[serde(flatten)]
+    pressure: Option<JsonPressure<'a>>,
+}
+
 /// The output of `--json`.
 #[derive(serde::Serialize)]
-struct JsonReport {
-    #[serde(flatten)]
-    report: Report,
-    strays: Vec<crate::api::broker::strays::StrayLog>,
+struct JsonReport<'a> {
+    broker: i32,
+    directories: Vec<JsonDirectory<'a>>,
+    damaged: &'a [Damaged],
+    missing_files: &'a [PathBuf],
+    strays: &'a [StrayLog],
+}
+
+impl<'a> JsonReport<'a> {
+    fn new(report: &'a Report, pressure: &'a PressureReport, strays: &'a [StrayLog]) -> Self {
+        let Report { broker, directories, damaged, missing_files } = report;
+        let directories = directories.iter().map(|directory| {
+            let pressure = pressure.directories.iter().find(|measured| measured.path == directory.path);
+            JsonDirectory { directory, pressure: pressure.map(JsonPressure::new) }
+        });
+        Self { broker: *broker, directories: directories.collect(), damaged, missing_files, strays }
+    }
 }
 
 impl LogDirs {
@@ -63,20 +93,24 @@ impl LogDirs {
             anyhow::ensure!(is_whole(&restoration), "not everything could be restored");
             return Ok(());
         }
+        if !self.confirm_removal.is_empty() {
+            return removal::confirm(&client, &self.confirm_removal, self.json).await;
+        }
         if let Some(partition) = &self.drop_damaged {
             return damage::drop_damaged(&client, partition, self.force, self.json).await;
         }
         if self.advise {
-            print!("{}", advice::advise(&client, &self.broker).await.with_context(place)?);
+            print!("{}", advice::advise(&client, &self.broker, self.json).await.with_context(place)?);
             return Ok(());
         }
         let answer = client.call(LogDirsReportRequest::default()).await.with_context(place)?;
         let report = answer.read().with_context(place)?;
         let strays = strays::list(&client).await.with_context(place)?;
+        let pressure = PressureReport::request(&client).await.with_context(place)?.unwrap_or_default();
         if self.json {
-            println!("{}", serde_json::to_string_pretty(&JsonReport { report, strays })?);
+            println!("{}", serde_json::to_string_pretty(&JsonReport::new(&report, &pressure, &strays))?);
         } else {
-            print!("{}{}", described(&report), strays::describe(&strays, &self.broker));
+            print!("{}{}", described(&report, &pressure), strays::describe(&strays, &self.broker));
             print!("{}", damage::describe(&report.damaged, &self.broker));
         }
         Ok(())
@@ -90,7 +124,7 @@ fn is_whole(restoration: &Restoration) -> bool {
         && restoration.files.iter().all(|(_, error)| error.is_none())
 }
 
-fn described(report: &Report) -> String {
+fn described(report: &Report, pressure: &PressureReport) -> String {
     // Writing to a String cannot fail.
     let mut text = format!(
         "{:<10} {:>10} {:>10} {:>8} {:>10}  directory of broker {}\n",
@@ -103,6 +137,7 @@ fn described(report: &Report) -> String {
         let _ =
             writeln!(text, "{state:<10} {size:>10} {free:>10} {replicas:>8} {records:>10}  {path}{cordoned}");
     }
+    text += &forecast::describe(&pressure.directories);
     for directory in &report.directories {
         if let Some(reason) = &directory.reason {
             let _ = writeln!(text, "\n{} is {}: {reason}", directory.path.display(), directory.state);
@@ -121,6 +156,10 @@ fn described(report: &Report) -> String {
     if report.directories.iter().any(is_detached) || !report.missing_files.is_empty() {
         text += "\nDo not stop the broker: it still has the files open. `plimsoll log-dirs --restore` \
                  restores them.\n";
+    }
+    if report.directories.iter().any(|directory| !directory.detached.is_empty()) {
+        text += "If they were removed on purpose, `plimsoll log-dirs --confirm-removal TOPIC-PARTITION` releases \
+                 their space for good.\n";
     }
     text
 }
@@ -154,6 +193,11 @@ fn restored(restoration: &Restoration) -> String {
         }
     }
     text
+}
+
+/// Quotes a word for a shell. Only a NUL, which no path or address has, cannot be quoted.
+pub(super) fn quote(word: &str) -> String {
+    shlex::try_quote(word).unwrap_or_default().into_owned()
 }
 
 /// A size as people read it.

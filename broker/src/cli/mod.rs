@@ -5,10 +5,12 @@ mod check;
 mod damage;
 mod dev;
 mod dump_log;
+mod forecast;
 mod format;
 mod hold;
 mod log_dirs;
 mod rebuild;
+mod removal;
 mod server;
 mod strays;
 

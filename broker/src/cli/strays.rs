@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use wire::client::{CallError, Client};
 
-use super::log_dirs::bytes;
+use super::log_dirs::{bytes, quote};
 use super::rebuild::{self, Options};
 use crate::api::broker::strays::{StrayCommand, StrayLog};
 
@@ -74,9 +74,4 @@ pub(super) fn describe(strays: &[StrayLog], address: &str) -> String {
         "To delete one and lose its records:\n    plimsoll log-dirs --broker {address} --delete-stray DIRECTORY"
     );
     text
-}
-
-/// Quotes a word for a shell. Only a NUL, which no path or address has, cannot be quoted.
-fn quote(word: &str) -> String {
-    shlex::try_quote(word).unwrap_or_default().into_owned()
 }

@@ -81,6 +81,7 @@ impl Collector for BrokerCollector {
         let stray_bytes: u64 = strays.iter().map(|stray| stray.size_bytes).sum();
         gauge("stray_log_bytes", "Size of the stray logs", stray_bytes.try_into().unwrap_or(i64::MAX))?;
         super::damage::encode(&mut encoder, &self.broker.logs)?;
+        super::pressure::encode(&mut encoder, &self.broker.pressure)?;
         encode_holds(&mut encoder, &Holds::of(&self.broker.image()))?;
         encode_directories(&mut encoder, &self.broker.logs.directories())
     }

@@ -3,6 +3,7 @@
 mod collector;
 mod damage;
 mod http;
+mod pressure;
 
 pub use collector::BrokerCollector;
 pub use http::{Health, serve};

@@ -30,6 +30,7 @@ use crate::coordinators::{CoordinatorConfig, Coordinators};
 use crate::lifecycle::{AdvertisedListener, BrokerStatus, Lifecycle, LifecycleConfig};
 use crate::metrics::BrokerCollector;
 use crate::network::{Admission, Listener, ListenerError, Server, ServerMetrics, Service as _};
+use crate::pressure::Pressure;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
 use crate::telemetry::Telemetry;
@@ -125,6 +126,7 @@ impl Node {
         let begun = Instant::now();
         check_enforced(&properties)?;
         let config = BrokerConfig::read(&properties)?;
+        config.pressure.check()?;
         let node = NodeConfig::read(&config)?;
         let cluster_id = cluster_id(&config)?.ok_or(StartError::Unformatted)?;
         if node.is_broker {
@@ -222,6 +224,7 @@ impl RunningBroker {
         let logs = LogManager::start(settings::storage(&config, &cluster_id, defaults.clone())).await?;
         known_directories::record(&directories(&config));
         logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
+        logs.scale_ballast(settings::ballast_bytes_per_log(&properties));
         let (ready, is_ready) = watch::channel(false);
         let lifecycle = LifecycleConfig {
             node_id: BrokerId(config.node_id),
@@ -246,6 +249,8 @@ impl RunningBroker {
             Arc::clone(&replicas),
             Arc::clone(&coordinators),
         );
+        let listener = node.inter_broker_listener.clone();
+        let pressure = Pressure::new(listener, &lifecycle, Arc::clone(&logs), Arc::clone(&replicas));
         let running = Self {
             coordinators: Arc::clone(&coordinators),
             shares: Arc::clone(&shares),
@@ -272,10 +277,12 @@ impl RunningBroker {
             replicas,
             coordinators,
             shares,
+            pressure: Arc::clone(&pressure),
             follower_sessions: FollowerSessions::default(),
         });
         let follow = settings_watch::follow(Arc::clone(&broker));
         running.connections.spawn(running.stop.clone().run_until_cancelled_owned(follow));
+        running.connections.spawn(running.stop.clone().run_until_cancelled_owned(pressure.run()));
         let metrics = ServerMetrics::new(registry, Broker::APIS);
         let collector = BrokerCollector { broker: Arc::clone(&broker), admission: Arc::clone(&admission) };
         registry.register_collector(Box::new(collector));

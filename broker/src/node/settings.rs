@@ -5,7 +5,7 @@ use std::time::Duration;
 use storage::{BallastFailure, LogConfig, StorageConfig};
 use wire::ids::BrokerId;
 
-use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, log_dirs};
+use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, Properties, log_dirs};
 use crate::network::{Limits, SocketOptions};
 use crate::replica::{FetcherConfig, ReplicaConfig};
 
@@ -41,6 +41,11 @@ pub(super) fn storage(config: &BrokerConfig, cluster_id: &str, defaults: LogConf
         compaction_backoff_ms: u64::try_from(config.log_cleaner_backoff_ms).unwrap_or(u64::MAX),
         defaults,
     }
+}
+
+/// The default ballast grows with the number of logs. A configured size is fixed.
+pub(super) fn ballast_bytes_per_log(properties: &Properties) -> u64 {
+    if properties.contains_key("log.dir.ballast.bytes") { 0 } else { 10 * 1024 }
 }
 
 pub(super) fn replica(config: &BrokerConfig, node: &NodeConfig, log_defaults: LogConfig) -> ReplicaConfig {

@@ -19,6 +19,7 @@ pub(super) async fn follow(broker: Arc<Broker>) {
     if metadata.wait_for(|known| known.offset > Offset(0) && known.offset >= known.committed).await.is_err() {
         return;
     }
+    let mut last_order = Ok(());
     loop {
         let image = broker.image();
         broker.logs.hold_return(Holds::of(&image).has(Movement::Return, SystemTime::now()));
@@ -27,6 +28,15 @@ pub(super) async fn follow(broker: Arc<Broker>) {
                 broker.logs.cordon(|path| is_cordoned(&config, path));
                 let rate = u64::try_from(config.log_scrub_bytes_per_second).unwrap_or_default();
                 broker.logs.configure_scrubber(rate, super::settings::duration(config.log_scrub_interval_ms));
+                // Changes at several levels can add up to a wrong order, although each one was checked.
+                let order = config.pressure.check();
+                if let Err(error) = &order
+                    && last_order != order
+                {
+                    tracing::warn!(%error, "the watermarks are out of order; a later one implies the earlier ones");
+                }
+                last_order = order;
+                broker.pressure.configure(config.pressure);
             }
             Err(error) => tracing::warn!(%error, "invalid dynamic config"),
         }

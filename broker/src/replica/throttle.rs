@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use metadata::MetadataImage;
 use metadata::image::ConfigResource;
+use metadata::pressure::PlannedMove;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use wire::ids::{BrokerId, TopicPartition};
@@ -15,6 +16,15 @@ use wire::ids::{BrokerId, TopicPartition};
 pub(crate) struct Throttles {
     pub(crate) leader: Throttle,
     pub(crate) follower: Throttle,
+    follower_rates: Mutex<FollowerRates>,
+}
+
+/// The limits on the follower's rate, of which the lower one applies.
+#[derive(Clone, Copy, Debug, Default)]
+struct FollowerRates {
+    configured: Option<u64>,
+    /// Set while a replica moves here because of disk pressure.
+    for_moves: Option<u64>,
 }
 
 /// Which of the two count for a partition.
@@ -43,7 +53,18 @@ impl Throttles {
             own.or_else(|| image.config(&ConfigResource::Broker(None), key))?.parse().ok()
         };
         self.leader.set_rate(rate("leader.replication.throttled.rate"));
-        self.follower.set_rate(rate("follower.replication.throttled.rate"));
+        self.change_follower_rate(|rates| rates.configured = rate("follower.replication.throttled.rate"));
+    }
+
+    /// Sets the rate of the replicas that move here because of disk pressure, while there are any.
+    pub(crate) fn limit_moves(&self, bytes_per_s: Option<u64>) {
+        self.change_follower_rate(|rates| rates.for_moves = bytes_per_s);
+    }
+
+    fn change_follower_rate(&self, change: impl FnOnce(&mut FollowerRates)) {
+        let mut rates = self.follower_rates.lock();
+        change(&mut rates);
+        self.follower.set_rate(rates.configured.into_iter().chain(rates.for_moves).min());
     }
 }
 
@@ -57,7 +78,9 @@ impl Throttled {
             list.split(',').map(str::trim).any(|replica| replica == "*" || replica == this)
         };
         self.leader.store(is_named("leader.replication.throttled.replicas"), Ordering::Relaxed);
-        self.follower.store(is_named("follower.replication.throttled.replicas"), Ordering::Relaxed);
+        let is_throttled =
+            is_named("follower.replication.throttled.replicas") || is_moving_here(image, partition, me);
+        self.follower.store(is_throttled, Ordering::Relaxed);
     }
 
     /// Whether copies to others count.
@@ -69,6 +92,13 @@ impl Throttled {
     pub(super) fn as_follower(&self) -> bool {
         self.follower.load(Ordering::Relaxed)
     }
+}
+
+/// Whether a broker under disk pressure is moving its replica to this one.
+fn is_moving_here(image: &MetadataImage, name: &TopicPartition, me: BrokerId) -> bool {
+    let Some(topic) = image.topic(name.topic.as_str()) else { return false };
+    topic.partitions.get(&name.partition).is_some_and(|partition| partition.adding.contains(&me))
+        && PlannedMove::onto(image, me).any(|it| (it.topic_id, it.partition) == (topic.id, name.partition))
 }
 
 impl Throttle {

@@ -1,6 +1,6 @@
 //! Which brokers keep a new partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use kafka_protocol::ResponseError;
 use wire::ids::{BrokerId, LeaderEpoch, TopicId};
@@ -9,12 +9,13 @@ use wire::records::metadata::PartitionRecord;
 use super::draft::{ApiError, Draft};
 use crate::hold::{Holds, Movement};
 use crate::image::BrokerImage;
+use crate::pressure::{DirectoryLevels, Level};
 
 impl Draft<'_> {
     /// Chooses the replicas of `count` new partitions. Each partition's replicas are in different racks as
     /// far as there are enough, and leaders and followers are spread evenly. Brokers whose directories are
     /// all full or cordoned (KIP-1066) are left out. Those that are down follow only where too few are up, as
-    /// during a rolling restart.
+    /// during a rolling restart, and so do those that are past a watermark.
     pub(super) fn place(&self, count: i32, replicas: usize) -> Result<Vec<Vec<BrokerId>>, ApiError> {
         if self.is_held(Movement::Placement) {
             let message = format!("replica placement is paused by {}", Holds::KEY);
@@ -26,6 +27,7 @@ impl Draft<'_> {
             let message = format!("replication factor {replicas} exceeds the {available} available brokers");
             return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
         }
+        let up = self.with_most_room(up, replicas);
         // Topics begin at different brokers; where, follows from the log, as all decisions do.
         let start = usize::try_from(self.next_offset().0).unwrap_or_default();
         let partitions = 0..usize::try_from(count).unwrap_or_default();
@@ -34,6 +36,23 @@ impl Draft<'_> {
             self.replicas(&up, turn, replicas).into_iter().chain(rest).take(replicas).collect()
         };
         Ok(partitions.map(|index| choose(start + index)).collect())
+    }
+
+    /// Leaves out the brokers at the worst levels of disk pressure, as long as enough brokers and racks remain.
+    fn with_most_room(&self, brokers: Vec<BrokerId>, replicas: usize) -> Vec<BrokerId> {
+        let image = self.image();
+        let racks = |brokers: &[BrokerId]| {
+            let racks = brokers.iter().filter_map(|broker| image.broker(*broker)?.rack.as_deref());
+            racks.collect::<HashSet<_>>().len().min(replicas)
+        };
+        let up_to = |level: Level| {
+            let is_within = |broker: &BrokerId| {
+                image.broker(*broker).is_some_and(|broker| DirectoryLevels::best_of(image, broker) <= level)
+            };
+            brokers.iter().copied().filter(is_within).collect::<Vec<_>>()
+        };
+        let mut subsets = Level::ALL.into_iter().map(up_to);
+        subsets.find(|subset| subset.len() >= replicas && racks(subset) == racks(&brokers)).unwrap_or(brokers)
     }
 
     /// The replicas of one partition: its leader alternately, then others, new racks first. Each full turn of

@@ -44,6 +44,9 @@ fn find_directory(broker: &Broker, path: &Path) -> Result<DirectoryId, ResponseE
 
 fn relocate(broker: &Broker, partition: &TopicPartition, to: DirectoryId) -> Result<(), ResponseError> {
     broker.logs.relocate(partition, to).map_err(|error| match error {
+        RelocateError::UnknownPartition(_) if !exists(broker, partition) => {
+            ResponseError::UnknownTopicOrPartition
+        }
         // Kafka's tool asks again until a replica that is new to this broker is there.
         RelocateError::UnknownPartition(_) => ResponseError::ReplicaNotAvailable,
         RelocateError::UnknownDirectory(_) => ResponseError::LogDirNotFound,
@@ -52,4 +55,11 @@ fn relocate(broker: &Broker, partition: &TopicPartition, to: DirectoryId) -> Res
         RelocateError::InProgress(_) => ResponseError::ReassignmentInProgress,
         RelocateError::Thread(_) => ResponseError::UnknownServerError,
     })
+}
+
+fn exists(broker: &Broker, name: &TopicPartition) -> bool {
+    broker
+        .image()
+        .topic(name.topic.as_str())
+        .is_some_and(|topic| topic.partitions.contains_key(&name.partition))
 }

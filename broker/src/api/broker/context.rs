@@ -10,6 +10,7 @@ use wire::ids::BrokerId;
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties};
 use crate::coordinators::Coordinators;
 use crate::lifecycle::{Controllers, Metadata};
+use crate::pressure::Pressure;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
 use crate::telemetry::Telemetry;
@@ -41,6 +42,8 @@ pub struct Broker {
     pub shares: Arc<Shares>,
     /// The metrics that clients push.
     pub(crate) telemetry: Telemetry,
+    /// The forecasts and watermarks of the log directories.
+    pub(crate) pressure: Arc<Pressure>,
     /// The consumers' fetch sessions.
     pub fetch_sessions: Sessions,
     /// The followers' fetch sessions.

@@ -14,7 +14,10 @@ use wire::messages::{
     UnregisterControllerRequest, WriteShareGroupStateRequest, WriteTxnMarkersRequest,
 };
 
-use self::log_dirs::{DropDamagedRequest, LogDirsReportRequest, RestoreLogDirsRequest};
+use self::log_dirs::{
+    ConfirmRemovalRequest, DropDamagedRequest, LogDirsReportRequest, PressureRequest, RestoreLogDirsRequest,
+    UsageRequest,
+};
 use self::strays::StraysRequest;
 use crate::network::{RequestContext, apis};
 
@@ -122,10 +125,13 @@ apis! { Broker, permits, left:
     UnregisterBrokerRequest 0..=0 => forward,
     UnregisterControllerRequest 0..=0 => forward,
 
+    ConfirmRemovalRequest 0..=0 => log_dirs::removal,
     DropDamagedRequest 0..=0 => log_dirs::damage,
     LogDirsReportRequest 0..=0 => log_dirs::report,
+    PressureRequest 0..=0 => log_dirs::pressure,
     RestoreLogDirsRequest 0..=0 => log_dirs::restore,
     StraysRequest 0..=0 => strays,
+    UsageRequest 0..=0 => log_dirs::usage,
 }
 
 /// No authorizer is configured: everyone may do everything, as in Kafka.

@@ -2,8 +2,11 @@
 //! the broker's listener, which works whatever was deleted on disk.
 
 pub(super) mod damage;
+pub(super) mod pressure;
+pub(super) mod removal;
 pub(super) mod report;
 pub(super) mod restore;
+pub(super) mod usage;
 
 use std::path::PathBuf;
 
@@ -12,7 +15,10 @@ use kafka_protocol::protocol::Request;
 use serde::{Deserialize, Serialize};
 
 pub use self::damage::{Damaged, DropDamagedRequest, DropDamagedResponse, Dropped};
+pub(crate) use self::removal::{ConfirmRemovalRequest, Removal};
+pub(crate) use self::usage::{UsageQuery, UsageRequest};
 use crate::network::opaque_message;
+pub(super) use crate::pressure::report::PressureRequest;
 
 /// Asks how the broker's log directories are.
 #[derive(Clone, Debug, Default, PartialEq)]

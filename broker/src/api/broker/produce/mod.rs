@@ -37,12 +37,17 @@ pub(super) async fn handle(
     };
     let mut topics = write::resolve(broker, context, &request, acks);
     // Awaited before the connection's next request begins, so that the order of the batches stays.
+    let throttle_time_ms = throttle(broker, &request, &mut topics).await;
     verify(broker, context.api_version, &request, &mut topics).await;
     let topics = write::queue(topics).await;
 
     let (listener, broker) = (Arc::clone(&context.listener), Arc::clone(broker));
     let handover_by = began + HANDOVER_MAX.min(timeout);
-    let response = async move { response::await_all(&broker, &listener, topics, handover_by).await };
+    let response = async move {
+        response::await_all(&broker, &listener, topics, handover_by)
+            .await
+            .with_throttle_time_ms(throttle_time_ms)
+    };
     if request.acks != 0 {
         // The batches of the connection's next request come behind these.
         return Answer::Later(response.boxed());
@@ -54,6 +59,19 @@ pub(super) async fn handle(
         None => Answer::None,
         Some(error) => Answer::Disconnect(format!("records sent with acks=0 were refused: {error}")),
     }
+}
+
+/// Delays writes to nearly full directories, and refuses those that would wait too long. Returns the delay.
+async fn throttle(broker: &Broker, request: &ProduceRequest, topics: &mut [Topic<Write>]) -> i32 {
+    let throttled = broker.pressure.throttle(request).await;
+    for topic in topics {
+        for (index, entry) in topic.partitions.iter_mut().filter(|(_, entry)| entry.is_ok()) {
+            if throttled.refuses(&topic.name, topic.id, *index) {
+                *entry = Err(ApiError::Throttled(throttled.reason()));
+            }
+        }
+    }
+    throttled.time_ms()
 }
 
 /// Gives each transactional write its guard, or replaces it with the coordinator's error.

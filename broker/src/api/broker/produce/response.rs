@@ -57,6 +57,10 @@ async fn await_one(
             }
         },
         Err(ApiError::Replica(error)) => error,
+        Err(ApiError::Throttled(reason)) => {
+            let response = response.with_error_code(ResponseError::KafkaStorageError.code());
+            return response.with_error_message(Some(reason.into()));
+        }
         Err(ApiError::Refused(error, reason)) => {
             return response.with_error_code(error.code()).with_error_message(Some(reason.into()));
         }

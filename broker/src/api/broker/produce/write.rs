@@ -32,6 +32,8 @@ pub(super) struct Topic<T> {
 /// The reason that a partition takes no records.
 pub(super) enum ApiError {
     Refused(ResponseError, &'static str),
+    /// A directory of its replicas is nearly full.
+    Throttled(String),
     Replica(ReplicaError),
 }
 

@@ -1,0 +1,148 @@
+//! The disk pressure that brokers publish. Each sets two of its own dynamic configs, so that controllers and
+//! other brokers know of it without a new kind of metadata record.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use wire::ids::{BrokerId, DirectoryId, TopicId};
+
+use crate::image::ConfigResource;
+use crate::{BrokerImage, MetadataImage};
+
+/// The highest watermark that a log directory has passed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Level {
+    /// None.
+    #[default]
+    Normal,
+    /// New replicas go elsewhere if they can.
+    Low,
+    /// Replicas move away and old segments are deleted, where that is enabled.
+    High,
+    /// Producers are throttled, where that is enabled.
+    Critical,
+}
+
+impl Level {
+    /// Every level, the least severe first.
+    pub const ALL: [Self; 4] = [Self::Normal, Self::Low, Self::High, Self::Critical];
+
+    /// Its name in configs, logs and metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Normal => "normal",
+            Self::Low => "low",
+            Self::High => "high",
+            Self::Critical => "critical",
+        }
+    }
+}
+
+/// The online directories of one broker that have passed a watermark.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DirectoryLevels(pub BTreeMap<DirectoryId, Level>);
+
+impl DirectoryLevels {
+    /// The name of the config.
+    pub const KEY: &str = "log.dir.pressure.levels";
+
+    /// The levels that a broker has published. Entries that this version cannot parse are skipped.
+    #[must_use]
+    pub fn of(image: &MetadataImage, broker: BrokerId) -> Self {
+        let value = image.config(&ConfigResource::Broker(Some(broker)), Self::KEY).unwrap_or_default();
+        let parse = |entry: &str| {
+            let (directory, name) = entry.split_once(':')?;
+            Some((directory.parse().ok()?, Level::ALL.into_iter().find(|level| level.name() == name)?))
+        };
+        Self(value.split(',').filter_map(parse).collect())
+    }
+
+    /// The level of the directory in which a broker would create a replica.
+    pub(crate) fn best_of(image: &MetadataImage, broker: &BrokerImage) -> Level {
+        let (levels, cordoned) = (Self::of(image, broker.id), broker.cordoned.as_deref().unwrap_or_default());
+        let open = broker.directories.iter().filter(|directory| !cordoned.contains(directory));
+        open.map(|directory| levels.0.get(directory).copied().unwrap_or_default()).min().unwrap_or_default()
+    }
+}
+
+impl fmt::Display for DirectoryLevels {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let entries: Vec<_> = self.0.iter().map(|(id, level)| format!("{id}:{}", level.name())).collect();
+        f.write_str(&entries.join(","))
+    }
+}
+
+/// A replica that its broker is moving to another directory or broker, with the space reserved there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PlannedMove {
+    /// The topic.
+    pub topic_id: TopicId,
+    /// The partition.
+    pub partition: i32,
+    /// The target broker, which may be the same one.
+    pub broker: BrokerId,
+    /// The target directory.
+    pub directory: DirectoryId,
+    /// The expected size of the replica at the end of the move.
+    pub bytes: u64,
+}
+
+impl PlannedMove {
+    /// The name of the config.
+    pub const KEY: &str = "log.dir.pressure.move";
+
+    /// The move that `source` has published.
+    #[must_use]
+    pub fn of(image: &MetadataImage, source: BrokerId) -> Option<Self> {
+        let mut fields = image.config(&ConfigResource::Broker(Some(source)), Self::KEY)?.split(':');
+        Some(Self {
+            topic_id: fields.next()?.parse().ok()?,
+            partition: fields.next()?.parse().ok()?,
+            broker: BrokerId(fields.next()?.parse().ok()?),
+            directory: fields.next()?.parse().ok()?,
+            bytes: fields.next()?.parse().ok()?,
+        })
+    }
+
+    /// The moves of all registered brokers to `target`.
+    pub fn onto(image: &MetadataImage, target: BrokerId) -> impl Iterator<Item = Self> {
+        let all = image.brokers().filter_map(move |source| Self::of(image, source.id));
+        all.filter(move |planned| planned.broker == target)
+    }
+}
+
+impl fmt::Display for PlannedMove {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}:{}:{}:{}", self.topic_id, self.partition, self.broker, self.directory, self.bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wire::records::metadata::ConfigRecord;
+
+    use super::*;
+
+    fn image(name: &str, value: String) -> MetadataImage {
+        let (mut image, name, value) = (MetadataImage::default(), name.to_owned(), Some(value));
+        image.apply(ConfigRecord { resource_type: 4, resource_name: "1".to_owned(), name, value }.into());
+        image
+    }
+
+    #[test]
+    fn published_values_are_read_back_and_malformed_ones_are_skipped() {
+        let (one, directory) = (BrokerId(1), DirectoryId::random());
+        let levels = DirectoryLevels([(directory, Level::High), (DirectoryId::random(), Level::Low)].into());
+        let published = image(DirectoryLevels::KEY, format!("{levels},x:low,{directory}:newer,"));
+        assert_eq!(DirectoryLevels::of(&published, one), levels);
+        assert_eq!(DirectoryLevels::of(&published, BrokerId(2)), DirectoryLevels::default());
+
+        let planned =
+            PlannedMove { topic_id: TopicId::random(), partition: 3, broker: one, directory, bytes: 9 };
+        assert_eq!(PlannedMove::of(&image(PlannedMove::KEY, planned.to_string()), one), Some(planned));
+        assert_eq!(PlannedMove::of(&image(PlannedMove::KEY, "a:b".to_owned()), one), None);
+    }
+}

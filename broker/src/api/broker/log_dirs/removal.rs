@@ -1,0 +1,84 @@
+//! Confirms that segment files were removed on purpose, which releases their space.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kafka_protocol::protocol::Request;
+use serde::{Deserialize, Serialize};
+use wire::client::Client;
+use wire::ids::TopicPartition;
+
+use super::to_json;
+use crate::api::broker::Broker;
+use crate::network::{RequestContext, opaque_message};
+
+/// The name of a partition, such as `orders-0`, in JSON.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ConfirmRemovalRequest(Bytes);
+
+/// A [`Removal`] or an error message, in JSON.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ConfirmRemovalResponse(Bytes);
+
+opaque_message!(ConfirmRemovalRequest: 1, ConfirmRemovalResponse: 0);
+
+impl Request for ConfirmRemovalRequest {
+    const KEY: i16 = 10_003;
+    type Response = ConfirmRemovalResponse;
+}
+
+/// The result of a confirmed removal.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Removal {
+    pub(crate) partition: String,
+    pub(crate) released_bytes: u64,
+    pub(crate) start_offset: i64,
+    /// The first and the last offset of each removed range that follows remaining records.
+    pub(crate) lost_offsets: Vec<(i64, i64)>,
+    /// Whether those ranges now count as damage, rather than as a gap that consumers skip.
+    pub(crate) is_damaged: bool,
+}
+
+impl Removal {
+    pub(crate) async fn confirm(client: &Client, partition: &str) -> anyhow::Result<Self> {
+        let response = client.call(ConfirmRemovalRequest(to_json(&partition))).await?;
+        serde_json::from_slice::<Result<_, String>>(&response.0)?.map_err(anyhow::Error::msg)
+    }
+}
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: ConfirmRemovalRequest,
+) -> ConfirmRemovalResponse {
+    ConfirmRemovalResponse(to_json(&confirm(broker, &request.0).await))
+}
+
+async fn confirm(broker: &Broker, request: &[u8]) -> Result<Removal, String> {
+    let text: String =
+        serde_json::from_slice(request).map_err(|error| format!("invalid request: {error}"))?;
+    let name = text
+        .rsplit_once('-')
+        .and_then(|(topic, index)| Some(TopicPartition::new(topic, index.parse().ok()?)));
+    let name = name.ok_or_else(|| format!("`{text}` is not TOPIC-PARTITION, such as orders-0"))?;
+    let undamaged = broker.logs.get(&name).filter(|log| log.damage().is_empty());
+    let released = broker.logs.confirm_removal(&name).await.map_err(|error| error.to_string())?;
+    let mut is_damaged = !released.lost.is_empty();
+    // Only the confirmed records are given up, and only if no other replica can supply them.
+    if let Some(log) = undamaged.filter(|_| is_damaged && is_only_replica(broker, &name)) {
+        is_damaged = log.accept_holes().await.is_err();
+    }
+    Ok(Removal {
+        partition: name.to_string(),
+        released_bytes: released.bytes,
+        start_offset: released.start_offset.0,
+        lost_offsets: released.lost.iter().map(|lost| (lost.start.0, lost.end.0 - 1)).collect(),
+        is_damaged,
+    })
+}
+
+fn is_only_replica(broker: &Broker, name: &TopicPartition) -> bool {
+    let image = broker.image();
+    let partition = image.topic(name.topic.as_str()).and_then(|topic| topic.partitions.get(&name.partition));
+    partition.is_some_and(|partition| partition.replicas == [broker.node_id])
+}

@@ -1,0 +1,157 @@
+//! Measures the replicas of some topics, for `plimsoll log-dirs --advise`.
+
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kafka_protocol::protocol::Request;
+use serde::{Deserialize, Serialize};
+use storage::{DirectoryStatus, PartitionLog, State};
+use wire::batch::Batches;
+use wire::client::{CallError, Client};
+use wire::ids::Offset;
+
+use super::to_json;
+use crate::api::broker::Broker;
+use crate::network::{RequestContext, opaque_message};
+use crate::pressure::advice::superseded::Superseded;
+use crate::pressure::advice::usage::{CompactionGain, ReplicaUsage, SegmentUsage};
+
+/// The most bytes that one request reads to estimate the gain of compaction.
+const READ_BYTES_MAX: u64 = 4 << 30;
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// A [`UsageQuery`] in JSON.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct UsageRequest(Bytes);
+
+/// A list of [`ReplicaUsage`] or an error message, in JSON.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct UsageResponse(Bytes);
+
+opaque_message!(UsageRequest: 1, UsageResponse: 0);
+
+impl Request for UsageRequest {
+    const KEY: i16 = 10_031;
+    type Response = UsageResponse;
+}
+
+/// Selects the replicas to measure.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct UsageQuery {
+    pub(crate) topics: HashSet<String>,
+    /// The directories in which the gain of compaction is estimated.
+    pub(crate) estimate_in: Vec<PathBuf>,
+    /// An offset whose position is wanted, by partition, such as `orders-0`.
+    pub(crate) offsets: HashMap<String, i64>,
+}
+
+impl UsageQuery {
+    /// Apache Kafka and earlier releases have no answer.
+    pub(crate) async fn send(&self, client: &Client) -> anyhow::Result<Option<Vec<ReplicaUsage>>> {
+        match client.call(UsageRequest(to_json(self))).await {
+            Err(CallError::Unsupported { .. }) => Ok(None),
+            response => {
+                serde_json::from_slice::<Result<_, String>>(&response?.0)?.map_err(anyhow::Error::msg)
+            }
+        }
+    }
+}
+
+pub(in crate::api::broker) async fn handle(
+    broker: &Arc<Broker>,
+    _context: &RequestContext,
+    request: UsageRequest,
+) -> UsageResponse {
+    let result = match serde_json::from_slice(&request.0) {
+        Ok(query) => Ok(measure_all(broker, &query).await),
+        Err(error) => Err(format!("invalid request: {error}")),
+    };
+    UsageResponse(to_json(&result))
+}
+
+async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
+    let (directories, mut replicas, mut budget_bytes) =
+        (broker.logs.directories(), Vec::new(), READ_BYTES_MAX);
+    let mut logs = broker.logs.partitions();
+    logs.retain(|log| query.topics.contains(log.topic_partition().topic.as_str()));
+    logs.sort_by_key(PartitionLog::size_bytes);
+    for log in logs {
+        let Some(directory) = directories.iter().find(|it| it.id == Some(log.directory())) else { continue };
+        let Some(mut replica) = measure(broker, &log, directory, query).await else { continue };
+        if replica.compacts && broker.config.log_cleaner_enable && query.estimate_in.contains(&directory.path)
+        {
+            // Only a saturated directory compacts the active segment.
+            let closed = replica.segments.iter().rev().nth(1).map_or(0, |segment| segment.next_offset);
+            let end = Offset(if directory.state == State::Saturated { i64::MAX } else { closed });
+            replica.compaction = estimate_compaction(&log, end, &mut budget_bytes).await;
+        }
+        replicas.push(replica);
+    }
+    replicas
+}
+
+/// A log that cannot be measured is left out: no advice for it would work.
+async fn measure(
+    broker: &Broker,
+    log: &PartitionLog,
+    directory: &DirectoryStatus,
+    query: &UsageQuery,
+) -> Option<ReplicaUsage> {
+    let (name, config, usage) = (log.topic_partition(), log.config()?, log.usage().await.ok()?);
+    let mut positions = Vec::new();
+    for offset in query
+        .offsets
+        .get(&name.to_string())
+        .map(|offset| [*offset, log.high_watermark().0])
+        .into_iter()
+        .flatten()
+    {
+        positions.extend(log.position_of(Offset(offset)).await.ok().map(|position| (offset, position)));
+    }
+    let segments = usage.segments.iter().map(|segment| SegmentUsage {
+        next_offset: segment.offsets.end.0,
+        size_bytes: segment.size_bytes,
+        disk_bytes: segment.disk_bytes,
+        is_removed: segment.is_removed,
+    });
+    Some(ReplicaUsage {
+        broker: broker.node_id.0,
+        directory: directory.path.clone(),
+        topic: name.topic.to_string(),
+        partition: name.partition,
+        deletes: config.delete,
+        compacts: config.compact,
+        has_compaction_lag: config.min_compaction_lag_ms > 0,
+        start_offset: log.start_offset().0,
+        high_watermark: log.high_watermark().0,
+        segments: segments.collect(),
+        other_bytes: usage.other_bytes,
+        positions,
+        compaction: None,
+    })
+}
+
+/// Reads the decided records before `end`, as far as the budget goes.
+async fn estimate_compaction(
+    log: &PartitionLog,
+    end: Offset,
+    budget_bytes: &mut u64,
+) -> Option<CompactionGain> {
+    let (mut next, end, mut superseded) =
+        (log.start_offset(), end.min(log.last_stable_offset()), Superseded::default());
+    while next < end && *budget_bytes > 0 {
+        let records = log.read(next, CHUNK_BYTES, end, true).await.ok()?;
+        next = if records.end_offset() > next { records.end_offset() } else { end };
+        let batches = records.into_bytes();
+        *budget_bytes = budget_bytes.saturating_sub(batches.len() as u64);
+        // Decompression must not occupy a thread of the runtime.
+        let add = move || {
+            Batches::new(batches).map_while(Result::ok).for_each(|batch| superseded.add(&batch));
+            superseded
+        };
+        superseded = tokio::task::spawn_blocking(add).await.ok()?;
+    }
+    Some(CompactionGain { bytes: superseded.bytes(), is_lower_bound: next < end })
+}

@@ -1,0 +1,148 @@
+//! Gathers the facts for the advice from all brokers.
+
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
+use std::path::Path;
+use std::time::Duration;
+
+use futures::future::join_all;
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+use tokio::time::timeout;
+use wire::client::Client;
+use wire::ids::{BrokerId, DirectoryId, TopicPartition};
+use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
+
+use super::{SCARCE, groups};
+use crate::api::broker::log_dirs::{Directory, UsageQuery};
+use crate::coordinators::internal_topics::is_internal;
+use crate::network::connector;
+use crate::pressure::advice::usage::ReplicaUsage;
+use crate::pressure::advice::{Snapshot, Target};
+use crate::pressure::report::PressureReport;
+
+/// The number of topics that are considered in each directory.
+const TOPICS_MAX: usize = 5;
+/// The timeout of each step with another broker. The advice does without a broker that does not respond.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(super) async fn take(client: &Client, me: i32, short: &[&Directory]) -> anyhow::Result<Snapshot> {
+    let metadata = client.call(MetadataRequest::default().with_topics(None)).await?;
+    let mut described = client.call(DescribeLogDirsRequest::default()).await?.results;
+    described.retain(|result| short.iter().any(|directory| directory.path == Path::new(&result.log_dir)));
+    let mut query = UsageQuery { topics: topics(&described, short), ..UsageQuery::default() };
+    let mut snapshot = from_metadata(&metadata, BrokerId(me), &query.topics);
+    let others = metadata.brokers.iter().filter(|broker| broker.node_id.0 != me).map(async |broker| {
+        let client = connector::connect((&*broker.host, broker.port as u16), "plimsoll-advice").await;
+        Some((broker.node_id.0, client.ok()?))
+    });
+    let others = join_all(others).await;
+    snapshot.groups.is_incomplete |= others.iter().any(Option::is_none);
+    for (broker, other) in others.iter().flatten() {
+        add_groups_and_targets(&mut snapshot, *broker, other).await;
+        snapshot.replicas.extend(within_timeout(query.send(other)).await.flatten().unwrap_or_default());
+    }
+    add_groups_and_targets(&mut snapshot, me, client).await;
+    query.estimate_in = short.iter().map(|directory| directory.path.clone()).collect();
+    let consumed = |name: &TopicPartition| snapshot.groups.consumed(name.topic.as_str(), name.partition);
+    query.offsets =
+        snapshot.assignments.keys().map(|name| (name.to_string(), consumed(name).unwrap_or(0))).collect();
+    let own = query.send(client).await?.unwrap_or_else(|| sizes_only(me, &described, &query.topics));
+    snapshot.replicas.extend(own);
+    Ok(snapshot)
+}
+
+async fn within_timeout<T>(step: impl Future<Output = anyhow::Result<T>>) -> Option<T> {
+    timeout(TIMEOUT, step).await.ok()?.ok()
+}
+
+/// The largest topics of each directory, and those with removed files.
+fn topics(described: &[DescribeLogDirsResult], short: &[&Directory]) -> HashSet<String> {
+    let detached = short.iter().flat_map(|directory| &directory.detached);
+    let mut topics: HashSet<_> =
+        detached.filter_map(|log| Some(log.partition.rsplit_once('-')?.0.to_owned())).collect();
+    for directory in described {
+        let mut largest: Vec<_> =
+            directory.topics.iter().filter(|topic| !is_internal(topic.name.as_str())).collect();
+        largest.sort_by_cached_key(|topic| {
+            Reverse(topic.partitions.iter().map(|it| it.partition_size).sum::<i64>())
+        });
+        topics.extend(largest.iter().take(TOPICS_MAX).map(|topic| topic.name.to_string()));
+    }
+    topics
+}
+
+fn from_metadata(metadata: &MetadataResponse, me: BrokerId, topics: &HashSet<String>) -> Snapshot {
+    let mut assignments = HashMap::new();
+    for topic in &metadata.topics {
+        let Some(name) = topic.name.as_ref().filter(|name| topics.contains(name.as_str())) else { continue };
+        for partition in &topic.partitions {
+            let replicas = partition.replica_nodes.iter().map(|id| BrokerId(id.0)).collect();
+            assignments.insert(TopicPartition::new(name.as_str(), partition.partition_index), replicas);
+        }
+    }
+    let mut snapshot = Snapshot { assignments, ..Snapshot::default() };
+    snapshot.targets.source = me;
+    let racks = metadata
+        .brokers
+        .iter()
+        .filter_map(|it| Some((BrokerId(it.node_id.0), it.rack.as_ref()?.to_string())));
+    snapshot.targets.racks = racks.collect();
+    // The groups of a partition without a leader are listed by nobody.
+    let internal = metadata.topics.iter().filter(|topic| topic.is_internal);
+    snapshot.groups.is_incomplete = internal.flat_map(|topic| &topic.partitions).any(|it| it.leader_id.0 < 0);
+    snapshot
+}
+
+async fn add_groups_and_targets(snapshot: &mut Snapshot, broker: i32, client: &Client) {
+    let fetched = within_timeout(groups::fetch(client, &mut snapshot.groups)).await;
+    snapshot.groups.is_incomplete |= fetched.is_none();
+    let targets = within_timeout(targets(BrokerId(broker), client)).await;
+    snapshot.targets.directories.extend(targets.unwrap_or_default());
+}
+
+/// A broker's directories, each with the room that it has without being the next to fill.
+async fn targets(broker: BrokerId, client: &Client) -> anyhow::Result<Vec<Target>> {
+    if let Some(report) = PressureReport::request(client).await? {
+        let targets = report.directories.into_iter().map(|directory| Target {
+            broker,
+            directory: directory.id,
+            room_bytes: directory.room_bytes(directory.watermarks.high_free_bytes),
+            path: directory.path,
+        });
+        return Ok(targets.collect());
+    }
+    let described = client.call(DescribeLogDirsRequest::default()).await?.results;
+    let targets = described.into_iter().filter(|it| it.error_code == 0 && !it.is_cordoned).map(|directory| {
+        let [usable_bytes, total_bytes] = [directory.usable_bytes, directory.total_bytes].map(size);
+        let room_bytes = usable_bytes.saturating_sub(total_bytes / SCARCE);
+        Target { broker, directory: DirectoryId::UNASSIGNED, path: directory.log_dir.into(), room_bytes }
+    });
+    Ok(targets.collect())
+}
+
+/// The replicas of a broker that cannot measure its segments. Their sizes suffice for moves and deletions.
+fn sizes_only(
+    broker: i32,
+    described: &[DescribeLogDirsResult],
+    topics: &HashSet<String>,
+) -> Vec<ReplicaUsage> {
+    let mut replicas = Vec::new();
+    for directory in described {
+        for topic in directory.topics.iter().filter(|topic| topics.contains(topic.name.as_str())) {
+            replicas.extend(topic.partitions.iter().map(|partition| ReplicaUsage {
+                broker,
+                directory: directory.log_dir.clone().into(),
+                topic: topic.name.to_string(),
+                partition: partition.partition_index,
+                other_bytes: size(partition.partition_size),
+                ..ReplicaUsage::default()
+            }));
+        }
+    }
+    replicas
+}
+
+/// The protocol has -1 for an unknown size.
+fn size(bytes: i64) -> u64 {
+    u64::try_from(bytes).unwrap_or_default()
+}

@@ -1,0 +1,42 @@
+//! `plimsoll log-dirs --confirm-removal`
+
+use wire::client::Client;
+
+use super::log_dirs::bytes;
+use crate::api::broker::log_dirs::Removal;
+
+/// Confirms each partition's removal in turn, up to the first that fails.
+pub(super) async fn confirm(client: &Client, partitions: &[String], json: bool) -> anyhow::Result<()> {
+    let (mut removals, mut result) = (Vec::new(), Ok(()));
+    for partition in partitions {
+        match Removal::confirm(client, partition).await {
+            Ok(removal) => removals.push(removal),
+            Err(error) => {
+                result = Err(error);
+                break;
+            }
+        }
+    }
+    if json {
+        println!("{}", serde_json::to_string_pretty(&removals)?);
+    } else {
+        removals.iter().for_each(describe);
+    }
+    result
+}
+
+fn describe(removal: &Removal) {
+    let Removal { partition, released_bytes, start_offset, .. } = removal;
+    println!(
+        "{partition}: released {}; this replica starts at offset {start_offset}",
+        bytes(*released_bytes)
+    );
+    let outcome = if removal.is_damaged {
+        "They are copied again from another replica; if none has them, --drop-damaged gives them up"
+    } else {
+        "Consumers skip them"
+    };
+    for (first, last) in &removal.lost_offsets {
+        println!("  offsets {first} to {last} followed remaining records. {outcome}");
+    }
+}

@@ -1,0 +1,159 @@
+//! Ranks the ways to free space in one log directory, from harmless to destructive.
+
+pub(crate) mod groups;
+pub(crate) mod superseded;
+#[cfg(test)]
+mod tests;
+mod topic;
+pub(crate) mod usage;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::path::Path;
+
+use serde::Serialize;
+use wire::ids::{BrokerId, TopicPartition};
+
+use super::moves::plan::Candidate;
+pub(crate) use super::moves::plan::{Target, Targets};
+use crate::coordinators::internal_topics::is_internal;
+use groups::{GroupOffsets, Unread};
+use topic::TopicAdvisor;
+use usage::ReplicaUsage;
+
+/// The most moves that are suggested.
+const MOVES_MAX: usize = 5;
+
+/// The facts about the cluster that the advice is based on.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Snapshot {
+    /// The replicas of the topics under consideration, on all brokers that responded.
+    pub(crate) replicas: Vec<ReplicaUsage>,
+    pub(crate) assignments: HashMap<TopicPartition, Vec<BrokerId>>,
+    /// Its `source` is the broker that the advice is for.
+    pub(crate) targets: Targets,
+    pub(crate) groups: GroupOffsets,
+}
+
+/// The harm that an option does, the least first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Risk {
+    Lossless,
+    SupersededRecords,
+    ConsumedRecords,
+    RemovedSegments,
+    OldestRecords,
+    AllRecords,
+    WholeTopic,
+}
+
+/// An operation that frees space.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// `replicas` are the partition's brokers afterwards.
+    Move {
+        partition: i32,
+        target: Target,
+        replicas: Vec<BrokerId>,
+    },
+    Compact {
+        has_lag: bool,
+    },
+    /// The new start offset of each partition.
+    DeleteRecords(Vec<(i32, i64)>),
+    ConfirmRemoval {
+        partition: i32,
+    },
+    Retain {
+        bytes: u64,
+        is_only_compacted: bool,
+    },
+    DeleteTopic,
+}
+
+/// One way to free space. Its figures assume that it is the only one taken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Remedy {
+    pub(crate) risk: Risk,
+    pub(crate) topic: String,
+    pub(crate) action: Action,
+    pub(crate) freed_bytes: u64,
+    pub(crate) is_lower_bound: bool,
+    pub(crate) unread: Vec<Unread>,
+    /// Whether other groups may lose records too, or these may lose more.
+    pub(crate) is_unread_incomplete: bool,
+}
+
+/// The reason why an option that an operator would expect is not offered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Note {
+    NoRoomElsewhere,
+    /// Retention does not apply to the topic.
+    OnlyCompacted(String),
+    /// These bytes of the topic are in active segments, which are not compacted.
+    NotRolled(String, u64),
+    /// Retention deletes whole segments, and the topic's oldest are too large for a shorter one.
+    LargeSegments(String),
+}
+
+/// The advice for one directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Advice {
+    pub(crate) remedies: Vec<Remedy>,
+    pub(crate) notes: Vec<Note>,
+}
+
+impl Snapshot {
+    pub(crate) fn advise(&self, directory: &Path, is_saturated: bool) -> Advice {
+        let is_here = |replica: &&ReplicaUsage| {
+            replica.broker == self.targets.source.0 && replica.directory == directory
+        };
+        // Deleting from an internal topic would lose committed offsets and transactions.
+        let here: Vec<_> =
+            self.replicas.iter().filter(is_here).filter(|it| !is_internal(&it.topic)).collect();
+        let mut advice = Advice { remedies: self.moves(directory, here.clone()), notes: Vec::new() };
+        if advice.remedies.is_empty() {
+            advice.notes.push(Note::NoRoomElsewhere);
+        }
+        let mut topics = BTreeMap::<&str, Vec<_>>::new();
+        for replica in here {
+            topics.entry(&replica.topic).or_default().push(replica);
+        }
+        for (topic, here) in topics {
+            TopicAdvisor { snapshot: self, topic, here, is_saturated }.advise(&mut advice);
+        }
+        advice.remedies.retain(|remedy| remedy.freed_bytes > 0);
+        advice.remedies.sort_by_key(|it| (it.risk, !it.unread.is_empty(), Reverse(it.freed_bytes)));
+        advice
+    }
+
+    /// The largest replicas that fit elsewhere, all together.
+    fn moves(&self, directory: &Path, mut here: Vec<&ReplicaUsage>) -> Vec<Remedy> {
+        let (source, mut targets) = (self.targets.source, self.targets.clone());
+        targets.directories.retain(|target| target.broker != source || target.path != directory);
+        here.retain(|replica| {
+            !replica.is_detached() && (replica.segments.is_empty() || replica.size_bytes() > 0)
+        });
+        here.sort_by_key(|replica| Reverse(replica.disk_bytes()));
+        let plan = |replica: &ReplicaUsage| {
+            let partition = TopicPartition::new(&replica.topic, replica.partition);
+            let replicas = self.assignments.get(&partition)?.clone();
+            let candidate =
+                Candidate { partition, bytes: replica.disk_bytes().max(replica.size_bytes()), replicas };
+            let target = targets.reserve(&candidate)?;
+            let replicas =
+                candidate.replicas.iter().map(|id| if *id == source { target.broker } else { *id }).collect();
+            let action = Action::Move { partition: replica.partition, target, replicas };
+            Some(Remedy::new(Risk::Lossless, &replica.topic, action, replica.disk_bytes()))
+        };
+        here.into_iter().filter_map(plan).take(MOVES_MAX).collect()
+    }
+}
+
+impl Remedy {
+    fn new(risk: Risk, topic: &str, action: Action, freed_bytes: u64) -> Self {
+        let (topic, unread) = (topic.to_owned(), Vec::new());
+        Self { risk, topic, action, freed_bytes, is_lower_bound: false, unread, is_unread_incomplete: false }
+    }
+}

@@ -1,0 +1,114 @@
+//! The ways to free the space of one topic in one directory.
+
+use std::collections::HashSet;
+
+use super::usage::{Cut, ReplicaUsage};
+use super::{Action, Advice, Note, Remedy, Risk, Snapshot};
+
+pub(super) struct TopicAdvisor<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) topic: &'a str,
+    /// The topic's replicas in the directory.
+    pub(super) here: Vec<&'a ReplicaUsage>,
+    pub(super) is_saturated: bool,
+}
+
+impl<'a> TopicAdvisor<'a> {
+    pub(super) fn advise(&self, advice: &mut Advice) {
+        let Some(first) = self.here.first() else { return };
+        if first.compacts {
+            self.compact(advice, first.has_compaction_lag);
+        }
+        if first.compacts && !first.deletes {
+            advice.notes.push(Note::OnlyCompacted(self.topic.to_owned()));
+        }
+        if first.deletes {
+            let consumed =
+                |replica: &ReplicaUsage| self.snapshot.groups.consumed(self.topic, replica.partition);
+            advice.remedies.push(self.delete_records(Risk::ConsumedRecords, consumed));
+            advice
+                .remedies
+                .push(self.delete_records(Risk::AllRecords, |replica| Some(replica.high_watermark)));
+        }
+        if first.deletes || first.compacts {
+            let retain = self.retain(!first.deletes);
+            if retain.freed_bytes == 0 && first.deletes && self.here.iter().any(|it| it.size_bytes() > 0) {
+                advice.notes.push(Note::LargeSegments(self.topic.to_owned()));
+            }
+            advice.remedies.push(retain);
+        }
+        advice.remedies.extend(self.here.iter().map(|replica| self.confirm_removal(replica)));
+        let freed_bytes = self.here.iter().map(|replica| replica.disk_bytes()).sum();
+        let deletion = Remedy::new(Risk::WholeTopic, self.topic, Action::DeleteTopic, freed_bytes);
+        advice.remedies.push(self.on_every_broker(deletion, |replica| Some(replica.high_watermark)));
+    }
+
+    fn compact(&self, advice: &mut Advice, has_lag: bool) {
+        let gains = || self.here.iter().filter_map(|replica| replica.compaction);
+        let freed_bytes = gains().map(|gain| gain.bytes).sum();
+        let remedy =
+            Remedy::new(Risk::SupersededRecords, self.topic, Action::Compact { has_lag }, freed_bytes);
+        advice.remedies.push(Remedy { is_lower_bound: gains().any(|gain| gain.is_lower_bound), ..remedy });
+        let active = self.here.iter().filter_map(|replica| replica.segments.last());
+        let active_bytes = active.map(|segment| segment.size_bytes).sum();
+        if !self.is_saturated && active_bytes > freed_bytes {
+            advice.notes.push(Note::NotRolled(self.topic.to_owned(), active_bytes));
+        }
+    }
+
+    /// DeleteRecords for the partitions in the directory, each at most up to `limit`.
+    fn delete_records(&self, risk: Risk, limit: impl Fn(&ReplicaUsage) -> Option<i64>) -> Remedy {
+        let attached = self.here.iter().filter(|replica| !replica.is_detached());
+        let cut = |replica: &&'a ReplicaUsage| {
+            Some((*replica, replica.cut_before(limit(replica)?, self.is_saturated)?))
+        };
+        let cuts: Vec<(&ReplicaUsage, Cut)> = attached.filter_map(cut).collect();
+        let offsets = cuts.iter().map(|(replica, cut)| (replica.partition, cut.start_offset)).collect();
+        let freed_bytes = cuts.iter().map(|(_, cut)| cut.freed_bytes).sum();
+        let remedy = Remedy::new(risk, self.topic, Action::DeleteRecords(offsets), freed_bytes);
+        self.with_losses(remedy, cuts.iter().map(|(replica, cut)| (*replica, cut.start_offset)))
+    }
+
+    /// `retention.bytes` at half of the largest replica. Unlike a time, a size has a predictable effect.
+    fn retain(&self, is_only_compacted: bool) -> Remedy {
+        let bytes = self.here.iter().map(|replica| replica.size_bytes()).max().unwrap_or_default() / 2;
+        let freed_bytes =
+            self.here.iter().filter_map(|it| it.cut_to_size(bytes)).map(|cut| cut.freed_bytes).sum();
+        let remedy = Remedy::new(
+            Risk::OldestRecords,
+            self.topic,
+            Action::Retain { bytes, is_only_compacted },
+            freed_bytes,
+        );
+        self.on_every_broker(remedy, |replica| Some(replica.cut_to_size(bytes)?.start_offset))
+    }
+
+    fn confirm_removal(&self, replica: &ReplicaUsage) -> Remedy {
+        let removed = || replica.segments.iter().filter(|segment| segment.is_removed);
+        let freed_bytes = removed().map(|segment| segment.disk_bytes).sum();
+        let action = Action::ConfirmRemoval { partition: replica.partition };
+        let last = removed().next_back().map(|segment| (replica, segment.next_offset));
+        self.with_losses(Remedy::new(Risk::RemovedSegments, self.topic, action, freed_bytes), last)
+    }
+
+    /// Adds the losses of a remedy that also applies to the topic's partitions in other directories.
+    fn on_every_broker(&self, remedy: Remedy, start_offset: impl Fn(&ReplicaUsage) -> Option<i64>) -> Remedy {
+        let everywhere =
+            || self.snapshot.replicas.iter().filter(|it| it.topic == self.topic && !it.segments.is_empty());
+        let reported: HashSet<i32> = everywhere().map(|replica| replica.partition).collect();
+        let mut partitions =
+            self.snapshot.assignments.keys().filter(|name| name.topic.as_str() == self.topic);
+        let is_unreported = partitions.any(|name| !reported.contains(&name.partition));
+        let remedy = self.with_losses(remedy, everywhere().filter_map(|it| Some((it, start_offset(it)?))));
+        Remedy { is_unread_incomplete: remedy.is_unread_incomplete || is_unreported, ..remedy }
+    }
+
+    fn with_losses<'b>(
+        &self,
+        remedy: Remedy,
+        cuts: impl IntoIterator<Item = (&'b ReplicaUsage, i64)>,
+    ) -> Remedy {
+        let groups = &self.snapshot.groups;
+        Remedy { unread: groups.unread(cuts), is_unread_incomplete: groups.is_incomplete, ..remedy }
+    }
+}

@@ -1,0 +1,75 @@
+//! Deletes the oldest segments of the topics that allow it, in a directory that is past its high watermark.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use metadata::MetadataImage;
+use metadata::image::ConfigResource;
+use storage::PartitionLog;
+use wire::ids::{Offset, TopicPartition};
+
+use super::Pressure;
+use super::report::DirectoryPressure;
+use crate::coordinators::internal_topics::is_internal;
+
+const KEY: &str = "disk.pressure.retention.ms";
+
+/// The pause after a deletion, so that the next decision is based on a measurement that includes it.
+const MEASUREMENT_DELAY: Duration = Duration::from_secs(2);
+
+/// The first segment of each log that may lose it, by the time of its latest record.
+type Oldest = BTreeMap<(i64, TopicPartition), (PartitionLog, Offset)>;
+
+impl Pressure {
+    pub(super) async fn delete_early(&self) {
+        let mut directories = self.directories.subscribe();
+        while directories.changed().await.is_ok() {
+            let short: Vec<_> =
+                directories.borrow_and_update().iter().filter(|it| it.excess_bytes > 0).cloned().collect();
+            let freed = futures::future::join_all(short.iter().map(|it| self.delete_oldest(it))).await;
+            if freed.iter().any(|bytes| *bytes > 0) {
+                tokio::time::sleep(MEASUREMENT_DELAY).await;
+            }
+        }
+    }
+
+    /// Deletes segments, the oldest of all logs first, until the directory's excess is gone.
+    async fn delete_oldest(&self, directory: &DirectoryPressure) -> u64 {
+        let (mut oldest, mut freed_bytes) = (Oldest::new(), 0);
+        for log in self.logs.partitions().into_iter().filter(|log| log.directory() == directory.id) {
+            self.offer_oldest(log, &mut oldest).await;
+        }
+        while freed_bytes < directory.excess_bytes
+            && let Some(((_, partition), (log, start_offset))) = oldest.pop_first()
+        {
+            // An error shows in the directory's state.
+            let Ok(bytes @ 1..) = log.delete_segments_before(start_offset).await else { continue };
+            tracing::warn!(
+                %partition, bytes, %start_offset, path = %directory.path.display(),
+                "deleted a segment ahead of retention, as {KEY} allows"
+            );
+            self.counters.deleted_bytes.fetch_add(bytes, Ordering::Relaxed);
+            freed_bytes += bytes;
+            self.offer_oldest(log, &mut oldest).await;
+        }
+        freed_bytes
+    }
+
+    async fn offer_oldest(&self, log: PartitionLog, oldest: &mut Oldest) {
+        let Some(retention_ms) = pressure_retention_ms(&self.image(), &log) else { return };
+        let Ok(Some(segment)) = log.oldest_segment().await else { return };
+        let now_ms = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64);
+        if retention_ms == 0 || now_ms.saturating_sub(segment.latest_ms) > retention_ms {
+            oldest.insert((segment.latest_ms, log.topic_partition().clone()), (log, segment.next_offset));
+        }
+    }
+}
+
+/// The age from which a log's segments may go under pressure. Only the topic itself can allow that.
+fn pressure_retention_ms(image: &MetadataImage, log: &PartitionLog) -> Option<i64> {
+    let topic = image.topic_by_id(log.topic_id())?;
+    let retention_ms = image.config(&ConfigResource::Topic(topic.name.clone()), KEY)?.trim().parse().ok()?;
+    let is_allowed = retention_ms >= 0 && log.config()?.delete && !is_internal(topic.name.as_str());
+    is_allowed.then_some(retention_ms)
+}

@@ -1,0 +1,103 @@
+//! Log directories that are filling: forecasts, watermarks, and the actions that an operator has enabled.
+//!
+//! The decisions are made without I/O, in `trend`, `watermarks`, `throttle`, `moves::{plan, reservations}`
+//! and `advice`. The other modules gather their inputs and carry them out.
+
+pub(crate) mod advice;
+mod early_deletion;
+mod monitor;
+mod moves;
+mod produce;
+mod publish;
+pub(crate) mod report;
+mod throttle;
+mod trend;
+mod watermarks;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use metadata::MetadataImage;
+use parking_lot::Mutex;
+use storage::LogManager;
+use tokio::sync::watch;
+use wire::ids::BrokerId;
+
+use crate::config::PressureConfig;
+use crate::lifecycle::{Controllers, Lifecycle, Metadata};
+use crate::replica::ReplicaManager;
+use report::{DirectoryPressure, PressureReport};
+use throttle::ProducerThrottle;
+
+/// Watches a broker's log directories.
+#[derive(Debug)]
+pub(crate) struct Pressure {
+    node_id: BrokerId,
+    /// `inter.broker.listener.name`.
+    listener: String,
+    metadata: watch::Receiver<Metadata>,
+    controllers: Arc<Controllers>,
+    logs: Arc<LogManager>,
+    replicas: Arc<ReplicaManager>,
+    /// The settings in effect; unknown until the dynamic ones are.
+    config: Mutex<Option<Arc<PressureConfig>>>,
+    directories: watch::Sender<Vec<DirectoryPressure>>,
+    throttle: Mutex<ProducerThrottle>,
+    pub(crate) counters: Counters,
+}
+
+/// The actions taken since start-up.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    pub(crate) throttled_requests: AtomicU64,
+    pub(crate) completed_moves: AtomicU64,
+    pub(crate) cancelled_moves: AtomicU64,
+    pub(crate) deleted_bytes: AtomicU64,
+}
+
+impl Pressure {
+    pub(crate) fn new(
+        listener: String,
+        lifecycle: &Lifecycle,
+        logs: Arc<LogManager>,
+        replicas: Arc<ReplicaManager>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            node_id: replicas.node_id(),
+            listener,
+            metadata: lifecycle.metadata(),
+            controllers: lifecycle.controllers(),
+            logs,
+            replicas,
+            config: Mutex::default(),
+            directories: watch::Sender::default(),
+            throttle: Mutex::default(),
+            counters: Counters::default(),
+        })
+    }
+
+    /// Runs until it is dropped. The parts are independent, so that an unreachable controller or a slow disk
+    /// delays only the one that waits for it.
+    pub(crate) async fn run(self: Arc<Self>) {
+        tokio::join!(self.monitor(), self.publish_levels(), self.move_replicas(), self.delete_early());
+    }
+
+    /// Applies new settings. Nothing is measured or done before the first call.
+    pub(crate) fn configure(&self, config: PressureConfig) {
+        self.logs.limit_relocations(config.alter_log_dirs_bytes_per_second.unsigned_abs());
+        *self.config.lock() = Some(Arc::new(config));
+    }
+
+    /// The latest measurements.
+    pub(crate) fn report(&self) -> PressureReport {
+        PressureReport { directories: self.directories.borrow().clone() }
+    }
+
+    fn config(&self) -> Option<Arc<PressureConfig>> {
+        self.config.lock().clone()
+    }
+
+    fn image(&self) -> Arc<MetadataImage> {
+        Arc::clone(&self.metadata.borrow().image)
+    }
+}

@@ -1,0 +1,140 @@
+//! Measures the log directories from what the storage already knows, logs warnings, and steers placement.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use metadata::pressure::Level;
+use storage::{DirectoryStatus, State, Steering};
+use wire::ids::{DirectoryId, TopicName};
+
+use super::Pressure;
+use super::report::DirectoryPressure;
+use super::trend::{Sample, Trend};
+use super::watermarks::Watermarks;
+use crate::config::PressureConfig;
+
+/// The interval at which the storage reads the free space.
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The time after which the warning of a directory that will be full soon is repeated.
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
+
+/// The state of one directory between measurements.
+#[derive(Debug, Default)]
+struct History {
+    level: Level,
+    trend: Trend,
+    warned_at: Option<Instant>,
+}
+
+impl Pressure {
+    pub(super) async fn monitor(&self) {
+        let mut histories = HashMap::<DirectoryId, History>::new();
+        loop {
+            if let Some(config) = self.config() {
+                self.measure(&config, &mut histories);
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    fn measure(&self, config: &PressureConfig, histories: &mut HashMap<DirectoryId, History>) {
+        let mut topic_bytes = HashMap::<DirectoryId, HashMap<TopicName, u64>>::new();
+        for log in self.logs.partitions() {
+            let topics = topic_bytes.entry(log.directory()).or_default();
+            *topics.entry(log.topic_partition().topic.clone()).or_default() += log.size_bytes();
+        }
+        let mut directories = Vec::new();
+        for status in self.logs.directories() {
+            let is_usable = matches!(status.state, State::Online | State::Saturated) && !status.stalled;
+            let Some(id) = status.id.filter(|_| is_usable) else { continue };
+            let topic_bytes = topic_bytes.remove(&id).unwrap_or_default();
+            let (history, return_bytes) = (histories.entry(id).or_default(), self.logs.return_bytes(id));
+            directories.push(history.observe(config, id, status, topic_bytes, return_bytes));
+        }
+        let image = self.image();
+        let reserved = self.reserve_space(config, &image, &mut directories);
+        let short = directories.iter().filter(|directory| directory.level > Level::Normal);
+        let avoided = short.map(|directory| (directory.id, directory.level as u8)).collect();
+        self.logs.steer(Steering { avoided, reserved });
+        self.update_throttle(config, &image, &directories);
+        self.directories.send_replace(directories);
+    }
+}
+
+impl History {
+    fn observe(
+        &mut self,
+        config: &PressureConfig,
+        id: DirectoryId,
+        status: DirectoryStatus,
+        topic_bytes: HashMap<TopicName, u64>,
+        return_bytes: u64,
+    ) -> DirectoryPressure {
+        let DirectoryStatus { total_bytes, usable_bytes, ballast_bytes, .. } = status;
+        let (now, is_saturated) = (Instant::now(), status.state == State::Saturated);
+        let watermarks = Watermarks::new(config, total_bytes);
+        // The space that the released ballast has left takes no records.
+        let level = watermarks.level(self.level, if is_saturated { 0 } else { usable_bytes });
+        // Releasing and rewriting the ballast is not growth.
+        let used_bytes = total_bytes.saturating_sub(usable_bytes).saturating_sub(ballast_bytes);
+        let window = Duration::from_millis(config.fill_window_ms.unsigned_abs());
+        let mut forecast =
+            self.trend.observe(Sample { at: now, used_bytes, topic_bytes }, usable_bytes, window);
+        if is_saturated {
+            forecast.seconds_to_full = Some(0);
+        }
+        let warning = Duration::from_millis(config.fill_warning_ms.unsigned_abs());
+        let is_full_soon = forecast.seconds_to_full.is_some_and(|left| Duration::from_secs(left) < warning);
+        let exit_bytes = if level >= Level::High { watermarks.exit_bytes(Level::High) } else { 0 };
+        let wanted_bytes = if is_saturated { exit_bytes + return_bytes } else { exit_bytes };
+        let directory = DirectoryPressure {
+            path: status.path,
+            id,
+            is_saturated,
+            is_cordoned: status.cordoned.unwrap_or_default(),
+            usable_bytes,
+            level,
+            watermarks,
+            excess_bytes: wanted_bytes.saturating_sub(usable_bytes),
+            forecast,
+            is_full_soon,
+            ..DirectoryPressure::default()
+        };
+        // The storage logs saturation itself.
+        if !is_saturated {
+            log_level_change(self.level, &directory);
+            self.warn_if_full_soon(&directory, now);
+        }
+        self.level = level;
+        directory
+    }
+
+    fn warn_if_full_soon(&mut self, directory: &DirectoryPressure, now: Instant) {
+        let Some(left) = directory.forecast.seconds_to_full.map(Duration::from_secs) else { return };
+        if !directory.is_full_soon || self.warned_at.is_some_and(|at| now - at < WARNING_INTERVAL) {
+            return;
+        }
+        self.warned_at = Some(now);
+        let topics: Vec<_> = directory.forecast.growing_topics.iter().map(|it| it.topic.as_str()).collect();
+        tracing::warn!(
+            path = %directory.path.display(), usable_bytes = directory.usable_bytes,
+            fill_bytes_per_second = directory.forecast.fill_bytes_per_second,
+            time_to_full = %humantime::format_duration(left), fastest_growing_topics = topics.join(", "),
+            "log directory will be full soon at its current fill rate; `plimsoll log-dirs --advise` lists ways to \
+             free space"
+        );
+    }
+}
+
+fn log_level_change(previous: Level, directory: &DirectoryPressure) {
+    let (path, usable_bytes, level) = (directory.path.display(), directory.usable_bytes, directory.level);
+    if level > previous {
+        tracing::warn!(
+            %path, usable_bytes, watermark_free_bytes = directory.watermarks.entry_bytes(level),
+            "log directory has passed its {} watermark; `plimsoll log-dirs --advise` lists ways to free space",
+            level.name()
+        );
+    } else if level < previous {
+        tracing::info!(%path, usable_bytes, "log directory is below its {} watermark again", previous.name());
+    }
+}

@@ -1,0 +1,88 @@
+//! Moves replicas out of a directory that is past its high watermark, one at a time per broker.
+//!
+//! The source publishes its move, the target reserves space for it, and only then does the copy begin. The
+//! published move is in the metadata, so a source that restarts continues to supervise it.
+
+pub(crate) mod plan;
+mod propose;
+mod reservations;
+mod step;
+mod supervise;
+mod transfer;
+
+use std::time::{Duration, Instant};
+
+use metadata::pressure::PlannedMove;
+use wire::client::Client;
+use wire::ids::{BrokerId, DirectoryId};
+
+use super::Pressure;
+use super::publish::RETRY_PAUSE;
+use super::report::PressureReport;
+use crate::network::connector;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The timeout for another broker's report.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The source's state between rounds.
+struct Mover<'a> {
+    pressure: &'a Pressure,
+    /// No move is proposed before this time.
+    not_before: Instant,
+    has_warned_of_no_room: bool,
+    /// Replicas that have left a directory, whose files stay until `file.delete.delay.ms` is over.
+    leaving: Vec<Leaving>,
+    current: Option<supervise::Supervised>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Leaving {
+    directory: DirectoryId,
+    bytes: u64,
+    removed_at: Instant,
+}
+
+impl Pressure {
+    pub(super) async fn move_replicas(&self) {
+        let mut mover = Mover {
+            pressure: self,
+            not_before: Instant::now(),
+            has_warned_of_no_room: false,
+            leaving: Vec::new(),
+            current: None,
+        };
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            let Some(config) = self.config() else { continue };
+            let done = match PlannedMove::of(&self.image(), self.node_id) {
+                Some(planned) => mover.supervise(&config, planned).await,
+                None => mover.propose(&config).await,
+            };
+            if let Err(error) = done {
+                tracing::warn!(%error, "a step of an automatic replica move failed; retrying");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    /// A broker's report, over `connection` if that is open. One that does not respond has none.
+    async fn report_of(&self, broker: BrokerId, connection: &mut Option<Client>) -> Option<PressureReport> {
+        if broker == self.node_id {
+            return Some(self.report());
+        }
+        let request = async {
+            let client = match connection.take() {
+                Some(client) => client,
+                None => {
+                    let address = self.replicas.endpoint(broker, &self.listener)?;
+                    connector::connect(address, &format!("pressure-{}", self.node_id)).await.ok()?
+                }
+            };
+            let report = PressureReport::request(&client).await.ok()?;
+            *connection = Some(client);
+            report
+        };
+        tokio::time::timeout(REPORT_TIMEOUT, request).await.ok()?
+    }
+}

@@ -1,0 +1,120 @@
+//! Chooses the replica to move and its target.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+
+use wire::ids::{BrokerId, DirectoryId, TopicPartition};
+
+/// A replica that could move.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Candidate {
+    pub(crate) partition: TopicPartition,
+    /// The space that it needs on the target.
+    pub(crate) bytes: u64,
+    /// The partition's brokers.
+    pub(crate) replicas: Vec<BrokerId>,
+}
+
+/// A directory that could take replicas.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Target {
+    pub(crate) broker: BrokerId,
+    pub(crate) directory: DirectoryId,
+    pub(crate) path: PathBuf,
+    pub(crate) room_bytes: u64,
+}
+
+/// The directories that the replicas of one broker could move to.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Targets {
+    pub(crate) source: BrokerId,
+    pub(crate) directories: Vec<Target>,
+    pub(crate) racks: HashMap<BrokerId, String>,
+}
+
+impl Targets {
+    /// A directory of the same broker if one has room, because that needs no network. Otherwise the emptiest.
+    fn best_for(&self, candidate: &Candidate) -> Option<&Target> {
+        let fits = |target: &&Target| {
+            target.room_bytes >= candidate.bytes && self.may_host(target.broker, candidate)
+        };
+        self.directories
+            .iter()
+            .filter(fits)
+            .max_by_key(|target| (target.broker == self.source, target.room_bytes))
+    }
+
+    /// Whether the partition would be on as many brokers and racks as before.
+    fn may_host(&self, broker: BrokerId, candidate: &Candidate) -> bool {
+        let rack = self.racks.get(&broker);
+        let mut others = candidate.replicas.iter().filter(|replica| **replica != self.source);
+        let keeps_racks = rack == self.racks.get(&self.source) || others.all(|it| self.racks.get(it) != rack);
+        broker == self.source || (!candidate.replicas.contains(&broker) && keeps_racks)
+    }
+
+    /// Chooses a target for `candidate` and takes its size from the room there.
+    pub(crate) fn reserve(&mut self, candidate: &Candidate) -> Option<Target> {
+        let best = self.best_for(candidate)?.clone();
+        self.directories.iter_mut().find(|target| **target == best)?.room_bytes -= candidate.bytes;
+        Some(best)
+    }
+
+    /// The smallest replica that frees `excess_bytes`, or else the largest that fits anywhere.
+    pub(super) fn choose<'a>(
+        &self,
+        candidates: &'a [Candidate],
+        excess_bytes: u64,
+    ) -> Option<(&'a Candidate, &Target)> {
+        let movable = candidates.iter().filter_map(|candidate| Some((candidate, self.best_for(candidate)?)));
+        movable.min_by_key(|(it, _)| (it.bytes < excess_bytes, it.bytes.abs_diff(excess_bytes)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn candidate(bytes: u64, replicas: &[i32]) -> Candidate {
+        let replicas = replicas.iter().copied().map(BrokerId).collect();
+        Candidate { partition: TopicPartition::new("t", 0), bytes, replicas }
+    }
+
+    /// The source is broker 1.
+    fn targets(rooms: &[(i32, u64)]) -> Targets {
+        let target = |(broker, room_bytes): &(i32, u64)| Target {
+            broker: BrokerId(*broker),
+            directory: DirectoryId::random(),
+            path: PathBuf::new(),
+            room_bytes: *room_bytes,
+        };
+        Targets {
+            source: BrokerId(1),
+            directories: rooms.iter().map(target).collect(),
+            racks: HashMap::new(),
+        }
+    }
+
+    #[test]
+    fn no_more_is_moved_than_needed_or_than_fits() {
+        let candidates = [10, 40, 60, 500].map(|bytes| candidate(bytes, &[1]));
+        let chosen = |excess| targets(&[(2, 100)]).choose(&candidates, excess).map(|(it, _)| it.bytes);
+        assert_eq!([5, 35, 41, 400].map(chosen), [Some(10), Some(40), Some(60), Some(60)]);
+        assert_eq!(targets(&[(2, 9)]).choose(&candidates, 5), None);
+    }
+
+    #[test]
+    fn the_same_broker_comes_first_and_reserved_room_is_not_used_twice() {
+        let mut targets = targets(&[(1, 60), (2, 1000), (3, 70)]);
+        let brokers = [(); 3].map(|()| targets.reserve(&candidate(50, &[1, 2])).map(|it| it.broker.0));
+        assert_eq!(brokers, [Some(1), Some(3), None], "broker 2 has a replica already");
+    }
+
+    #[test]
+    fn a_partition_stays_in_as_many_racks() {
+        let mut targets = targets(&[(3, 1000), (4, 100)]);
+        targets.racks =
+            [(1, "a"), (2, "b"), (3, "b"), (4, "a")].map(|(id, rack)| (BrokerId(id), rack.into())).into();
+        assert_eq!(targets.reserve(&candidate(50, &[1, 2])).unwrap().broker, BrokerId(4));
+        assert_eq!(targets.reserve(&candidate(50, &[1])).unwrap().broker, BrokerId(3));
+    }
+}

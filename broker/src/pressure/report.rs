@@ -1,0 +1,91 @@
+//! The private API that reports disk pressure, to `plimsoll log-dirs` and to brokers that look for room.
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use kafka_protocol::protocol::Request;
+use metadata::pressure::Level;
+use serde::{Deserialize, Serialize};
+use wire::client::{CallError, Client};
+use wire::ids::DirectoryId;
+
+pub(crate) use super::trend::Forecast;
+pub(crate) use super::watermarks::Watermarks;
+use crate::network::opaque_message;
+
+/// Requests a broker's [`PressureReport`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct PressureRequest(Bytes);
+
+/// A [`PressureReport`] in JSON.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct PressureResponse(pub(crate) Bytes);
+
+opaque_message!(PressureRequest: 1, PressureResponse: 0);
+
+impl Request for PressureRequest {
+    const KEY: i16 = 10_030;
+    type Response = PressureResponse;
+}
+
+/// The disk pressure of one broker.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct PressureReport {
+    /// Its online and saturated directories.
+    pub(crate) directories: Vec<DirectoryPressure>,
+}
+
+/// The disk pressure of one log directory.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct DirectoryPressure {
+    pub(crate) path: PathBuf,
+    #[serde(with = "id_text")]
+    pub(crate) id: DirectoryId,
+    pub(crate) is_saturated: bool,
+    pub(crate) is_cordoned: bool,
+    pub(crate) usable_bytes: u64,
+    pub(crate) level: Level,
+    pub(crate) watermarks: Watermarks,
+    /// The bytes to free until it is online and below the high watermark; 0 if it is both.
+    pub(crate) excess_bytes: u64,
+    pub(crate) forecast: Forecast,
+    /// Whether its time to full is below `log.dir.fill.warning.ms`.
+    pub(crate) is_full_soon: bool,
+    /// The replicas on their way here that have room, such as `orders-0`.
+    pub(crate) incoming: Vec<String>,
+    /// The space that they still need.
+    pub(crate) reserved_bytes: u64,
+}
+
+impl PressureReport {
+    /// Requests the report. Apache Kafka and earlier releases have none.
+    pub(crate) async fn request(client: &Client) -> anyhow::Result<Option<Self>> {
+        match client.call(PressureRequest::default()).await {
+            Err(CallError::Unsupported { .. }) => Ok(None),
+            response => Ok(Some(serde_json::from_slice(&response?.0)?)),
+        }
+    }
+}
+
+impl DirectoryPressure {
+    /// The size of the replicas that it can take while `spare_bytes` stay free.
+    pub(crate) fn room_bytes(&self, spare_bytes: u64) -> u64 {
+        let room_bytes = self.usable_bytes.saturating_sub(self.reserved_bytes).saturating_sub(spare_bytes);
+        if self.is_saturated || self.is_cordoned { 0 } else { room_bytes }
+    }
+}
+
+/// A directory id as `meta.properties` has it.
+mod id_text {
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+    use wire::ids::DirectoryId;
+
+    pub(super) fn serialize<S: Serializer>(id: &DirectoryId, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(id)
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(deserializer: D) -> Result<DirectoryId, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
+    }
+}

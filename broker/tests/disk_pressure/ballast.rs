@@ -1,0 +1,110 @@
+//! The ballast of a directory with many partitions.
+
+use std::time::Duration;
+
+use broker::node::Node;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{CreateTopicsRequest, IncrementalAlterConfigsRequest};
+use kafka_protocol::protocol::StrBytes;
+use quotafs::QuotaDir;
+use serde_json::Value;
+use storage::{LogConfig, LogManager, MetaProperties, Placement, StorageConfig};
+use wire::client::Client;
+use wire::ids::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicPartition};
+
+use crate::cluster::until;
+use crate::support::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_ballast_follows_the_number_of_logs_as_far_as_there_is_room() {
+    let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
+    let (log_dirs, cluster_id) = (vec![disk.path().to_owned()], Some("test".to_owned()));
+    let config = StorageConfig { log_dirs, cluster_id, ballast_bytes: MIB, ..StorageConfig::default() };
+    let logs = LogManager::start(config).await.unwrap();
+    let until_size = async |wanted: std::ops::Range<u64>| {
+        until(&format!("the ballast has {wanted:?} bytes"), async || {
+            wanted.contains(&logs.directories()[0].ballast_bytes)
+        })
+        .await;
+    };
+    for index in 0..65 {
+        let partition = TopicIdPartition {
+            topic_id: TopicId::random(),
+            topic_partition: TopicPartition::new("t", index),
+        };
+        logs.create(&partition, Placement::Any, LogConfig::default()).await.unwrap();
+    }
+    leave_free(&disk, 6 * MIB);
+    logs.scale_ballast(64 << 10);
+    until_size(2 * MIB..4 * MIB).await;
+    disk.set_quota(64 * MIB).unwrap();
+    until_size(8 * MIB..8 * MIB + 1).await;
+    assert!(logs.return_bytes(logs.directories()[0].id.unwrap()) > 8 * MIB);
+    logs.delete(&TopicPartition::new("t", 0)).await.unwrap();
+    until_size(4 * MIB..4 * MIB + 1).await;
+    logs.stop(None).await;
+}
+
+/// A node with the default ballast.
+async fn start_node(disk: &QuotaDir) -> Node {
+    let (cluster_id, directory_id) = ("test".to_owned(), Some(DirectoryId::random()));
+    MetaProperties { cluster_id, node_id: BrokerId(1), directory_id }.write(disk.path()).unwrap();
+    let properties = [
+        ("process.roles", "broker,controller"),
+        ("node.id", "1"),
+        ("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
+        ("controller.listener.names", "CONTROLLER"),
+        ("controller.quorum.voters", "1@127.0.0.1:0"),
+        ("log.dirs", disk.path().to_str().unwrap()),
+        ("log.dir.stall.timeout.ms", "600000"),
+    ];
+    Node::start(properties.map(|(key, value)| (key.into(), value.into())).into()).await.unwrap()
+}
+
+async fn until_reported(node: &Node, what: &str, is_reached: impl Fn(&Value) -> bool) {
+    let reached = async {
+        while !is_reached(&json(node.addresses()[0].1, &[]).await["directories"][0]) {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+        }
+    };
+    assert!(tokio::time::timeout(Duration::from_secs(900), reached).await.is_ok(), "waited in vain: {what}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn soak_retention_relieves_a_full_disk_with_10000_partitions() {
+    const PARTITIONS: u64 = 10_000;
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
+    let limit = rustix::process::Rlimit { current: limit, maximum: limit };
+    rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
+    let disk = QuotaDir::builder().quota(4096 * MIB).build().unwrap();
+    let node = start_node(&disk).await;
+    let (address, name) = (node.addresses()[0].1, StrBytes::from_static_str("t"));
+    let client = Client::connect(address, "test").await.unwrap();
+    let topic = CreatableTopic::default().with_name(name.clone().into()).with_replication_factor(1);
+    let request =
+        CreateTopicsRequest::default().with_topics(vec![topic.with_num_partitions(PARTITIONS as i32)]);
+    assert_eq!(client.call(request.with_timeout_ms(600_000)).await.unwrap().topics[0].error_code, 0);
+    let is_scaled = |it: &Value| it["ballast_bytes"].as_u64() >= Some(PARTITIONS * 10 * 1024);
+    until_reported(&node, "the ballast has grown", |it| it["replicas"] == PARTITIONS && is_scaled(it)).await;
+
+    // Nearly every partition gets records, and a producer whose state retention has to save.
+    let records: String = (0..5 * PARTITIONS).map(|key| format!("{key}:{key:05000}\n")).collect();
+    let produce = ["-P", "-t", "t", "-K:", "-X", "enable.idempotence=true", "-X", "message.timeout.ms=0"];
+    kcat(address, &produce, &records).await;
+    leave_free(&disk, 0);
+    let last = format!("last:{:020000}\n", 0);
+    let refused = kcat(address, &produce, &last);
+    let relieve = async {
+        until_reported(&node, "the directory is saturated", |it| it["state"] == "saturated").await;
+        let config =
+            AlterableConfig::default().with_name("retention.bytes".into()).with_value(Some("0".into()));
+        let resource = AlterConfigsResource::default().with_resource_type(2).with_resource_name(name);
+        let request = IncrementalAlterConfigsRequest::default()
+            .with_resources(vec![resource.with_configs(vec![config])]);
+        assert_eq!(client.call(request).await.unwrap().responses[0].error_code, 0);
+        until_reported(&node, "the directory is online", |it| it["state"] == "online" && is_scaled(it)).await;
+    };
+    tokio::join!(refused, relieve);
+    node.stop().await;
+}

@@ -1,0 +1,167 @@
+//! Settings, commands and clients that these tests share.
+
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{FindCoordinatorRequest, OffsetCommitRequest};
+use kafka_protocol::protocol::StrBytes;
+use quotafs::QuotaDir;
+use serde_json::Value;
+use storage::MetaProperties;
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::Command;
+use wire::ids::{BrokerId, DirectoryId};
+
+use crate::cluster::{Cluster, until};
+
+pub(crate) const MIB: u64 = 1 << 20;
+/// The size of the records that [`write`] sends. Four fill a segment.
+pub(crate) const RECORD_BYTES: usize = 250_000;
+pub(crate) const PLIMSOLL: &str = env!("CARGO_BIN_EXE_plimsoll");
+pub(crate) const ALL_BROKERS: (i8, &str) = (4, "");
+
+/// Free space that is past each watermark of [`settings`], and not past the next.
+pub(crate) const LOW: u64 = 28 * MIB;
+pub(crate) const HIGH: u64 = 22 * MIB;
+pub(crate) const CRITICAL: u64 = 12 * MIB;
+
+pub(crate) type Settings = Vec<(&'static str, String)>;
+
+/// Watermarks at 32, 24 and 16 MiB of free space, and small segments that go without delay.
+pub(crate) fn settings() -> Settings {
+    let settings = [
+        ("log.dir.watermark.low.ratio", 0),
+        ("log.dir.watermark.high.ratio", 0),
+        ("log.dir.watermark.critical.ratio", 0),
+        ("log.dir.watermark.low.max.free.bytes", 32 * MIB),
+        ("log.dir.watermark.high.max.free.bytes", 24 * MIB),
+        ("log.dir.watermark.critical.max.free.bytes", 16 * MIB),
+        ("log.segment.bytes", MIB),
+        ("log.segment.delete.delay.ms", 0),
+        ("log.retention.check.interval.ms", 200),
+        ("log.cleaner.backoff.ms", 200),
+        ("offsets.topic.replication.factor", 1),
+        ("offsets.topic.num.partitions", 1),
+    ];
+    settings.map(|(key, value)| (key, value.to_string())).into()
+}
+
+pub(crate) async fn start(brokers: i32) -> Cluster {
+    Cluster::start_with(brokers, |_| settings()).await
+}
+
+/// One broker with two log directories, each on a disk of its own.
+pub(crate) async fn start_with_two_disks() -> (Cluster, [QuotaDir; 2]) {
+    let disks = [(); 2].map(|()| QuotaDir::builder().quota(512 * MIB).build().unwrap());
+    for disk in &disks {
+        let (cluster_id, directory_id) = ("test".to_owned(), Some(DirectoryId::random()));
+        MetaProperties { cluster_id, node_id: BrokerId(1), directory_id }.write(disk.path()).unwrap();
+    }
+    let mut settings = settings();
+    settings.push(("log.dirs", format!("{},{}", disks[0].path().display(), disks[1].path().display())));
+    let mut cluster = Cluster { members: Vec::new(), controller: String::new() };
+    cluster.add_member(1, "test", settings).await;
+    (cluster, disks)
+}
+
+pub(crate) fn used_bytes(disk: &QuotaDir) -> u64 {
+    disk.status().unwrap().mount.used_bytes
+}
+
+pub(crate) fn leave_free(disk: &QuotaDir, bytes: u64) {
+    disk.set_quota(used_bytes(disk) + bytes).unwrap();
+}
+
+pub(crate) fn disk(cluster: &Cluster, id: i32) -> &QuotaDir {
+    &cluster.members[id as usize - 1].disk
+}
+
+/// Creates a topic and writes `segments` full segments. Each record's key is its offset.
+pub(crate) async fn write(cluster: &Cluster, topic: &str, replicas: &[i32], segments: usize) {
+    cluster.create_topic_on(topic, replicas).await;
+    for offset in 0..segments * 4 {
+        cluster.produce_until_accepted(topic, &offset.to_string(), RECORD_BYTES).await;
+    }
+}
+
+/// The segment files of a topic's only partition, the oldest first.
+pub(crate) fn segments(directory: &Path, topic: &str) -> Vec<PathBuf> {
+    let files = directory.join(format!("{topic}-0")).read_dir().unwrap().map(|entry| entry.unwrap().path());
+    let mut segments: Vec<_> = files.filter(|path| path.extension().is_some_and(|it| it == "log")).collect();
+    segments.sort();
+    segments
+}
+
+/// Fills a broker's only directory by a write to `topic`.
+pub(crate) async fn saturate(cluster: &Cluster, id: i32, topic: &str) {
+    leave_free(disk(cluster, id), 0);
+    cluster.produce(topic, "refused", RECORD_BYTES).await.unwrap_err();
+    until_directory(cluster, id, 0, "state", "saturated").await;
+}
+
+pub(crate) async fn log_dirs(address: impl ToString, arguments: &[&str]) -> Output {
+    let mut command = Command::new(PLIMSOLL);
+    command.args(["log-dirs", "--broker", &address.to_string()]).args(arguments).output().await.unwrap()
+}
+
+pub(crate) fn stdout(output: Output) -> String {
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+pub(crate) async fn json(address: impl ToString, arguments: &[&str]) -> Value {
+    serde_json::from_str(&stdout(log_dirs(address, &[arguments, &["--json"]].concat()).await)).unwrap()
+}
+
+/// Waits until `plimsoll log-dirs --json` shows a value for a broker's directory.
+pub(crate) async fn until_directory(
+    cluster: &Cluster,
+    id: i32,
+    index: usize,
+    field: &str,
+    value: impl Into<Value>,
+) {
+    let value = value.into();
+    until(&format!("directory {index} of broker {id} has {field} {value}"), async || {
+        json(cluster.address(id), &[]).await["directories"][index][field] == value
+    })
+    .await;
+}
+
+/// Runs kcat, and returns its output.
+pub(crate) async fn kcat(address: impl ToString, arguments: &[&str], input: &str) -> String {
+    let mut command = Command::new("timeout");
+    command.args(["900", "kcat", "-q", "-b", &address.to_string()]).args(arguments);
+    let mut kcat =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    kcat.stdin.take().unwrap().write_all(input.as_bytes()).await.unwrap();
+    stdout(kcat.wait_with_output().await.unwrap())
+}
+
+/// The keys of a topic's records, as librdkafka reads them from the beginning.
+pub(crate) async fn consume(cluster: &Cluster, topic: &str) -> Vec<usize> {
+    let keys = kcat(cluster.address(1), &["-C", "-e", "-t", topic, "-f", "%k\n"], "").await;
+    keys.lines().map(|key| key.parse().unwrap()).collect()
+}
+
+/// Commits a group's offset in a topic's only partition.
+pub(crate) async fn commit(cluster: &Cluster, group: &str, topic: &str, offset: i64) {
+    let group = StrBytes::from_string(group.to_owned());
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default().with_name(StrBytes::from_string(topic.to_owned()).into());
+    let request = OffsetCommitRequest::default()
+        .with_group_id(group.clone().into())
+        .with_topics(vec![topic.with_partitions(vec![partition])]);
+    until("the offset is committed", async || {
+        let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![group.clone()]);
+        let found = cluster.client(1).await.call(find).await.unwrap().coordinators.remove(0);
+        found.error_code == 0 && {
+            let response = cluster.client(found.node_id.0).await.call(request.clone()).await.unwrap();
+            response.topics[0].partitions[0].error_code == 0
+        }
+    })
+    .await;
+}
