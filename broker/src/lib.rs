@@ -4,6 +4,7 @@ pub mod api;
 pub mod cli;
 pub mod config;
 pub mod coordinators;
+mod credentials;
 pub mod lifecycle;
 pub mod log_levels;
 pub mod metrics;

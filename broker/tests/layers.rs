@@ -16,6 +16,7 @@ const LAYERS: &[&str] = &[
     "replica",
     "lifecycle",
     "network",
+    "credentials",
     "config",
     "log_levels",
     "program_files",

@@ -11,12 +11,15 @@ use metadata::quorum::{
     RECOVERY_ADVICE, Voter, force_new_quorum, forced_quorum, has_begun, record_initial_voters,
     recorded_initial_voters,
 };
+use security::sasl::{Secret, parse_scram_argument};
 use storage::MetaProperties;
 use uuid::Uuid;
 use wire::ids::{BrokerId, DirectoryId};
+use wire::records::metadata::UserScramCredentialRecord;
 
 use crate::api::controller::PriorState;
 use crate::config::{self, BrokerConfig, NodeConfig, metadata_dir};
+use crate::credentials::bootstrap;
 use crate::node::{InitialVotersError, advertised_address, directories, quorum_folder};
 
 /// Prepares a node's log directories for a cluster, with the flags of `kafka-storage format`.
@@ -36,6 +39,9 @@ pub(super) struct Format {
     /// topics again.
     #[arg(long, conflicts_with = "no_initial_controllers")]
     force_new_quorum: bool,
+    /// Add a SCRAM user to a new cluster; repeat it for more. Give every initial controller the same users.
+    #[arg(short = 'S', long, value_name = "SCRAM-SHA-256=[name=NAME,password=PASSWORD]")]
+    add_scram: Vec<Secret>,
     #[command(flatten)]
     quorum: Quorum,
 }
@@ -68,6 +74,8 @@ impl Format {
         let node_id = BrokerId(config.node_id);
         let node = NodeConfig::read(&config)?;
         let initial_voters = self.quorum.initial_voters(node_id, &node)?;
+        let users = self.add_scram.iter().map(|argument| parse_scram_argument(argument.expose()));
+        let users = users.collect::<Result<Vec<_>, _>>()?;
         // Nothing is written until every directory has been checked.
         let identities = directories(&config)
             .into_iter()
@@ -87,6 +95,7 @@ impl Format {
                 .map_or(node.voters.len() == 1, |initial_voters| initial_voters.keys().eq([&node_id]));
             check_bootstrap(&directories(&config), &quorum, is_alone)?;
         }
+        add_users(&users, &config, &node)?;
         for (found, directory) in identities {
             let is_new = found.is_none();
             let mut identity = found.unwrap_or_else(|| MetaProperties {
@@ -164,6 +173,28 @@ impl Quorum {
         }
         Ok(Some(initial_voters))
     }
+}
+
+/// Records the users of `--add-scram`, if this node may yet write the cluster's first metadata or needs them to
+/// join its quorum.
+fn add_users(
+    users: &[UserScramCredentialRecord],
+    config: &BrokerConfig,
+    node: &NodeConfig,
+) -> anyhow::Result<()> {
+    if users.is_empty() {
+        return Ok(());
+    }
+    if !node.is_controller {
+        println!("--add-scram has no effect on a broker, which gets its users from the controllers");
+        return Ok(());
+    }
+    if has_begun(&quorum_folder(config)) {
+        println!("--add-scram adds no users to a cluster that has metadata: use kafka-configs");
+    }
+    let directory = metadata_dir(config);
+    bootstrap::write(&directory, users)
+        .with_context(|| format!("cannot record the SCRAM users in {}", directory.display()))
 }
 
 /// Describes the loss, if `quorum` has no files although the cluster is not new. Apache Kafka's metadata is

@@ -16,6 +16,7 @@ use wire::records::metadata::{MetadataRecord, ProducerIdsRecord};
 use super::draft::{Draft, Rules};
 use super::features::bootstrap;
 use super::sessions::Sessions;
+use crate::features::METADATA_VERSION;
 use crate::quorum::{Leadership, Member, Proposal, ProposeError};
 
 /// Requests that wait for the batch before them. Further ones wait to get in.
@@ -57,6 +58,17 @@ impl Controller {
     /// Starts to decide whenever `member` leads.
     #[must_use]
     pub fn start(member: Arc<Member>, rules: Arc<dyn Rules>, config: ControllerConfig) -> Self {
+        Self::start_with(member, rules, config, Vec::new())
+    }
+
+    /// Like [`Self::start`]. If this controller writes a new cluster's first batch, `first_records` are in it.
+    #[must_use]
+    pub fn start_with(
+        member: Arc<Member>,
+        rules: Arc<dyn Rules>,
+        config: ControllerConfig,
+        first_records: Vec<MetadataRecord>,
+    ) -> Self {
         let (requests, queue) = mpsc::channel(WAITING_MAX);
         let sessions = Sessions::new(config.session_timeout);
         let followed = Followed::default();
@@ -64,6 +76,7 @@ impl Controller {
             member,
             rules,
             config,
+            first_records,
             queue,
             sessions,
             followed: Arc::clone(&followed),
@@ -110,6 +123,7 @@ struct Active {
     member: Arc<Member>,
     rules: Arc<dyn Rules>,
     config: ControllerConfig,
+    first_records: Vec<MetadataRecord>,
     queue: mpsc::Receiver<Request>,
     sessions: Sessions,
     followed: Followed,
@@ -140,8 +154,13 @@ impl Active {
         let lost = move |leadership: &Leadership| !leadership.active || leadership.epoch != epoch;
         self.restart_sessions();
         let next_producer_id = self.member.first_producer_id();
+        let first_records = self.first_records.clone();
         self.commit(vec![quietly(move |draft| {
+            let is_new = draft.image().feature(METADATA_VERSION) == 0;
             bootstrap(draft);
+            if is_new {
+                first_records.into_iter().for_each(|record| draft.push(record));
+            }
             // Partitions remember the producers of a lost quorum, and would drop a namesake's records as
             // duplicates.
             if draft.image().next_producer_id().0 < next_producer_id.0 {

@@ -16,6 +16,7 @@ mod join;
 mod join_plan;
 mod journal;
 mod log_store;
+mod logged;
 mod member;
 mod metadata_log;
 mod network;

@@ -179,7 +179,7 @@ impl StateMachine {
 }
 
 /// The metadata records of a batch. Damage was ruled out by checksums on the way here.
-fn records(batch: &Batch) -> impl Iterator<Item = MetadataRecord> + use<> {
+pub(super) fn records(batch: &Batch) -> impl Iterator<Item = MetadataRecord> + use<> {
     let records = match batch.header.attributes.is_control() {
         true => Vec::new(),
         false => batch.records(INFLATED_BYTES_MAX).unwrap_or_default(),

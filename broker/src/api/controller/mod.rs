@@ -31,6 +31,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::*;
+use metadata::MetadataImage;
 use metadata::controller::{Controller, ControllerConfig};
 use metadata::quorum::{Checkpoint, Folder, Member, QuorumConfig, StartError, StartOptions, Voter};
 use parking_lot::Mutex;
@@ -38,7 +39,8 @@ use tokio_util::sync::CancellationToken;
 use wire::ids::BrokerId as NodeId;
 use wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, UnregisterControllerRequest};
 
-use crate::config::{BrokerConfig, Properties};
+use crate::config::{BrokerConfig, Properties, metadata_dir};
+use crate::credentials::bootstrap;
 use crate::lifecycle::heartbeat::BrokerHeartbeat;
 use crate::network::{RequestContext, apis};
 pub(crate) use bootstrap_servers::other_controllers;
@@ -100,6 +102,7 @@ pub struct ControllerNode {
     replica_key: ReplicaKey,
     member: Arc<Member>,
     controller: Controller,
+    images: Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
     /// The brokers that follow the metadata log from here.
     observers: Mutex<BTreeMap<NodeId, Observer>>,
     stop: CancellationToken,
@@ -156,7 +159,12 @@ impl ControllerNode {
             balance_interval: config.auto_leader_rebalance_enable.then_some(balance),
         };
         let rules = ConfigRules::new(config, settings.properties.clone());
-        let controller = Controller::start(Arc::clone(&member), Arc::new(rules), controller);
+        let images = Arc::new(member.newest_images().await);
+        // `CredentialStore::open` has refused a damaged file.
+        let first_users = bootstrap::read(&metadata_dir(config)).unwrap_or_default();
+        let first_records = first_users.into_iter().map(Into::into).collect();
+        let controller =
+            Controller::start_with(Arc::clone(&member), Arc::new(rules), controller, first_records);
         let (cluster_id, observers) = (settings.cluster_id, Mutex::default());
         let stop = CancellationToken::new();
         tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder)));
@@ -175,6 +183,7 @@ impl ControllerNode {
             replica_key,
             member,
             controller,
+            images,
             observers,
             stop: stop.clone(),
         });
@@ -187,6 +196,12 @@ impl ControllerNode {
         }
         tokio::spawn(stop.run_until_cancelled_owned(failure_detector::watch(Arc::clone(&node))));
         Ok(node)
+    }
+
+    /// A source of the metadata that logins are checked against, even before there is a quorum.
+    pub(crate) fn images(&self) -> impl Fn() -> Arc<MetadataImage> + Send + Sync + use<> {
+        let images = Arc::clone(&self.images);
+        move || images()
     }
 
     /// Ends its part in the quorum. Requests that come later are refused.

@@ -1,0 +1,75 @@
+//! A replay cache in memory. The library's own is a file, so logins would fail on a full disk.
+
+use std::collections::{HashSet, VecDeque};
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
+
+use aws_lc_rs::digest::{SHA256, digest};
+use parking_lot::Mutex;
+
+/// An authenticator is valid for five minutes before and after its time, Kerberos' default clock skew.
+const RETENTION: Duration = Duration::from_secs(10 * 60);
+/// Only clients with a valid ticket add entries. Beyond this number the oldest are dropped.
+const ENTRIES_MAX: usize = 1 << 20;
+
+/// The digest of an encrypted authenticator. The rest of a token can be changed without the session key.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Fingerprint([u8; 16]);
+
+#[derive(Default)]
+struct Cache {
+    seen: HashSet<Fingerprint>,
+    order: VecDeque<(Instant, Fingerprint)>,
+}
+
+impl Fingerprint {
+    /// Finds the authenticator in an initial context token (RFC 4121) with an AP-REQ (RFC 4120).
+    pub(super) fn of(mut token: &[u8]) -> Option<Self> {
+        let mut inner = take(&mut token, 0x60)?;
+        take(&mut inner, 0x06)?;
+        let mut request = take(&mut take(&mut inner.strip_prefix(&[1, 0])?, 0x6e)?, 0x30)?;
+        for field in 0xa0..=0xa3 {
+            take(&mut request, field)?;
+        }
+        let mut encrypted = take(&mut take(&mut request, 0xa4)?, 0x30)?;
+        take(&mut encrypted, 0xa0)?;
+        // The key version is optional.
+        let _ = take(&mut encrypted, 0xa1);
+        let cipher = take(&mut take(&mut encrypted, 0xa2)?, 0x04)?;
+        digest(&SHA256, cipher).as_ref().first_chunk().copied().map(Self)
+    }
+
+    /// Records the use, and returns whether it is the first. All listeners share the cache, because they may
+    /// share a principal.
+    pub(super) fn is_first_use(self) -> bool {
+        static CACHE: LazyLock<Mutex<Cache>> = LazyLock::new(Mutex::default);
+        let mut cache = CACHE.lock();
+        while let Some(&(time, oldest)) = cache.order.front()
+            && (time.elapsed() > RETENTION || cache.order.len() >= ENTRIES_MAX)
+        {
+            cache.order.pop_front();
+            cache.seen.remove(&oldest);
+        }
+        let is_new = cache.seen.insert(self);
+        if is_new {
+            cache.order.push_back((Instant::now(), self));
+        }
+        is_new
+    }
+}
+
+/// Takes the content of the next DER element, if that has this tag.
+fn take<'a>(input: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
+    let (first, rest) = input.strip_prefix(&[tag])?.split_first()?;
+    let (length, rest) = match *first {
+        0..=0x7f => (usize::from(*first), rest),
+        0x81..=0x84 => {
+            let (digits, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
+            (digits.iter().fold(0, |length, digit| length << 8 | usize::from(*digit)), rest)
+        }
+        _ => return None,
+    };
+    let (content, rest) = rest.split_at_checked(length)?;
+    *input = rest;
+    Some(content)
+}

@@ -1,0 +1,132 @@
+//! `sasl.kerberos.principal.to.local.rules`: from a Kerberos principal to a user name.
+
+use regex::{Captures, Regex};
+
+const RULE: &str = r"^RULE:\[(\d+):([^\]]*)\](?:\(([^)]*)\))?(?:s/([^/]*)/([^/]*)/(g)?)?/?([LU])?$";
+
+/// Rules in the form of Kerberos' `auth_to_local`. The first that matches gives the name.
+#[derive(Debug)]
+pub struct NameRules {
+    default_realm: Option<String>,
+    rules: Vec<Rule>,
+}
+
+#[derive(Debug)]
+enum Rule {
+    /// The first component of any principal in the default realm.
+    Default,
+    Custom(Box<CustomRule>),
+}
+
+#[derive(Debug)]
+struct CustomRule {
+    components: usize,
+    /// `$0` is the realm, and `$1` and `$2` are the components.
+    format: String,
+    filter: Option<Regex>,
+    /// The pattern, its replacement, and the number of replacements, where 0 means all.
+    substitution: Option<(Regex, String, usize)>,
+    change_case: fn(&str) -> String,
+}
+
+impl NameRules {
+    /// Parses the rules. No rules mean `DEFAULT`.
+    ///
+    /// # Errors
+    /// Names the rule that is not valid.
+    pub fn parse(rules: &[&str], default_realm: Option<String>) -> Result<Self, String> {
+        let syntax = Regex::new(RULE).map_err(|error| error.to_string())?;
+        let parse = |text: &&str| match syntax.captures(text) {
+            _ if *text == "DEFAULT" => Ok(Rule::Default),
+            Some(parts) => {
+                CustomRule::parse(&parts).map(Rule::Custom).map_err(|reason| format!("{text}: {reason}"))
+            }
+            None => Err(format!("{text} is neither DEFAULT nor RULE:[n:format](regex)s/from/to/")),
+        };
+        let rules = if rules.is_empty() { &["DEFAULT"] } else { rules };
+        Ok(Self { default_realm, rules: rules.iter().map(parse).collect::<Result<_, _>>()? })
+    }
+
+    /// The user name of `name[/host]@REALM`, if a rule gives one that has neither `/` nor `@`.
+    #[must_use]
+    pub fn short_name(&self, principal: &str) -> Option<String> {
+        // An escaped separator would be taken for a real one.
+        let (name, realm) = principal.split_once('@').filter(|_| !principal.contains('\\'))?;
+        let parts: Vec<&str> = std::iter::once(realm).chain(name.split('/')).collect();
+        if parts.len() > 3 || realm.contains(['/', '@']) {
+            return None;
+        }
+        let name = self.rules.iter().find_map(|rule| match rule {
+            Rule::Default if self.default_realm.as_deref() == Some(realm) => {
+                parts.get(1).map(|name| (*name).to_owned())
+            }
+            Rule::Default => None,
+            Rule::Custom(rule) => rule.apply(&parts),
+        });
+        name.filter(|name| !name.is_empty() && !name.contains(['/', '@']))
+    }
+}
+
+impl CustomRule {
+    fn parse(parts: &Captures<'_>) -> Result<Box<Self>, String> {
+        let part = |index| parts.get(index).map(|part| part.as_str());
+        let regex = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
+        let components =
+            part(1).and_then(|count| count.parse::<u8>().ok()).ok_or("too many components")?.into();
+        let format = part(2).unwrap_or_default().to_owned();
+        expand(&format, &vec![""; components + 1])
+            .ok_or("the format refers to a component that is not there")?;
+        let limit = usize::from(part(6).is_none());
+        let substitution = part(4).map(regex).transpose()?;
+        Ok(Box::new(Self {
+            components,
+            format,
+            filter: part(3).map(|filter| regex(&format!("^(?:{filter})$"))).transpose()?,
+            substitution: substitution.map(|from| (from, replacement(part(5).unwrap_or_default()), limit)),
+            change_case: match part(7) {
+                Some("L") => str::to_lowercase,
+                Some(_) => str::to_uppercase,
+                None => str::to_owned,
+            },
+        }))
+    }
+
+    fn apply(&self, parts: &[&str]) -> Option<String> {
+        let name = expand(&self.format, parts).filter(|_| parts.len() == self.components + 1)?;
+        if self.filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
+            return None;
+        }
+        Some(match &self.substitution {
+            Some((from, to, limit)) => (self.change_case)(&from.replacen(&name, *limit, to)),
+            None => (self.change_case)(&name),
+        })
+    }
+}
+
+fn expand(format: &str, parts: &[&str]) -> Option<String> {
+    let mut pieces = format.split('$');
+    let mut text = pieces.next()?.to_owned();
+    for piece in pieces {
+        let rest = piece.trim_start_matches(|letter: char| letter.is_ascii_digit());
+        text.push_str(parts.get(piece.strip_suffix(rest)?.parse::<usize>().ok()?)?);
+        text.push_str(rest);
+    }
+    Some(text)
+}
+
+/// Translates Java's replacement syntax, where `$1x` is group 1 and `x`, and a backslash escapes.
+fn replacement(java: &str) -> String {
+    let (mut text, mut letters) = (String::new(), java.chars().peekable());
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\\' if letters.next_if_eq(&'$').is_some() => text.push_str("$$"),
+            '\\' => text.extend(letters.next()),
+            '$' => match letters.next_if(char::is_ascii_digit) {
+                Some(group) => text.push_str(&format!("${{{group}}}")),
+                None => text.push('$'),
+            },
+            _ => text.push(letter),
+        }
+    }
+    text
+}

@@ -1,0 +1,85 @@
+//! Keeps a provider's keys current. A login reloads them when they are old or lack its key id.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::endpoint::Endpoint;
+use super::key_set::KeySet;
+use crate::sasl::SettingError;
+use crate::sasl::settings::Settings;
+
+pub(super) const URL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
+/// Unauthenticated clients can cause a reload no more often than this.
+const RELOAD_PAUSE: Duration = Duration::from_secs(1);
+/// The longest time that a login waits for another login's reload.
+const RELOAD_WAIT: Duration = Duration::from_millis(500);
+
+pub(super) struct KeyCache {
+    endpoint: Endpoint,
+    refresh: Duration,
+    backoff_max: Duration,
+    /// The keys, and the time of their loading.
+    current: Mutex<(Arc<KeySet>, Instant)>,
+    /// The time of the last reload, and the pause after it. Held during a reload.
+    last_attempt: Mutex<(Instant, Duration)>,
+}
+
+impl KeyCache {
+    /// Loads the first keys. An HTTP endpoint is tried again until the longest backoff has passed.
+    pub(super) fn load(settings: &Settings<'_>, endpoint: Endpoint) -> Result<Self, SettingError> {
+        let refresh = settings.duration("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?;
+        let backoff_max = settings.duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000)?;
+        let mut backoff = settings.duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100)?;
+        let begun = Instant::now();
+        let content = loop {
+            let (fetched, left) = (endpoint.fetch(), backoff_max.saturating_sub(begun.elapsed()));
+            if fetched.is_ok() || left.is_zero() || matches!(endpoint, Endpoint::File(_)) {
+                break fetched;
+            }
+            std::thread::sleep(backoff.min(left));
+            backoff = backoff.saturating_mul(2).max(Duration::from_millis(1));
+        };
+        let keys = content
+            .and_then(|json| KeySet::parse(&json))
+            .map_err(|reason| settings.error(URL_KEY, reason))?;
+        if keys.is_empty() {
+            return Err(
+                settings.error(URL_KEY, "the key set has no RSA, P-256, P-384 or Ed25519 signature key")
+            );
+        }
+        let (current, last_attempt) =
+            ((Arc::new(keys), Instant::now()).into(), (begun, Duration::ZERO).into());
+        Ok(Self { endpoint, refresh, backoff_max, current, last_attempt })
+    }
+
+    /// The keys for a token with this key id. While the provider is unreachable, the last keys stay in use.
+    pub(super) fn keys(&self, id: Option<&str>) -> Arc<KeySet> {
+        let (keys, loaded) = self.current.lock().clone();
+        if id.is_some_and(|id| !keys.has(id)) {
+            self.reload(RELOAD_WAIT);
+        } else if loaded.elapsed() >= self.refresh {
+            self.reload(Duration::ZERO);
+        }
+        Arc::clone(&self.current.lock().0)
+    }
+
+    fn reload(&self, wait: Duration) {
+        let Some(mut last_attempt) = self.last_attempt.try_lock_for(wait) else { return };
+        if last_attempt.0.elapsed() < last_attempt.1 {
+            return;
+        }
+        let pause = match self.endpoint.fetch().and_then(|json| KeySet::parse(&json)) {
+            Ok(keys) => {
+                *self.current.lock() = (Arc::new(keys), Instant::now());
+                RELOAD_PAUSE
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot reload the OAUTHBEARER keys; the previous keys stay in use");
+                self.backoff_max.max(RELOAD_PAUSE)
+            }
+        };
+        *last_attempt = (Instant::now(), pause);
+    }
+}

@@ -1,0 +1,130 @@
+//! Gets access tokens: by the client credentials grant (RFC 6749), or from a file.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use parking_lot::Mutex;
+use serde_json::Value;
+
+use super::endpoint::{Endpoint, Http, HttpRequest};
+use crate::sasl::login_module::LoginModule;
+use crate::sasl::settings::Settings;
+use crate::sasl::{Secret, SettingError, now_ms};
+
+const URL_KEY: &str = "sasl.oauthbearer.token.endpoint.url";
+/// The shortest time between two requests to the provider.
+const REQUEST_PAUSE: Duration = Duration::from_secs(1);
+
+pub(super) struct Login {
+    endpoint: Endpoint,
+    /// The share of a token's lifetime after which it is replaced.
+    refresh_factor: f64,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    token: Option<Token>,
+    last_request: Option<Instant>,
+    last_error: Option<String>,
+}
+
+struct Token {
+    text: Secret,
+    refresh_ms: i64,
+    expires_ms: i64,
+}
+
+impl Login {
+    pub(super) fn new(
+        settings: &Settings<'_>,
+        module: &LoginModule,
+        http: &Arc<dyn Http>,
+    ) -> Result<Self, SettingError> {
+        let mut endpoint = Endpoint::read(settings, URL_KEY, module, http)?.ok_or_else(|| {
+            settings
+                .error(URL_KEY, "logging in by OAUTHBEARER needs this URL: unsigned tokens are not supported")
+        })?;
+        if let Endpoint::Http(_, request) = &mut endpoint {
+            add_grant(request, settings, module)?;
+        }
+        let refresh_factor = settings.number("sasl.login.refresh.window.factor", 0.8_f64)?.clamp(0.5, 1.0);
+        Ok(Self { endpoint, refresh_factor, state: Mutex::default() })
+    }
+
+    /// A current token. While the provider is unreachable, the last one is used until it expires.
+    pub(super) fn token(&self) -> Result<Secret, String> {
+        if let Endpoint::File(_) = self.endpoint {
+            return Ok(Secret::new(String::from_utf8_lossy(&self.endpoint.fetch()?).trim()));
+        }
+        let mut state = self.state.lock();
+        let is_due = state.token.as_ref().is_none_or(|token| token.refresh_ms <= now_ms());
+        if is_due && state.last_request.is_none_or(|time| time.elapsed() >= REQUEST_PAUSE) {
+            state.last_error = self.request().map(|token| state.token = Some(token)).err();
+            state.last_request = Some(Instant::now());
+        }
+        match (&state.token, &state.last_error) {
+            (Some(token), error) if error.is_none() || token.expires_ms > now_ms() => Ok(token.text.clone()),
+            (_, error) => {
+                Err(format!("cannot get an access token: {}", error.as_deref().unwrap_or_default()))
+            }
+        }
+    }
+
+    /// Has the token replaced: the provider may have withdrawn its key.
+    pub(super) fn note_refusal(&self) {
+        if let Some(token) = &mut self.state.lock().token {
+            token.refresh_ms = 0;
+        }
+    }
+
+    fn request(&self) -> Result<Token, String> {
+        let response: Value = serde_json::from_slice(&self.endpoint.fetch()?).unwrap_or_default();
+        let text = ["access_token", "id_token"].into_iter().find_map(|name| response.get(name)?.as_str());
+        let text = text.ok_or("the provider's response has no access_token")?;
+        // The server verifies the token. Its expiry only schedules the next request.
+        let claims: Value = jsonwebtoken::dangerous::insecure_decode_claims(text).unwrap_or_default();
+        let now = now_ms() as f64;
+        let milliseconds =
+            |json: &Value, name| json.get(name).and_then(Value::as_f64).map(|time| time * 1000.0);
+        let lifetime = milliseconds(&claims, "exp").map(|expiry| expiry - now);
+        let lifetime = lifetime.or_else(|| milliseconds(&response, "expires_in")).unwrap_or_default();
+        Ok(Token {
+            text: Secret::new(text),
+            refresh_ms: (now + lifetime * self.refresh_factor) as i64,
+            expires_ms: (now + lifetime) as i64,
+        })
+    }
+}
+
+fn add_grant(
+    request: &mut HttpRequest,
+    settings: &Settings<'_>,
+    module: &LoginModule,
+) -> Result<(), SettingError> {
+    let is_encoded = settings.flag("sasl.oauthbearer.header.urlencode")?;
+    let credential = |key: &str, option: &str| {
+        let key = format!("sasl.oauthbearer.client.credentials.{key}");
+        let reason = format!("the client credentials grant needs this key, or the JAAS option {option}");
+        let value = settings.get(&key).or(module.get(option)).ok_or_else(|| settings.error(&key, reason))?;
+        Ok::<_, SettingError>(if is_encoded { url_encode(value) } else { value.to_owned() })
+    };
+    let pair =
+        format!("{}:{}", credential("client.id", "clientId")?, credential("client.secret", "clientSecret")?);
+    let scope = settings.get("sasl.oauthbearer.scope").or(module.get("scope"));
+    let scope = scope.map(|scope| format!("&scope={}", url_encode(scope))).unwrap_or_default();
+    request.authorization = Some(Secret::new(format!("Basic {}", STANDARD.encode(pair))));
+    request.form = Some(format!("grant_type=client_credentials{scope}"));
+    Ok(())
+}
+
+fn url_encode(text: &str) -> String {
+    let encode = |byte: u8| match byte {
+        b' ' => "+".to_owned(),
+        _ if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}

@@ -1,0 +1,16 @@
+//! OAUTHBEARER (RFC 7628) with signed JSON Web Tokens.
+
+mod client;
+mod endpoint;
+mod key_cache;
+mod key_set;
+mod login;
+mod server;
+mod validator;
+
+pub(super) use client::client;
+pub use endpoint::{Http, HttpRequest};
+pub(super) use server::server;
+
+/// The separator of a message's key-value pairs.
+const SEPARATOR: char = '\x01';

@@ -1,0 +1,186 @@
+//! The server's side of an exchange, for any mechanism.
+
+use std::fmt;
+use std::sync::Arc;
+
+use wire::records::metadata::{DelegationTokenRecord, UserScramCredentialRecord};
+
+use super::login_module::LoginModule;
+use super::settings::{Properties, Settings};
+use super::{AuthenticationError, Http, Mechanism, ScramHash, SettingError, TokenSettings};
+use super::{gssapi, oauth, plain, scram};
+use crate::Principal;
+
+/// The credentials that are stored in the cluster's metadata.
+pub trait Credentials: Send + Sync {
+    /// A user's salted password.
+    fn scram(&self, user: &str, hash: ScramHash) -> Option<Arc<UserScramCredentialRecord>>;
+
+    /// A delegation token, whether it has expired or not.
+    fn token(&self, id: &str) -> Option<Arc<DelegationTokenRecord>>;
+}
+
+/// The result of a successful exchange.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// The client's principal. For a delegation token, its owner.
+    pub principal: Principal,
+    /// Whether the client used a delegation token.
+    pub by_token: bool,
+    /// The credential's expiry in Unix milliseconds, if it has one.
+    pub expires_ms: Option<i64>,
+}
+
+impl Identity {
+    pub(super) fn user(name: &str) -> Self {
+        Self {
+            principal: Principal { kind: "User".into(), name: name.into() },
+            by_token: false,
+            expires_ms: None,
+        }
+    }
+}
+
+/// The server's reaction to one message.
+pub enum ServerStep {
+    /// Send this, and wait for the client's next message.
+    Challenge(Vec<u8>),
+    /// The client is authenticated.
+    Done {
+        /// The last message to send. It may be empty.
+        response: Vec<u8>,
+        /// The client.
+        identity: Identity,
+    },
+}
+
+impl fmt::Debug for ServerStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Challenge(_) => f.write_str("Challenge"),
+            Self::Done { identity, .. } => f.debug_tuple("Done").field(identity).finish(),
+        }
+    }
+}
+
+/// One mechanism's state during one exchange.
+pub(super) trait ServerState: Send + Sync {
+    fn is_slow(&self) -> bool;
+
+    fn step(&mut self, message: &[u8]) -> Result<ServerStep, AuthenticationError>;
+}
+
+/// Makes the first state of each exchange.
+pub(super) type ServerFactory = Box<dyn Fn() -> Box<dyn ServerState> + Send + Sync>;
+
+/// The enabled mechanisms of one listener.
+pub struct SaslServer {
+    factories: Vec<(Mechanism, ServerFactory)>,
+}
+
+impl SaslServer {
+    /// Reads a listener's settings. Blocks while it loads JWKS keys and keytabs.
+    ///
+    /// # Errors
+    /// When an enabled mechanism could not authenticate anybody, or not in the configured way.
+    pub fn new(
+        properties: &Properties,
+        listener: &str,
+        credentials: &Arc<dyn Credentials>,
+        http: &Arc<dyn Http>,
+    ) -> Result<Self, SettingError> {
+        let settings = Settings::new(properties, Some(listener));
+        let token_key = TokenSettings::read(properties)?.key;
+        let mut factories = Vec::new();
+        for mechanism in enabled(&settings)? {
+            let settings = settings.of(mechanism)?;
+            let module = LoginModule::find(&settings, mechanism)?;
+            let scram = |hash| scram::server(hash, Arc::clone(credentials), token_key.clone());
+            let factory = match mechanism {
+                Mechanism::Plain => plain::server(&module)?,
+                Mechanism::ScramSha256 => scram(ScramHash::Sha256),
+                Mechanism::ScramSha512 => scram(ScramHash::Sha512),
+                Mechanism::OauthBearer => oauth::server(&settings, &module, http)?,
+                Mechanism::Gssapi => gssapi::server(&settings, &module)?,
+            };
+            factories.push((mechanism, factory));
+        }
+        Ok(Self { factories })
+    }
+
+    /// The enabled mechanisms, in the configured order.
+    #[must_use]
+    pub fn mechanisms(&self) -> Vec<Mechanism> {
+        self.factories.iter().map(|(mechanism, _)| *mechanism).collect()
+    }
+
+    /// Begins an exchange, if the mechanism is enabled.
+    #[must_use]
+    pub fn begin(&self, mechanism: &str) -> Option<ServerExchange> {
+        let (mechanism, factory) = self.factories.iter().find(|(enabled, _)| enabled.name() == mechanism)?;
+        Some(ServerExchange { mechanism: *mechanism, state: Some(factory()) })
+    }
+}
+
+impl fmt::Debug for SaslServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("SaslServer").field(&self.mechanisms()).finish()
+    }
+}
+
+fn enabled(settings: &Settings<'_>) -> Result<Vec<Mechanism>, SettingError> {
+    const KEY: &str = "sasl.enabled.mechanisms";
+    let mut mechanisms = Vec::new();
+    for name in settings.list(KEY) {
+        let mechanism = Mechanism::parse(name).map_err(|reason| settings.error(KEY, reason))?;
+        if !mechanisms.contains(&mechanism) {
+            mechanisms.push(mechanism);
+        }
+    }
+    Ok(if mechanisms.is_empty() { vec![Mechanism::Gssapi] } else { mechanisms })
+}
+
+/// One authentication of a client.
+pub struct ServerExchange {
+    mechanism: Mechanism,
+    /// None after success or failure, so that one challenge permits one attempt.
+    state: Option<Box<dyn ServerState>>,
+}
+
+impl ServerExchange {
+    /// The mechanism in use.
+    #[must_use]
+    pub fn mechanism(&self) -> Mechanism {
+        self.mechanism
+    }
+
+    /// Whether the next step may block.
+    #[must_use]
+    pub fn is_slow(&self) -> bool {
+        self.state.as_ref().is_some_and(|state| state.is_slow())
+    }
+
+    /// Takes the client's next message.
+    ///
+    /// # Errors
+    /// When the client is refused, which ends the exchange.
+    pub fn step(&mut self, message: &[u8]) -> Result<ServerStep, AuthenticationError> {
+        let mut state = self.state.take().ok_or_else(AuthenticationError::finished)?;
+        let step = state.step(message).map_err(|error| {
+            error.telling(format!(
+                "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
+                self.mechanism
+            ))
+        })?;
+        if matches!(step, ServerStep::Challenge(_)) {
+            self.state = Some(state);
+        }
+        Ok(step)
+    }
+}
+
+impl fmt::Debug for ServerExchange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ServerExchange").field(&self.mechanism).finish()
+    }
+}

@@ -1,0 +1,142 @@
+//! Looks settings up under a listener's and a mechanism's prefix.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::Duration;
+
+use super::{Mechanism, SettingError};
+
+pub(super) type Properties = BTreeMap<String, String>;
+
+/// The keys that name Java classes, each with the classes of Kafka whose behaviour is built in.
+const CLASSES: &[(&str, &[&str])] = &[
+    (
+        "sasl.server.callback.handler.class",
+        &[
+            "plain.internals.PlainServerCallbackHandler",
+            "scram.internals.ScramServerCallbackHandler",
+            "authenticator.SaslServerCallbackHandler",
+            "oauthbearer.OAuthBearerValidatorCallbackHandler",
+            "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+        ],
+    ),
+    (
+        "sasl.login.callback.handler.class",
+        &[
+            "oauthbearer.OAuthBearerLoginCallbackHandler",
+            "oauthbearer.secured.OAuthBearerLoginCallbackHandler",
+        ],
+    ),
+    (
+        "sasl.client.callback.handler.class",
+        &[
+            "authenticator.SaslClientCallbackHandler",
+            "kerberos.KerberosClientCallbackHandler",
+            "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler",
+        ],
+    ),
+    (
+        "sasl.login.class",
+        &[
+            "authenticator.DefaultLogin",
+            "kerberos.KerberosLogin",
+            "oauthbearer.internals.OAuthBearerRefreshingLogin",
+        ],
+    ),
+    (
+        "sasl.oauthbearer.jwt.validator.class",
+        &[
+            "oauthbearer.DefaultJwtValidator",
+            "oauthbearer.BrokerJwtValidator",
+            "oauthbearer.ClientJwtValidator",
+        ],
+    ),
+    (
+        "sasl.oauthbearer.jwt.retriever.class",
+        &[
+            "oauthbearer.DefaultJwtRetriever",
+            "oauthbearer.ClientCredentialsJwtRetriever",
+            "oauthbearer.FileJwtRetriever",
+        ],
+    ),
+];
+
+/// The properties as one listener, or one of its mechanisms, sees them.
+pub(super) struct Settings<'a> {
+    properties: &'a Properties,
+    /// The listener's name in lower case. A command's client has none.
+    pub(super) listener: Option<String>,
+    /// The most specific comes first, and the last is empty.
+    prefixes: Vec<String>,
+}
+
+impl<'a> Settings<'a> {
+    pub(super) fn new(properties: &'a Properties, listener: Option<&str>) -> Self {
+        let listener = listener.map(str::to_lowercase);
+        let prefixes = listener.iter().map(|name| format!("listener.name.{name}.")).chain([String::new()]);
+        Self { properties, prefixes: prefixes.collect(), listener }
+    }
+
+    /// The settings of one mechanism. Fails if they name a class that is not built in.
+    pub(super) fn of(&self, mechanism: Mechanism) -> Result<Self, SettingError> {
+        let mut prefixes = self.prefixes.clone();
+        if let Some(listener) = &self.listener {
+            prefixes.insert(0, format!("listener.name.{listener}.{}.", mechanism.name().to_lowercase()));
+        }
+        let settings = Self { properties: self.properties, listener: self.listener.clone(), prefixes };
+        settings.check_classes()?;
+        Ok(settings)
+    }
+
+    fn check_classes(&self) -> Result<(), SettingError> {
+        for (key, known) in CLASSES {
+            let Some(class) = self.get(key) else { continue };
+            let name = class.strip_prefix("org.apache.kafka.common.security.");
+            if !name.is_some_and(|name| known.contains(&name)) {
+                let reason = format!("Plimsoll cannot load Java classes, and {class} is not built in");
+                return Err(self.error(key, reason));
+            }
+        }
+        Ok(())
+    }
+
+    fn find(&self, key: &str) -> Option<(&'a String, &'a String)> {
+        self.prefixes.iter().find_map(|prefix| self.properties.get_key_value(&format!("{prefix}{key}")))
+    }
+
+    /// The most specific value, unless it is blank.
+    pub(super) fn get(&self, key: &str) -> Option<&'a str> {
+        self.find(key).map(|(_, value)| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    /// `key` under the most specific prefix, and the value there.
+    pub(super) fn most_specific(&self, key: &str) -> (String, Option<&'a str>) {
+        let key = format!("{}{key}", self.prefixes.first().map_or("", String::as_str));
+        let value = self.properties.get(&key).map(|value| value.trim());
+        (key, value.filter(|value| !value.is_empty()))
+    }
+
+    pub(super) fn list(&self, key: &str) -> Vec<&'a str> {
+        self.get(key).unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
+    }
+
+    pub(super) fn number<T: FromStr>(&self, key: &str, default: T) -> Result<T, SettingError> {
+        let parse = |text: &str| text.parse().map_err(|_| self.error(key, "a number from 0 up is expected"));
+        self.get(key).map_or(Ok(default), parse)
+    }
+
+    pub(super) fn duration(&self, key: &str, default_ms: u64) -> Result<Duration, SettingError> {
+        self.number(key, default_ms).map(Duration::from_millis)
+    }
+
+    pub(super) fn flag(&self, key: &str) -> Result<bool, SettingError> {
+        let text = self.get(key).unwrap_or("false").to_lowercase();
+        text.parse().map_err(|_| self.error(key, "true or false is expected"))
+    }
+
+    /// An error that names the key as the operator wrote it.
+    pub(super) fn error(&self, key: &str, reason: impl Into<String>) -> SettingError {
+        let key = self.find(key).map_or(key, |(key, _)| key);
+        SettingError { key: key.to_owned(), reason: reason.into() }
+    }
+}

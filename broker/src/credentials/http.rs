@@ -1,0 +1,72 @@
+//! A small HTTP client for the JWKS and token endpoints of an identity provider. It follows no redirects.
+
+use std::io;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper::{Method, Request, Uri};
+use hyper_util::rt::TokioIo;
+use rustls::pki_types::ServerName;
+use security::sasl::{Http, HttpRequest};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
+
+pub(super) struct HttpClient;
+
+impl Http for HttpClient {
+    /// Has its own runtime, because its callers are on the blocking pool and may outlive the node's.
+    fn send(&self, request: &HttpRequest) -> io::Result<Vec<u8>> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let response = runtime.block_on(async { tokio::time::timeout(request.timeout, send(request)).await });
+        // A name lookup may still be running.
+        runtime.shutdown_background();
+        response.map_err(|_| io::Error::other(format!("no response within {:?}", request.timeout)))?
+    }
+}
+
+async fn send(request: &HttpRequest) -> io::Result<Vec<u8>> {
+    let uri: Uri = request.url.parse().map_err(io::Error::other)?;
+    let host = uri.host().ok_or_else(|| io::Error::other("the URL has no host"))?.trim_matches(['[', ']']);
+    let is_plain = uri.scheme_str() == Some("http");
+    let message = message(request, &uri).map_err(io::Error::other)?;
+    let socket =
+        TcpStream::connect((host, uri.port_u16().unwrap_or(if is_plain { 80 } else { 443 }))).await?;
+    if is_plain {
+        return exchange(socket, message).await;
+    }
+    let config: std::sync::Arc<rustls::ClientConfig> = Err(io::Error::other("https is not available"))?;
+    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    exchange(TlsConnector::from(config).connect(name, socket).await?, message).await
+}
+
+fn message(request: &HttpRequest, uri: &Uri) -> hyper::http::Result<Request<Full<Bytes>>> {
+    let mut message = Request::get(uri.path_and_query().map_or("/", |path| path.as_str()))
+        .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
+        .header(ACCEPT, "application/json");
+    if let Some(authorization) = &request.authorization {
+        message = message.header(AUTHORIZATION, authorization.expose());
+    }
+    if request.form.is_some() {
+        message = message.method(Method::POST).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+    }
+    message.body(request.form.clone().unwrap_or_default().into())
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    message: Request<Full<Bytes>>,
+) -> io::Result<Vec<u8>> {
+    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream));
+    let (mut sender, connection) = handshake.await.map_err(io::Error::other)?;
+    tokio::spawn(connection);
+    let response = sender.send_request(message).await.map_err(io::Error::other)?;
+    if !response.status().is_success() {
+        return Err(io::Error::other(format!("HTTP status {}", response.status())));
+    }
+    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
+    Ok(body.map_err(io::Error::other)?.to_bytes().into())
+}

@@ -1,0 +1,11 @@
+//! The credentials of a cluster, and the I/O around the SASL mechanisms of the `security` crate.
+
+pub(crate) mod bootstrap;
+mod http;
+mod login;
+mod steps;
+mod store;
+
+pub(crate) use login::{command_client, node_client, sasl_server};
+pub(crate) use steps::{client_step, server_step};
+pub(crate) use store::CredentialStore;

@@ -1,0 +1,56 @@
+//! Looks credentials up in the metadata, which is in memory: a login touches no disk.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use metadata::{METADATA_VERSION, MetadataImage};
+use security::sasl::{Credentials, ScramHash};
+use wire::records::metadata::{DelegationTokenRecord, UserScramCredentialRecord};
+
+use super::bootstrap;
+use super::login::token_settings;
+use crate::config::{ConfigError, Properties};
+
+type Images = Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
+
+/// The SCRAM users and delegation tokens that a broker or a controller knows.
+pub(crate) struct CredentialStore {
+    /// These count only until the first metadata arrives, so that a deleted user stays deleted.
+    first_users: Vec<UserScramCredentialRecord>,
+    images: OnceLock<Images>,
+}
+
+impl CredentialStore {
+    pub(crate) fn open(properties: &Properties, metadata_dir: &Path) -> Result<Arc<Self>, ConfigError> {
+        token_settings(properties)?;
+        Ok(Arc::new(Self { first_users: bootstrap::read(metadata_dir)?, images: OnceLock::new() }))
+    }
+
+    /// Sets the source of the newest metadata. Until then there are no credentials.
+    pub(crate) fn follow(&self, images: impl Fn() -> Arc<MetadataImage> + Send + Sync + 'static) {
+        self.images.get_or_init(|| Box::new(images));
+    }
+}
+
+impl Credentials for CredentialStore {
+    fn scram(&self, user: &str, hash: ScramHash) -> Option<Arc<UserScramCredentialRecord>> {
+        let image = self.images.get()?();
+        if image.feature(METADATA_VERSION) == 0 {
+            let first =
+                self.first_users.iter().rfind(|first| first.name == user && first.mechanism == hash as i8);
+            return first.cloned().map(Arc::new);
+        }
+        image.access().credentials.get(&(user.to_owned(), hash as i8)).cloned()
+    }
+
+    fn token(&self, id: &str) -> Option<Arc<DelegationTokenRecord>> {
+        self.images.get()?().access().tokens.get(id).cloned()
+    }
+}
+
+impl fmt::Debug for CredentialStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CredentialStore").finish_non_exhaustive()
+    }
+}
