@@ -83,7 +83,10 @@ fn the_configuration_reference_is_current() {
             "## Client metrics subscription",
             &inheriting(CLIENT_METRICS),
             "## Broker keys without effect",
-            &format!("These can be set and described at run time: {}.", code(INERT.iter().map(|key| key.name))),
+            &format!(
+                "These can be set and described at run time: {}.",
+                code(INERT.iter().map(|key| key.name))
+            ),
         ],
     );
 }

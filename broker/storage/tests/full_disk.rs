@@ -3,9 +3,11 @@
 
 mod support;
 
+use bytes::Bytes;
 use quotafs::QuotaDir;
 use storage::{LogConfig, Origin, PartitionError, State};
 use support::*;
+use wire::batch::BatchBuilder;
 use wire::ids::{LeaderEpoch, Offset};
 
 fn disk(quota_bytes: u64) -> QuotaDir {
@@ -125,4 +127,88 @@ async fn a_broker_that_restarts_on_a_full_disk_can_be_relieved() {
         assert_eq!(numbers(&kept).await, [7, 8]);
         manager.stop(None).await;
     }
+}
+
+fn keyed(key: u64, value: u64, size_bytes: usize) -> Bytes {
+    let mut batch = BatchBuilder::new(Offset(0));
+    batch.append(
+        1,
+        Some(&key.to_be_bytes()),
+        Some(&[&value.to_be_bytes()[..], &vec![0; size_bytes]].concat()),
+    );
+    batch.build()
+}
+
+fn compacted() -> LogConfig {
+    LogConfig { compact: true, delete: false, ..LogConfig::default() }
+}
+
+#[tokio::test]
+async fn coordinators_use_a_bounded_reserve_that_leaves_deletion_its_space() {
+    let disk = disk(16 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let flood = create(&manager, "flood", LogConfig::default()).await;
+    let count = fill(&flood, 0).await;
+    wait_for(&manager, 0, State::Saturated).await;
+    let refused = manager.create(&partition("new"), storage::Placement::Any, LogConfig::default()).await;
+    assert!(refused.is_err(), "only an internal topic gets a new log");
+    let offsets = create(&manager, "__consumer_offsets", compacted()).await;
+
+    // Overwritten keys are compacted, so they can go on for several times the ballast's size.
+    let commit = async |key, value| {
+        let appended =
+            offsets.append_leader(keyed(key, value, 64 << 10), LeaderEpoch(0), Origin::Coordinator).await;
+        offsets.set_high_watermark(offsets.end_offset());
+        appended
+    };
+    for value in 0..160 {
+        wait_until("compaction", || offsets.size_bytes() < MIB).await;
+        commit(value % 2, value).await.unwrap();
+    }
+    let mut key = 2;
+    let refused = loop {
+        match commit(key, key).await {
+            Ok(_) => key += 1,
+            Err(refused) => break refused,
+        }
+    };
+    assert!(refused.response_error().is_retriable() && offsets.size_bytes() < 3 * MIB, "{refused}");
+    assert!(disk.status().unwrap().mount.free_bytes >= MIB / 2);
+
+    flood.set_start_offset(Offset(count as i64)).await.unwrap();
+    wait_for(&manager, 0, State::Online).await;
+    commit(key, key).await.unwrap();
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn an_active_segment_is_compacted_although_its_live_records_exceed_the_free_space() {
+    const KEYS: u64 = 100;
+    let disk = disk(24 * MIB);
+    let manager = start(&[disk.path()]).await;
+    manager.hold_return(true);
+    let log = create(&manager, "topic", compacted()).await;
+    let mut count = 0;
+    while log
+        .append_leader(keyed(count % KEYS, count, 64 << 10), LeaderEpoch(0), Origin::Client)
+        .await
+        .is_ok()
+    {
+        count += 1;
+    }
+    log.set_high_watermark(log.end_offset());
+    let segments = || std::fs::read_dir(disk.path().join("topic-0")).unwrap().count() / 4;
+    wait_until("the split is under way", || segments() > 5).await;
+    drop((manager, log));
+
+    let manager = start(&[disk.path()]).await;
+    let log = manager.get(&partition("topic").topic_partition).unwrap();
+    manager.hold_return(true);
+    log.set_high_watermark(log.end_offset());
+    log.configure(compacted()).await.unwrap();
+    wait_until("compaction", || log.size_bytes() < (KEYS + 1) * (65 << 10)).await;
+    assert_eq!(numbers(&log).await, (count - KEYS..count).collect::<Vec<_>>());
+    manager.hold_return(false);
+    wait_for(&manager, 0, State::Online).await;
+    manager.stop(None).await;
 }

@@ -121,6 +121,27 @@ impl DirectoryId {
         const PREFIX: u128 = 0x7e9b_52c4_f30d_4a61_b8d7_1c5e << 32;
         Self(Uuid::from_u128(PREFIX | broker.0 as u32 as u128))
     }
+
+    /// The first 48 bits of every reserve id. The other 80 are those of the directory's own id.
+    const RESERVE_PREFIX: u128 = 0xade4_b1ea_ef7b;
+
+    /// The id that a saturated directory registers in place of its own, for the replicas that keep serving.
+    #[must_use]
+    pub const fn reserve(self) -> Self {
+        Self(Uuid::from_u128(Self::RESERVE_PREFIX << 80 | self.0.as_u128() & ((1 << 80) - 1)))
+    }
+
+    /// Whether this is the [reserve id](Self::reserve) of a saturated directory.
+    #[must_use]
+    pub const fn is_reserve(self) -> bool {
+        self.0.as_u128() >> 80 == Self::RESERVE_PREFIX
+    }
+
+    /// Whether `assigned` stands for the directory with this id, saturated or not.
+    #[must_use]
+    pub fn is_named_by(self, assigned: Self) -> bool {
+        assigned == self || assigned == self.reserve()
+    }
 }
 
 /// A text that is no id in Kafka's form.
@@ -169,6 +190,12 @@ impl TopicName {
     pub fn is_valid(name: &str) -> bool {
         let is_valid = |letter: u8| letter.is_ascii_alphanumeric() || b"._-".contains(&letter);
         !matches!(name, "" | "." | "..") && name.len() <= 249 && name.bytes().all(is_valid)
+    }
+
+    /// Whether coordinators keep their state in the topic.
+    #[must_use]
+    pub fn is_internal(&self) -> bool {
+        matches!(self.as_str(), "__consumer_offsets" | "__transaction_state" | "__share_group_state")
     }
 
     /// The name as text.

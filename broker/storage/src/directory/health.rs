@@ -7,7 +7,7 @@ use parking_lot::MutexGuard;
 use rustix::io::Errno;
 
 use super::space::{self, Space};
-use super::{DirectoryStatus, DirectoryUnavailable, Event, LogDirectory, State};
+use super::{DirectoryStatus, DirectoryUnavailable, Event, LogDirectory, ReserveUse, State};
 use crate::FileError;
 use crate::log::io;
 
@@ -18,6 +18,8 @@ pub(crate) enum Access {
     Append,
     /// To read, delete, or write the little that administration needs: also saturated.
     Administer,
+    /// To add this many bytes: also saturated, while the reserve has room for this use.
+    Reserve(ReserveUse, u64),
 }
 
 /// The number of attempts for an operation that gets ENOSPC although there is space.
@@ -33,7 +35,7 @@ impl LogDirectory {
         let state = self.state();
         let admitted = match access {
             Access::Append => state.accepts_appends(),
-            Access::Administer => state.accepts_administration(),
+            Access::Administer | Access::Reserve(..) => state.accepts_administration(),
         };
         if admitted { Ok(()) } else { Err(self.unavailable()) }
     }
@@ -56,6 +58,9 @@ impl LogDirectory {
         access: Access,
         mut work: impl FnMut() -> Result<T, FileError>,
     ) -> Result<T, DirectoryUnavailable> {
+        if let Access::Reserve(purpose, bytes) = access {
+            self.draw(purpose, bytes)?;
+        }
         for attempt in 1.. {
             self.admit(access)?;
             let error = match self.stall.activity.track(&mut work) {
@@ -129,6 +134,7 @@ impl LogDirectory {
         if state == before {
             return None;
         }
+        self.reserve.reset();
         self.state.store(state as u8, Ordering::Release);
         self.is_impaired.store(state != State::Online, Ordering::Relaxed);
         let reason: Option<Arc<str>> = reason.map(Into::into);
@@ -158,8 +164,8 @@ impl LogDirectory {
             State::Saturated => tracing::error!(
                 %path, reason,
                 return_bytes = self.return_bytes(),
-                "log directory is full (saturated): it accepts no records until there is space. `plimsoll \
-                 log-dirs --advise` lists ways to free some; it comes back online once return_bytes are \
+                "log directory is full (saturated): it accepts no records from producers until there is space. \
+                 `plimsoll log-dirs --advise` lists ways to free some; it comes back online once return_bytes are \
                  free"
             ),
             State::Offline => tracing::error!(

@@ -10,6 +10,7 @@ mod meta_properties;
 mod metadata_files;
 mod open;
 mod relief;
+mod reserve;
 mod space;
 mod stall;
 mod state;
@@ -36,6 +37,7 @@ use metadata_files::MetadataFiles;
 pub use metadata_files::RestoreError;
 pub use open::OpenDirectoryError;
 pub(crate) use relief::ReturnBackoff;
+pub(crate) use reserve::ReserveUse;
 pub use state::{Event, State};
 pub use status::{DirectoryStatus, DirectoryUnavailable};
 
@@ -62,12 +64,15 @@ pub(crate) struct LogDirectory {
     state: AtomicU8,
     /// Whether it is anything but online, or about to close: long work that needs space ends.
     pub(crate) is_impaired: AtomicBool,
+    /// Whether it is about to close: work that continues in a saturated directory ends too.
+    pub(crate) is_closing: AtomicBool,
     /// Whether it stays saturated although it has space.
     pub(crate) is_return_held: AtomicBool,
     changing: Mutex<()>,
     /// Its `meta.properties`, as long as a new directory that is full has no room for it.
     unwritten: Mutex<Option<MetaProperties>>,
     ballast: Ballast,
+    reserve: reserve::Reserve,
     /// Held while the checkpoints are written.
     checkpointing: Mutex<()>,
     /// The checkpoints on disk may say more of a log than is true: it was deleted, or truncated.

@@ -107,10 +107,12 @@ impl LogDirectory {
             population: AtomicUsize::new(0),
             state: AtomicU8::new(state as u8),
             is_impaired: AtomicBool::new(state != State::Online),
+            is_closing: AtomicBool::new(false),
             is_return_held: AtomicBool::new(false),
             changing: Mutex::new(()),
             unwritten: Mutex::new(unwritten),
             ballast,
+            reserve: super::reserve::Reserve::default(),
             checkpointing: Mutex::new(()),
             has_old_checkpoints: AtomicBool::new(false),
             metadata_files: Mutex::new(if lock.is_some() {

@@ -18,7 +18,8 @@ use std::fmt;
 pub enum State {
     /// Reads, appends and all background work continue.
     Online = 0,
-    /// The filesystem is full: appends, fetchers and compaction stop; deletion, retention and reads continue.
+    /// The filesystem is full: producers are refused. Reads, deletion and retention continue, and so do
+    /// compaction and the coordinators' writes, within a reserve.
     Saturated = 1,
     /// An I/O error that is no lack of space: nothing is touched any more.
     Offline = 2,

@@ -98,6 +98,11 @@ impl DiskFile {
         Ok(Self { descriptor, path: self.path.clone() })
     }
 
+    /// The same file, which is about to be renamed to `path`.
+    pub(super) fn named(self, path: PathBuf) -> Self {
+        Self { path, ..self }
+    }
+
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }

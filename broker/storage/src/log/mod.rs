@@ -11,6 +11,7 @@ mod compaction;
 mod config;
 mod damage;
 pub mod defaults;
+mod duplicate;
 mod epoch_rebuild;
 mod epochs;
 mod evidence;
@@ -41,6 +42,7 @@ mod seek;
 mod segment;
 mod segment_file;
 mod segment_view;
+mod sending;
 mod tail_cache;
 mod transaction_index;
 mod transactions;
@@ -53,6 +55,7 @@ mod window;
 
 pub use append::{AppendError, Appended, Origin};
 pub use compaction::{Compacted, Compaction, CompactionError};
+pub(crate) use compaction::{Relief, ReliefPolicy, Split, Step};
 pub use config::{ConfigError, LogConfig};
 pub use damage::Damage;
 pub use incoming::{Incoming, RejectedRecords};
@@ -112,6 +115,12 @@ pub struct Log {
     is_truncation_noted: bool,
     /// The errno of the write that could not be undone.
     poisoned: Option<i32>,
+}
+
+impl Incoming {
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.batches.len()
+    }
 }
 
 impl Log {

@@ -93,6 +93,17 @@ impl LogReader {
         Self(shared)
     }
 
+    /// Repeats a read during which a segment was split, since it may have missed the batches that moved.
+    pub(crate) fn consistently<T>(&self, read: impl Fn(&Self) -> T) -> T {
+        loop {
+            let before = self.0.split_count.load(Ordering::Acquire);
+            let result = read(self);
+            if self.0.split_count.load(Ordering::Acquire) == before {
+                return result;
+            }
+        }
+    }
+
     /// The first offset that can be read.
     #[must_use]
     pub fn start_offset(&self) -> Offset {
@@ -439,6 +450,11 @@ impl Slice {
     #[must_use]
     pub const fn size_bytes(&self) -> usize {
         self.size_bytes
+    }
+
+    /// Whether the batches may be [sent](Self::send) from their file. Otherwise they must be read.
+    pub(crate) fn begin_sending(&self) -> bool {
+        self.segment.as_ref().is_some_and(|segment| segment.sending.begin())
     }
 
     /// Sends from `sent` bytes on until the socket takes no more for now. Says how much it took.

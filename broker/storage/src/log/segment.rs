@@ -14,6 +14,7 @@ use super::io::DiskFile;
 use super::names::Kind;
 use super::scan::{Scan, Scanned};
 use super::segment_file::SegmentFile;
+use super::sending::Sending;
 use super::transaction_index::TransactionIndex;
 use crate::FileError;
 
@@ -25,6 +26,7 @@ pub(super) struct Segment {
     pub(super) offsets: Index<OffsetEntry>,
     pub(super) times: Index<TimeEntry>,
     pub(super) transactions: TransactionIndex,
+    pub(super) sending: Sending,
     size_bytes: AtomicU64,
     /// The number of truncations. A position found before one may now hold other records.
     cuts: AtomicU64,
@@ -43,7 +45,33 @@ impl Segment {
         base_offset: Offset,
         has_aborted: bool,
     ) -> Result<Self, FileError> {
+        Self::with_log(
+            folder,
+            SegmentFile::new(folder.clone(), base_offset, Kind::Log),
+            base_offset,
+            has_aborted,
+        )
+    }
+
+    /// As [`open`](Self::open), for a segment whose files are still named `.swap`.
+    pub(super) fn open_swapped(
+        folder: &Arc<Path>,
+        base_offset: Offset,
+        has_aborted: bool,
+    ) -> Result<Self, FileError> {
         let log = SegmentFile::new(folder.clone(), base_offset, Kind::Log);
+        log.open_swapped()?;
+        let segment = Self::with_log(folder, log, base_offset, has_aborted)?;
+        segment.indexes().try_for_each(SegmentFile::open_swapped)?;
+        Ok(segment)
+    }
+
+    fn with_log(
+        folder: &Arc<Path>,
+        log: SegmentFile,
+        base_offset: Offset,
+        has_aborted: bool,
+    ) -> Result<Self, FileError> {
         let size_bytes = AtomicU64::new(log.size_bytes()?);
         Ok(Self {
             base_offset,
@@ -51,6 +79,7 @@ impl Segment {
             offsets: Index::new(folder.clone(), base_offset),
             times: Index::new(folder.clone(), base_offset),
             transactions: TransactionIndex::new(folder.clone(), base_offset, has_aborted),
+            sending: Sending::default(),
             size_bytes,
             cuts: AtomicU64::new(0),
             reading: RwLock::new(()),
@@ -79,6 +108,7 @@ impl Segment {
                 offsets,
                 times,
                 transactions: TransactionIndex::empty(folder.clone(), base_offset),
+                sending: Sending::default(),
                 size_bytes: AtomicU64::new(0),
                 cuts: AtomicU64::new(0),
                 reading: RwLock::new(()),

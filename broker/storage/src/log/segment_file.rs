@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use wire::ids::Offset;
 
 use super::io::{self, DiskFile, is_not_found};
-use super::names::Kind;
+use super::names::{Kind, SWAP};
 use crate::FileError;
 
 #[derive(Debug)]
@@ -29,6 +29,13 @@ impl SegmentFile {
         let this = Self::new(folder, offset, kind);
         DiskFile::create(this.path())?;
         Ok(this)
+    }
+
+    /// Opens the file under the name that it has until a swap is complete.
+    pub(super) fn open_swapped(&self) -> Result<(), FileError> {
+        let file = DiskFile::open(self.kind.path_with(&self.folder, self.offset, SWAP))?;
+        let _ = self.file.set(file.named(self.path()));
+        Ok(())
     }
 
     pub(super) fn folder(&self) -> &Path {

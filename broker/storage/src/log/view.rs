@@ -34,6 +34,8 @@ pub(super) struct Shared {
     pub(super) has_damage_changed: AtomicBool,
     /// The number of damaged ranges found since the log was opened.
     pub(super) damage_count: AtomicU64,
+    /// The number of times that batches moved to a new segment.
+    pub(super) split_count: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -65,7 +67,12 @@ pub(super) struct View {
 impl Shared {
     pub(super) fn new(view: View) -> Self {
         let damage_count = AtomicU64::new(view.damage.0.len() as u64);
-        Self { view: RwLock::new(view), has_damage_changed: AtomicBool::new(false), damage_count }
+        Self {
+            view: RwLock::new(view),
+            has_damage_changed: AtomicBool::new(false),
+            damage_count,
+            split_count: AtomicU64::new(0),
+        }
     }
 
     /// Registers damage and logs it if it is new. Returns it with the state of its repair.

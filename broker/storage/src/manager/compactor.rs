@@ -1,47 +1,74 @@
-//! Which log of a directory is compacted next. While the directory is full, none is: a compaction needs room
-//! for its result.
+//! A log directory's compaction thread. While the directory is saturated it frees space in small steps instead.
+
+mod relief;
 
 use std::collections::HashSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use wire::ids::{TopicId, TopicPartition};
 
+use super::LogManager;
 use super::logs::Logs;
 use super::maintenance::Mailbox;
 use crate::clock::now_ms;
-use crate::directory::{Access, LogDirectory};
-use crate::log::{Compacted, Compaction, CompactionError};
+use crate::directory::{Access, LogDirectory, State};
+use crate::log::{Compaction, CompactionError};
 use crate::partition::Partition;
 use crate::{FileError, PartitionLog};
 
 /// For the keys of one compaction: Kafka's `log.cleaner.dedupe.buffer.size`.
 const KEYS_BYTES_MAX: usize = 128 << 20;
 
+/// The interval at which a saturated directory is searched for space to free.
+const RELIEF_INTERVAL: Duration = Duration::from_millis(250);
+
 pub(super) struct Compactor {
     pub(super) directory: Arc<LogDirectory>,
     pub(super) logs: Arc<Logs>,
     pub(super) mailbox: Arc<Mailbox>,
-    /// `log.cleaner.backoff.ms`.
-    pub(super) pause: Duration,
+    /// `log.cleaner.enable`.
+    pub(super) is_enabled: bool,
 }
 
 /// Logs that cannot be compacted until the next start, by the topic's identity: the name may go to another.
 type Refused = HashSet<(TopicId, TopicPartition)>;
 
+impl LogManager {
+    /// Sets `log.cleaner.backoff.ms`.
+    pub fn set_compaction_backoff(&self, backoff: Duration) {
+        self.maintenance_workers
+            .iter()
+            .for_each(|worker| *worker.mailbox.compaction_backoff.lock() = backoff);
+    }
+}
+
 impl Compactor {
     pub(super) fn run(self) {
-        let mut refused = Refused::new();
-        while self.mailbox.rest(self.pause) {
-            while let Some((log, place, compaction)) = self.dirtiest(&refused) {
-                let compact = AssertUnwindSafe(|| self.compact(&log, &place, compaction));
-                match std::panic::catch_unwind(compact) {
-                    Ok(Outcome::Compacted) => self.directory.outdate_checkpoints(),
-                    Ok(Outcome::Interrupted) => break,
-                    Err(_) => {
-                        refused.insert((log.topic_id(), log.topic_partition().clone()));
-                    }
+        let (mut refused, mut deferred, mut last) = (Refused::new(), relief::Deferred::new(), Instant::now());
+        while self.mailbox.rest(RELIEF_INTERVAL.min(self.pause())) {
+            if self.directory.state() == State::Saturated {
+                self.relieve(&mut deferred);
+            } else if self.is_enabled && last.elapsed() >= self.pause() {
+                self.compact_due(&mut refused);
+                last = Instant::now();
+            }
+        }
+    }
+
+    fn pause(&self) -> Duration {
+        *self.mailbox.compaction_backoff.lock()
+    }
+
+    fn compact_due(&self, refused: &mut Refused) {
+        while let Some((log, place, compaction)) = self.dirtiest(refused) {
+            let compact = AssertUnwindSafe(|| self.compact(&log, &place, compaction));
+            match std::panic::catch_unwind(compact) {
+                Ok(Outcome::Compacted) => self.directory.outdate_checkpoints(),
+                Ok(Outcome::Interrupted) => break,
+                Err(_) => {
+                    refused.insert((log.topic_id(), log.topic_partition().clone()));
                 }
             }
         }
@@ -67,7 +94,8 @@ impl Compactor {
 
     fn compact(&self, log: &PartitionLog, place: &Partition, compaction: Compaction) -> Outcome {
         let (partition, before_bytes) = (log.topic_partition(), log.size_bytes());
-        let mut result = match self.write(place, compaction) {
+        let write = || compaction.run(KEYS_BYTES_MAX, &self.directory.is_impaired);
+        let mut result = match self.attempt(place, Access::Append, write) {
             Ok(written) => written,
             Err(error) => {
                 tracing::error!(%partition, %error, "the log is not compacted until it is repaired");
@@ -85,22 +113,27 @@ impl Compactor {
         Outcome::Compacted
     }
 
-    /// Writes the new segments beside the log; none when the directory takes no more, or the log was deleted
-    /// or moved meanwhile: its files are gone then, and no disk has failed.
-    fn write(&self, place: &Partition, compaction: Compaction) -> Result<Option<Compacted>, CompactionError> {
-        let (mut compaction, stop) = (Some(compaction), &self.directory.is_impaired);
-        let write = || -> Result<_, FileError> {
-            match compaction.take().map(|compaction| compaction.run(KEYS_BYTES_MAX, stop)) {
+    /// Reads the log and writes new segments beside it. `None` when the directory takes no more, or the log was
+    /// deleted or moved meanwhile: its files are gone then, and no disk has failed. An error is damage.
+    fn attempt<T>(
+        &self,
+        place: &Partition,
+        access: Access,
+        work: impl FnOnce() -> Result<T, CompactionError>,
+    ) -> Result<Option<T>, CompactionError> {
+        let mut work = Some(work);
+        let sorted = || -> Result<_, FileError> {
+            match work.take().map(|work| work()) {
                 Some(Err(CompactionError::File(_))) if place.is_closed() => Ok(Ok(None)),
                 Some(Err(CompactionError::File(error))) => Err(error),
-                Some(Ok(compacted)) => Ok(Ok(Some(compacted))),
+                Some(Ok(done)) => Ok(Ok(Some(done))),
                 Some(Err(damaged @ (CompactionError::Damaged { .. } | CompactionError::Inconsistent(_)))) => {
                     Ok(Err(damaged))
                 }
                 Some(Err(CompactionError::Stopped)) | None => Ok(Ok(None)),
             }
         };
-        self.directory.attempt(Access::Append, write).unwrap_or(Ok(None))
+        self.directory.attempt(access, sorted).unwrap_or(Ok(None))
     }
 }
 
@@ -119,7 +152,7 @@ mod tests {
 
     use super::*;
     use crate::directory::State;
-    use crate::{LogConfig, LogManager, Origin, Placement, StorageConfig};
+    use crate::{LogConfig, Origin, Placement, StorageConfig};
 
     fn record(value: u8) -> Bytes {
         let mut batch = BatchBuilder::new(Offset(0));
@@ -153,7 +186,7 @@ mod tests {
             directory: Arc::clone(&manager.directories[0]),
             logs: Arc::clone(&manager.logs),
             mailbox: Arc::default(),
-            pause: Duration::ZERO,
+            is_enabled: true,
         };
         let (log, place, compaction) = compactor.dirtiest(&Refused::new()).unwrap();
         manager.delete(log.topic_partition()).await.unwrap();

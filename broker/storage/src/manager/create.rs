@@ -9,7 +9,7 @@ use wire::ids::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 use super::directory_kind::Content;
 use super::{LogManager, checkpoints};
 use crate::clock::now_ms;
-use crate::directory::{Access, LogDirectory, PlacementGuard, State};
+use crate::directory::{Access, LogDirectory, PlacementGuard, ReserveUse, State};
 use crate::log::Log;
 use crate::{DirectoryUnavailable, FileError, LogConfig, PartitionLog};
 
@@ -54,6 +54,9 @@ pub enum CreateError {
     #[error("the log directories are closed")]
     Stopped,
 }
+
+/// The space that an empty log takes: its directory and `partition.metadata`.
+const NEW_LOG_BYTES: u64 = 8192;
 
 /// Ids that stand for no directory.
 const RESERVED: [DirectoryId; 3] = [DirectoryId::UNASSIGNED, DirectoryId::LOST, DirectoryId::MIGRATING];
@@ -106,11 +109,16 @@ impl LogManager {
             let failure = unopened.failure.get().cloned().map(CreateError::Unopenable);
             return Err(failure.unwrap_or_else(|| unopened.directory.unavailable().into()));
         }
-        let directory = self.choose(name, placement)?;
+        // The first consumer group needs its offsets topic even if every disk is full.
+        let access = match name.topic.is_internal() {
+            true => Access::Reserve(ReserveUse::Coordination, NEW_LOG_BYTES),
+            false => Access::Append,
+        };
+        let directory = self.choose(name, access, placement)?;
         let _placement_guard = PlacementGuard::take(&directory);
         let (topic_id, folder) = (partition.topic_id, directory.path.join(name.to_string()));
         let path = folder.clone();
-        let content = directory.run(Access::Append, move || Content::of(&path)).await;
+        let content = directory.run(Access::Administer, move || Content::of(&path)).await;
         if content.ok_or(CreateError::Stopped)?? == Content::Foreign {
             let reason =
                 "it exists but is not a readable Kafka log: fix its permissions or move it, then restart"
@@ -124,13 +132,18 @@ impl LogManager {
             target.renew_checkpoints(|| checkpoints::offsets(&target, &logs))?;
             Log::create(&folder, topic_id, Offset(0), config.clone(), now_ms()).map_err(FileError::from)
         };
-        let log = directory.run(Access::Append, create).await.ok_or(CreateError::Stopped)??;
+        let log = directory.run(access, create).await.ok_or(CreateError::Stopped)??;
         let log = PartitionLog::new(name.clone(), directory, log, true);
         self.logs.current.write().insert(name.clone(), log.clone());
         Ok(log)
     }
 
-    fn choose(&self, name: &TopicPartition, placement: Placement) -> Result<Arc<LogDirectory>, CreateError> {
+    fn choose(
+        &self,
+        name: &TopicPartition,
+        access: Access,
+        placement: Placement,
+    ) -> Result<Arc<LogDirectory>, CreateError> {
         match placement {
             // The lost directory may come back with the replica's records.
             Placement::Directory(id @ DirectoryId::LOST) if self.has(State::Offline) => {
@@ -139,20 +152,26 @@ impl LogManager {
             Placement::Directory(id) if !RESERVED.contains(&id) => {
                 let directory = self.directories.iter().find(|directory| directory.id == Some(id));
                 let directory = directory.ok_or(CreateError::UnknownDirectory(id))?;
-                directory.admit(Access::Append)?;
+                directory.admit(access)?;
                 Ok(Arc::clone(directory))
             }
             _ => {
                 let online = self
                     .directories
                     .iter()
-                    .filter(|directory| directory.state() == State::Online && !directory.is_stalled());
+                    .filter(|directory| directory.admit(access).is_ok() && !directory.is_stalled());
                 // An explicit assignment to a broker whose directories are all cordoned is honoured.
                 let steering = self.moves.steering.lock();
                 let emptiest = online.min_by_key(|directory| {
                     let is_reserved = steering.reserved.get(name) == directory.id.as_ref();
                     let avoided = directory.id.and_then(|id| steering.avoided.get(&id));
-                    (directory.is_cordoned(), !is_reserved, avoided, directory.population())
+                    (
+                        directory.state() != State::Online,
+                        directory.is_cordoned(),
+                        !is_reserved,
+                        avoided,
+                        directory.population(),
+                    )
                 });
                 emptiest.cloned().ok_or(CreateError::NoneOnline)
             }

@@ -35,7 +35,7 @@ const FLUSH_MS: u64 = 1_000;
 /// The handle of a directory's maintenance worker.
 #[derive(Debug)]
 pub(super) struct MaintenanceWorker {
-    mailbox: Arc<Mailbox>,
+    pub(super) mailbox: Arc<Mailbox>,
     directory: Arc<LogDirectory>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -47,6 +47,8 @@ type Deleted = (PathBuf, Instant);
 pub(super) struct Mailbox {
     waiting: Mutex<Waiting>,
     arrived: Condvar,
+    /// `log.cleaner.backoff.ms`.
+    pub(super) compaction_backoff: Mutex<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -61,17 +63,15 @@ impl MaintenanceWorker {
         logs: Arc<Logs>,
         config: Arc<StorageConfig>,
     ) -> std::io::Result<Self> {
-        let mailbox = Arc::new(Mailbox::default());
-        let mut threads = Vec::new();
-        if config.compaction {
-            let compactor = Compactor {
-                directory: Arc::clone(&directory),
-                logs: Arc::clone(&logs),
-                mailbox: Arc::clone(&mailbox),
-                pause: Duration::from_millis(config.compaction_backoff_ms),
-            };
-            threads.push(named("compactor").spawn(|| compactor.run())?);
-        }
+        let compaction_backoff = Mutex::new(Duration::from_millis(config.compaction_backoff_ms));
+        let mailbox = Arc::new(Mailbox { compaction_backoff, ..Mailbox::default() });
+        let compactor = Compactor {
+            directory: Arc::clone(&directory),
+            logs: Arc::clone(&logs),
+            mailbox: Arc::clone(&mailbox),
+            is_enabled: config.compaction,
+        };
+        let mut threads = vec![named("compactor").spawn(|| compactor.run())?];
         let scrubber = Scrubber {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
@@ -102,6 +102,7 @@ impl MaintenanceWorker {
     /// Asks the threads to end.
     pub(super) fn stop(&self) {
         self.directory.is_impaired.store(true, Ordering::Relaxed);
+        self.directory.is_closing.store(true, Ordering::Relaxed);
         self.mailbox.lock().stop = true;
         self.mailbox.arrived.notify_all();
     }
@@ -277,6 +278,7 @@ impl Work {
             });
             if let Some(reclaimed) = reclaimed.filter(|reclaimed| reclaimed.segments > 0) {
                 let (partition, bytes) = (log.topic_partition(), reclaimed.bytes);
+                self.directory.refund(bytes);
                 tracing::info!(%partition, segments = reclaimed.segments, bytes, "retention deleted segments");
             }
         }

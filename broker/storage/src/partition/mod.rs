@@ -8,6 +8,7 @@ mod queue;
 mod queued;
 mod records;
 mod repair;
+mod reserve;
 mod stall;
 #[cfg(test)]
 mod tests;
@@ -191,8 +192,15 @@ impl PartitionLog {
         Ok(Queued(answered))
     }
 
-    /// Queues a read, which does not wait for writes.
+    /// Queues a read, which does not wait for writes. It may run more than once.
     async fn read_with<T: Send + 'static>(
+        &self,
+        work: impl Fn(&LogReader) -> Result<T, ReadError> + Clone + Send + 'static,
+    ) -> Result<T, PartitionError> {
+        self.on_read_thread(move |reader| reader.consistently(&work)).await
+    }
+
+    async fn on_read_thread<T: Send + 'static>(
         &self,
         work: impl Fn(&LogReader) -> Result<T, ReadError> + Clone + Send + 'static,
     ) -> Result<T, PartitionError> {
@@ -257,8 +265,9 @@ impl PartitionLog {
         then: impl FnOnce(&Result<Appended, PartitionError>) + Send + 'static,
     ) -> Result<Queued<Appended>, PartitionError> {
         let batches = batches.into();
+        let access = reserve::leader_access(&batches, origin);
         let append = move |log: &mut Log| log.append_leader(batches.clone(), epoch, origin, now_ms());
-        self.queue(Access::Append, append, then).await
+        self.queue(access, append, then).await
     }
 
     /// Notes that this replica leads in `epoch`: what an earlier leader wrote ends here.
@@ -329,7 +338,9 @@ impl PartitionLog {
             let slice = reader.read(from, max_bytes, upto)?;
             Ok(match slice.size_bytes() {
                 size if size > max_bytes && !at_least_one => StoredRecords::default(),
-                size if size <= READ_MAX => StoredRecords::Read(vec![slice.read()?]),
+                size if size <= READ_MAX || !slice.begin_sending() => {
+                    StoredRecords::Read(vec![slice.read()?])
+                }
                 _ => StoredRecords::Slice(slice, log.clone()),
             })
         })

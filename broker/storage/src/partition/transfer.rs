@@ -85,7 +85,7 @@ impl Transfer {
             return sent.map_err(|error| PartitionError::Read(error.into()));
         };
         let (transfer, next, socket) = (self.clone(), log.clone(), Arc::clone(socket));
-        let sending = log.read_with(move |_| {
+        let sending = log.on_read_thread(move |_| {
             let (mut transfer, directory) = (transfer.clone(), Arc::clone(&next.place().directory));
             let mut is_next = true;
             let sent = transfer.send(&socket, |slice, log, sent_bytes| {

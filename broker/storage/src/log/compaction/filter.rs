@@ -94,7 +94,7 @@ impl Filter<'_> {
             return (stays.then(|| batch.bytes.clone()), None);
         };
         let (ends_records, aborted) = self.transactions.end(header, marker);
-        if ends_records {
+        if ends_records || header.base_offset >= self.end_offset {
             return (Some(batch.bytes.clone()), aborted);
         }
         if self.is_past_horizon(header) {

@@ -2,15 +2,21 @@
 //!
 //! It has three steps, so that the log is written and read meanwhile: [`Log::plan_compaction`] finds what can
 //! be compacted, [`Compaction::run`] writes new segments beside the old ones, and [`Log::install`] puts them
-//! in their place.
+//! in their place. In a saturated directory the last two alternate, a few segments at a time.
 
 mod filter;
 mod keys;
 mod output;
+mod relief;
+mod split;
+mod steps;
 mod swap;
 mod transactions;
 mod upgrade;
 
+pub(crate) use relief::{Relief, ReliefPolicy};
+pub(crate) use split::Split;
+pub(crate) use steps::Step;
 pub(super) use swap::finish_interrupted;
 pub(super) use upgrade::upgrade;
 
@@ -47,11 +53,21 @@ pub struct Compaction {
     last_of_producers: LastOfProducers,
     aborted: Vec<AbortedTransaction>,
     now_ms: i64,
+    dirty_bytes: u64,
     /// The part of the bytes that is new since the last compaction, from 0 to 1.
     pub dirty_ratio: f64,
     /// Whether it is worth the work: the ratio is above `min.cleanable.dirty.ratio`, or
     /// `max.compaction.lag.ms` is over.
     pub is_due: bool,
+}
+
+/// The end of the part that a compaction cleans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Extent {
+    /// The last segment that ends by the last stable offset.
+    WholeSegments,
+    /// The last stable offset. The rest of its segment is copied unchanged.
+    UpToStable,
 }
 
 /// A new segment, and those that it takes the place of.
@@ -109,6 +125,10 @@ impl Log {
     /// # Errors
     /// When an index cannot be read.
     pub fn plan_compaction(&self, now_ms: i64) -> Result<Option<Compaction>, FileError> {
+        self.plan(Extent::WholeSegments, now_ms)
+    }
+
+    fn plan(&self, extent: Extent, now_ms: i64) -> Result<Option<Compaction>, FileError> {
         let (older, all, stable, first_dirty) = {
             let view = self.shared.read();
             let stable = view.transactions.last_stable_offset(view.high_watermark);
@@ -122,7 +142,15 @@ impl Log {
         for (segment, next_offset) in older.into_iter().zip(next_offsets) {
             let age_ms = now_ms.saturating_sub(segment.latest_ms()?);
             let is_young = age_ms < self.config.min_compaction_lag_ms;
-            if next_offset > stable || (next_offset > first_dirty && is_young) {
+            if next_offset > first_dirty && is_young {
+                break;
+            }
+            if next_offset > stable {
+                if extent == Extent::UpToStable && stable > first_dirty.max(segment.base_offset) {
+                    dirty_bytes += bytes_before(&segment, stable)?;
+                    end_offset = stable;
+                    segments.push(segment);
+                }
                 break;
             }
             if next_offset > first_dirty {
@@ -156,6 +184,7 @@ impl Log {
             aborted: Vec::new(),
             shared: self.shared.clone(),
             now_ms,
+            dirty_bytes,
             dirty_ratio,
             is_due: dirty_ratio > self.config.min_cleanable_dirty_ratio || overdue,
         }))
@@ -170,9 +199,10 @@ impl Log {
         self.check_writable()?;
         let older = self.shared.read().older.clone();
         let replaced: Vec<_> = compacted.groups.iter().flat_map(|group| &group.replaced).collect();
-        let is_current =
-            older.len() >= replaced.len() && older.iter().zip(&replaced).all(|(a, b)| Arc::ptr_eq(a, b));
-        if !is_current {
+        let is_before =
+            |it: &&Arc<Segment>| replaced.first().is_some_and(|first| it.base_offset < first.base_offset);
+        let mut present = older.iter().skip_while(is_before);
+        if !replaced.iter().all(|segment| present.next().is_some_and(|it| Arc::ptr_eq(it, segment))) {
             swap::discard(&self.folder, compacted.groups.iter().map(|group| group.base_offset))?;
             return Ok(false);
         }
@@ -180,7 +210,8 @@ impl Log {
         for group in &compacted.groups {
             self.replace(group, now_ms).inspect_err(|error| self.poison_after(error))?;
         }
-        self.shared.write().first_dirty = compacted.end_offset;
+        let mut view = self.shared.write();
+        view.first_dirty = view.first_dirty.max(compacted.end_offset.min(view.end_offset));
         Ok(true)
     }
 
@@ -223,14 +254,7 @@ impl Compaction {
         let next_offset = self.end_offset;
         self.aborted = aborted::between(&self.shared, Offset(0), next_offset)?;
         let keys = self.read_keys(memory_bytes, stop)?;
-        let mut filter = Filter {
-            keys: &keys,
-            transactions: Transactions::new(&self.aborted),
-            last_of_producers: &self.last_of_producers,
-            end_offset: self.end_offset,
-            now_ms: self.now_ms,
-            delete_retention_ms: self.config.delete_retention_ms,
-        };
+        let mut filter = self.filter(&keys, Transactions::new(&self.aborted));
         let mut groups = Vec::new();
         for group in group(&self.segments, next_offset, &self.config) {
             let Some(first) = group.first() else { continue };
@@ -246,6 +270,17 @@ impl Compaction {
             groups.push(Group { base_offset: first.base_offset, replaced: group.to_vec(), has_aborted });
         }
         Ok(Compacted { groups, end_offset: self.end_offset })
+    }
+
+    fn filter<'a>(&'a self, keys: &'a Keys, transactions: Transactions) -> Filter<'a> {
+        Filter {
+            keys,
+            transactions,
+            last_of_producers: &self.last_of_producers,
+            end_offset: self.end_offset,
+            now_ms: self.now_ms,
+            delete_retention_ms: self.config.delete_retention_ms,
+        }
     }
 
     /// Notes the latest offset of each key in the dirty part. The part ends where there is no more room.
@@ -283,19 +318,34 @@ fn for_each_batch<T>(
     shared: &Shared,
     segment: &Arc<Segment>,
     stop: &AtomicBool,
+    work: impl FnMut(&Batch) -> Result<ControlFlow<T>, CompactionError>,
+) -> Result<ControlFlow<T>, CompactionError> {
+    for_each_batch_from(shared, segment, segment.base_offset, stop, work)
+}
+
+fn for_each_batch_from<T>(
+    shared: &Shared,
+    segment: &Arc<Segment>,
+    from: Offset,
+    stop: &AtomicBool,
     mut work: impl FnMut(&Batch) -> Result<ControlFlow<T>, CompactionError>,
 ) -> Result<ControlFlow<T>, CompactionError> {
     let view = shared.read().view_at(segment.base_offset);
     if !Arc::ptr_eq(&view.segment, segment) {
         return Err(CompactionError::Stopped);
     }
-    let found = view.visit(shared, segment.base_offset, |verified| {
+    let found = view.visit(shared, from, |verified| {
         if stop.load(Ordering::Relaxed) { Err(CompactionError::Stopped) } else { work(&verified?.1) }
     })?;
     if view.is_truncated(&shared.read()) {
         return Err(CompactionError::Stopped);
     }
     Ok(found.map_or(ControlFlow::Continue(()), ControlFlow::Break))
+}
+
+/// The size of the batches in a segment that end before `offset`.
+fn bytes_before(segment: &Segment, offset: Offset) -> Result<u64, FileError> {
+    Ok(segment.find(offset)?.map_or(segment.size_bytes(), |found| found.position))
 }
 
 /// Neighbours that together are no larger than one segment may be; `next_offset` follows the last.

@@ -58,7 +58,7 @@ impl Output {
         aborted: Option<AbortedTransaction>,
     ) -> Result<(), FileError> {
         if let Ok(header) = BatchHeader::parse(batch) {
-            let position = self.size_bytes + self.pending.len() as u64;
+            let position = self.size_bytes();
             let (offset, time) = self.tail.add(self.base_offset, &header, position, self.interval_bytes);
             self.offsets.extend(offset);
             self.times.extend(time);
@@ -66,6 +66,11 @@ impl Output {
         self.aborted.extend(aborted);
         self.pending.extend_from_slice(batch);
         if self.pending.len() >= PENDING_BYTES { self.write_pending() } else { Ok(()) }
+    }
+
+    /// The size of the batches so far.
+    pub(super) fn size_bytes(&self) -> u64 {
+        self.size_bytes + self.pending.len() as u64
     }
 
     fn write_pending(&mut self) -> Result<(), FileError> {

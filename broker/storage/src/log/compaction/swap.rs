@@ -8,6 +8,7 @@ use std::path::Path;
 
 use wire::ids::Offset;
 
+use super::split::finish_split;
 use crate::FileError;
 use crate::log::io::{self, DiskFile, is_not_found};
 use crate::log::names::{CLEANED, Kind, SWAP};
@@ -71,6 +72,12 @@ pub(in crate::log) fn finish_interrupted(folder: &Path, names: &[String]) -> Res
             if kind != Kind::Snapshot {
                 io::remove(&kind.path(folder, offset))?;
             }
+        }
+        let segments =
+            names.iter().filter_map(|name| Kind::parse(name)).filter(|(_, kind)| *kind == Kind::Log);
+        let earlier = segments.map(|(offset, _)| offset).filter(|offset| *offset < base_offset);
+        if let Some(previous) = earlier.max().filter(|previous| Kind::Log.path(folder, *previous).exists()) {
+            finish_split(folder, previous, base_offset)?;
         }
         complete(folder, base_offset)?;
     }

@@ -9,7 +9,7 @@ use wire::ids::{Offset, ProducerId};
 use crate::log::AbortedTransaction;
 
 /// Follows the transactions while the batches of a log pass by in order.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Transactions {
     /// By the offset of the marker.
     aborted: BTreeMap<Offset, AbortedTransaction>,

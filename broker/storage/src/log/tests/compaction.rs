@@ -10,7 +10,7 @@ use super::model::transactional;
 use super::*;
 use crate::log::io::fault::{self, Fault};
 
-fn config() -> LogConfig {
+pub(super) fn config() -> LogConfig {
     let config = LogConfig { segment_bytes: 500, index_interval_bytes: 100, ..LogConfig::default() };
     LogConfig { compact: true, delete: false, delete_retention_ms: 1_000, ..config }
 }
@@ -22,14 +22,14 @@ fn compact(log: &mut Log, now_ms: i64) -> Result<bool, CompactionError> {
 }
 
 /// Everything up to the log's end may be compacted.
-fn settle(log: &mut Log) {
+pub(super) fn settle(log: &mut Log) {
     log.roll(NOW_MS).unwrap();
     let reader = log.reader();
     reader.set_high_watermark(reader.end_offset());
 }
 
 /// The records that a reader of committed ones gets.
-fn committed(log: &Log) -> Vec<Record> {
+pub(super) fn committed(log: &Log) -> Vec<Record> {
     let reader = log.reader();
     let end_offset = reader.end_offset();
     let aborted = reader.aborted_transactions(reader.start_offset(), end_offset).unwrap();
@@ -54,7 +54,7 @@ fn committed(log: &Log) -> Vec<Record> {
 }
 
 /// The latest value of each key in the log.
-fn table(log: &Log) -> BTreeMap<Bytes, (Offset, Bytes)> {
+pub(super) fn table(log: &Log) -> BTreeMap<Bytes, (Offset, Bytes)> {
     let mut table = BTreeMap::new();
     for record in committed(log) {
         match record.value {
@@ -66,13 +66,13 @@ fn table(log: &Log) -> BTreeMap<Bytes, (Offset, Bytes)> {
 }
 
 #[derive(Clone, Debug)]
-enum Write {
+pub(super) enum Write {
     Put { key: u8, codec: i16 },
     Delete { key: u8 },
     Transaction { keys: Vec<u8>, committed: bool },
 }
 
-fn write() -> impl Strategy<Value = Write> {
+pub(super) fn write() -> impl Strategy<Value = Write> {
     prop_oneof![
         4 => (0_u8..6, 0_i16..5).prop_map(|(key, codec)| Write::Put { key, codec }),
         1 => (0_u8..6).prop_map(|key| Write::Delete { key }),
@@ -82,7 +82,7 @@ fn write() -> impl Strategy<Value = Write> {
 }
 
 /// Writes, and counts the producer's records.
-fn apply(log: &mut Log, write: &Write, sequence: &mut i32) {
+pub(super) fn apply(log: &mut Log, write: &Write, sequence: &mut i32) {
     let mut append = |bytes, origin| log.append_leader(bytes, EPOCH, origin, NOW_MS).unwrap();
     match write {
         Write::Put { key, codec } => {

@@ -7,6 +7,7 @@ mod damage;
 mod faults;
 mod model;
 mod records;
+mod relief;
 mod repair;
 mod restore;
 mod upgrade;

@@ -1,0 +1,136 @@
+//! The reserve: the space that a saturated directory's ballast has released, and the writes that may use it.
+//!
+//! Each use stops at its own level of free space, so a less important one cannot starve a more important one.
+//! The last eighth is left to deletion.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use super::space::Space;
+use super::{DirectoryUnavailable, LogDirectory, State};
+
+/// The space left to deletion, however small the ballast is.
+const SHARE_BYTES_MIN: u64 = 256 << 10;
+
+/// The inodes left to deletion, which replaces small files.
+const INODES_MIN: u64 = 8;
+
+/// A write that a saturated directory accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReserveUse {
+    /// Producers' records that a follower needs to be in sync.
+    CatchUp,
+    /// Transaction markers, and the records and logs of the internal topics.
+    Coordination,
+}
+
+/// The free space at which each use stops.
+#[derive(Clone, Copy, Debug)]
+struct Levels {
+    share_bytes: u64,
+}
+
+impl Levels {
+    fn of(ballast_bytes: u64) -> Self {
+        Self { share_bytes: (ballast_bytes / 8).max(SHARE_BYTES_MIN) }
+    }
+
+    const fn floor_bytes(self, purpose: ReserveUse) -> u64 {
+        match purpose {
+            ReserveUse::CatchUp => 5 * self.share_bytes,
+            ReserveUse::Coordination => 3 * self.share_bytes,
+        }
+    }
+
+    /// Appends continue during a step, down to three shares. A step of two shares so leaves deletion its own.
+    fn step_bytes(self, free_bytes: u64) -> u64 {
+        free_bytes.saturating_sub(self.share_bytes).min(2 * self.share_bytes)
+    }
+}
+
+/// The use of the reserve since the directory filled.
+#[derive(Debug, Default)]
+pub(super) struct Reserve {
+    /// Appended and not reclaimed since. It bounds the reserve under a quota that `statvfs` does not show.
+    used_bytes: AtomicU64,
+    has_warned: AtomicBool,
+}
+
+impl Reserve {
+    pub(super) fn reset(&self) {
+        self.used_bytes.store(0, Ordering::Relaxed);
+        self.has_warned.store(false, Ordering::Relaxed);
+    }
+}
+
+impl LogDirectory {
+    fn levels(&self) -> Levels {
+        Levels::of(self.ballast.size_bytes())
+    }
+
+    /// A filesystem that cannot be asked, or has no inodes left, has no space to offer.
+    fn free_bytes(&self) -> u64 {
+        let space = self.stall.activity.track(|| Space::of(&self.path));
+        space
+            .ok()
+            .filter(|space| space.free_inodes.is_none_or(|free| free >= INODES_MIN))
+            .map_or(0, |space| space.usable_bytes)
+    }
+
+    fn reserve_bytes(&self) -> u64 {
+        let used_bytes = self.reserve.used_bytes.load(Ordering::Relaxed);
+        self.free_bytes().min(self.ballast.size_bytes().saturating_sub(used_bytes))
+    }
+
+    /// Books `bytes` of the reserve if the directory is saturated.
+    pub(super) fn draw(&self, purpose: ReserveUse, bytes: u64) -> Result<(), DirectoryUnavailable> {
+        if self.state() != State::Saturated {
+            return Ok(());
+        }
+        if self.reserve_bytes() >= self.levels().floor_bytes(purpose) + bytes {
+            self.reserve.used_bytes.fetch_add(bytes, Ordering::Relaxed);
+            return Ok(());
+        }
+        if purpose == ReserveUse::Coordination && !self.reserve.has_warned.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                path = %self.path.display(),
+                "the reserve of a saturated log directory is used up: offset commits and transaction markers fail \
+                 until space is freed"
+            );
+        }
+        Err(self.unavailable())
+    }
+
+    /// Returns the bytes that compaction or retention has freed to the reserve.
+    pub(crate) fn refund(&self, bytes: u64) {
+        let less = |used_bytes: u64| Some(used_bytes.saturating_sub(bytes));
+        let _ = self.reserve.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+    }
+
+    /// Whether coordinators are within two shares of being refused, so that even small gains are worth a
+    /// compaction.
+    pub(crate) fn is_reserve_low(&self) -> bool {
+        self.reserve_bytes() < self.levels().floor_bytes(ReserveUse::CatchUp)
+    }
+
+    /// The space that one step of a compaction or a split may take now.
+    pub(crate) fn step_bytes(&self) -> u64 {
+        self.levels().step_bytes(self.free_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn appends_and_a_step_together_leave_deletion_its_share() {
+        for ballast_bytes in [0, 1 << 20, 40 << 20, 1 << 30] {
+            let levels = Levels::of(ballast_bytes);
+            let after_appends = levels.floor_bytes(ReserveUse::Coordination);
+            assert!(levels.floor_bytes(ReserveUse::CatchUp) > after_appends);
+            assert!(after_appends - levels.step_bytes(u64::MAX) >= levels.share_bytes);
+            assert!(levels.step_bytes(after_appends) > 0, "compaction can refill a used reserve");
+            assert_eq!(levels.step_bytes(levels.share_bytes), 0);
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Chooses the work that frees space in a log whose directory is saturated.
+
+use std::sync::Arc;
+
+use super::{Compaction, Extent, Split, bytes_before};
+use crate::FileError;
+use crate::log::Log;
+
+/// A gain of this size is always worth reading the log.
+const LARGE_BYTES: u64 = 1 << 20;
+/// A gain of this size is worth it in a small log.
+const SMALL_BYTES: u64 = 64 << 10;
+/// Less than a filesystem block frees nothing.
+const BLOCK_BYTES: u64 = 4096;
+/// The most bytes that are copied to free one byte of deleted records.
+const COPY_RATIO_MAX: u64 = 16;
+
+/// Work that frees space.
+#[derive(Debug)]
+pub(crate) enum Relief {
+    /// Separates deleted records from the rest of their segment.
+    Split(Split),
+    Compact(Compaction),
+}
+
+/// The settings and the state of a directory that decide what is worth doing.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReliefPolicy {
+    /// `log.cleaner.enable`.
+    pub(crate) may_compact: bool,
+    /// Whether the reserve is nearly used up.
+    pub(crate) is_urgent: bool,
+}
+
+impl ReliefPolicy {
+    /// Unlike `min.cleanable.dirty.ratio`, this weighs only the work against the possible gain.
+    const fn is_worthwhile(self, gain_bytes: u64, other_bytes: u64) -> bool {
+        gain_bytes >= LARGE_BYTES
+            || gain_bytes >= SMALL_BYTES && gain_bytes >= other_bytes / 4
+            || gain_bytes >= BLOCK_BYTES && self.is_urgent
+    }
+}
+
+impl Log {
+    /// Finds work that frees space. It rolls the active segment if the records to remove are there.
+    pub(crate) fn plan_relief(
+        &mut self,
+        policy: ReliefPolicy,
+        now_ms: i64,
+    ) -> Result<Option<Relief>, FileError> {
+        if !self.reader().damage().is_empty() {
+            return Ok(None);
+        }
+        if let Some(split) = self.plan_trim(policy, now_ms)? {
+            return Ok(Some(Relief::Split(split)));
+        }
+        if self.config.compact && policy.may_compact {
+            self.plan_urgent_compaction(policy, now_ms)
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// Retention deletes only whole segments, which may be larger than the disk.
+    fn plan_trim(&mut self, policy: ReliefPolicy, now_ms: i64) -> Result<Option<Split>, FileError> {
+        let (segment, start_offset) = {
+            let view = self.shared.read();
+            let (segment, _) = view.segment_at(view.start_offset);
+            if view.start_offset <= segment.base_offset || view.start_offset >= view.end_offset {
+                return Ok(None);
+            }
+            (segment, view.start_offset)
+        };
+        let deleted_bytes = bytes_before(&segment, start_offset)?;
+        let kept_bytes = segment.size_bytes() - deleted_bytes;
+        if !policy.is_worthwhile(deleted_bytes, kept_bytes) || deleted_bytes < kept_bytes / COPY_RATIO_MAX {
+            return Ok(None);
+        }
+        if Arc::ptr_eq(&segment, &self.shared.read().active) {
+            self.roll(now_ms)?;
+        }
+        Ok(Some(self.plan_split(segment.base_offset, start_offset)))
+    }
+
+    fn plan_urgent_compaction(
+        &mut self,
+        policy: ReliefPolicy,
+        now_ms: i64,
+    ) -> Result<Option<Relief>, FileError> {
+        // A withdrawn replica never learns that the last records of its segment are committed.
+        let (plan, reader) = (self.plan(Extent::UpToStable, now_ms)?, self.reader());
+        let (dirty_bytes, total_bytes) =
+            (plan.as_ref().map_or(0, |plan| plan.dirty_bytes), reader.size_bytes());
+        let (active, stable) = (self.shared.read().active.clone(), reader.last_stable_offset());
+        let active_bytes = if stable > active.base_offset { bytes_before(&active, stable)? } else { 0 };
+        let gain_bytes = dirty_bytes + active_bytes;
+        if !policy.is_worthwhile(gain_bytes, total_bytes - gain_bytes) {
+            return Ok(None);
+        }
+        if active_bytes == 0 {
+            return Ok(plan.map(Relief::Compact));
+        }
+        self.roll(now_ms)?;
+        Ok(self.plan(Extent::UpToStable, now_ms)?.map(Relief::Compact))
+    }
+}

@@ -1,0 +1,239 @@
+//! Splits a closed segment into smaller ones with no more free space than one of them takes.
+//!
+//! Each step copies the last batches into a new segment and truncates the old one there. The copy is valid
+//! once it is named `.swap`, and opening the log then completes the truncation. No batch changes, so the log has
+//! the same records after a crash at any point.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use wire::ids::Offset;
+
+use super::output::Output;
+use super::{CompactionError, for_each_batch, for_each_batch_from, swap};
+use crate::FileError;
+use crate::log::producers::Producers;
+use crate::log::replay::State;
+use crate::log::segment::Segment;
+use crate::log::view::Shared;
+use crate::log::{AbortedTransaction, Log, LogConfig, aborted, io};
+
+/// The split of one segment.
+#[derive(Debug)]
+pub(crate) struct Split {
+    folder: Arc<Path>,
+    config: LogConfig,
+    shared: Arc<Shared>,
+    base_offset: Offset,
+    /// The batches that end before this offset stay together in the old file, and no others with them.
+    boundary: Offset,
+    generation: u64,
+    /// The cuts that are yet to be made, from the last one backwards.
+    cuts: Vec<Cut>,
+    /// The transactions whose abort markers are in the old file.
+    aborted: Vec<AbortedTransaction>,
+}
+
+/// The start of a new segment.
+#[derive(Debug)]
+struct Cut {
+    offset: Offset,
+    position: u64,
+    /// The producers' state there, from which readers derive the segment's aborted transactions.
+    producers: Producers,
+}
+
+/// A copy of a segment's last batches that waits for [`Log::install_piece`].
+#[derive(Debug)]
+pub(crate) struct Piece {
+    source: Arc<Segment>,
+    generation: u64,
+    cut: Cut,
+    /// The aborted transactions that end before the cut, and those that end behind it.
+    aborted: [Vec<AbortedTransaction>; 2],
+}
+
+impl Log {
+    /// Plans the split of the segment at `base_offset`, from the batch that holds `boundary` on.
+    pub(crate) fn plan_split(&self, base_offset: Offset, boundary: Offset) -> Split {
+        Split {
+            folder: self.folder.clone(),
+            config: self.config.clone(),
+            shared: self.shared.clone(),
+            base_offset,
+            boundary,
+            generation: self.shared.read().generation,
+            cuts: Vec::new(),
+            aborted: Vec::new(),
+        }
+    }
+
+    /// Makes a piece a segment, and takes its batches from their old one. False if the log has changed.
+    pub(crate) fn install_piece(&mut self, piece: Piece, now_ms: i64) -> Result<bool, FileError> {
+        self.check_writable()?;
+        let is_current = {
+            let view = self.shared.read();
+            view.generation == piece.generation && view.older.iter().any(|it| Arc::ptr_eq(it, &piece.source))
+        };
+        if !is_current {
+            return swap::discard(&self.folder, [piece.cut.offset]).map(|()| false);
+        }
+        self.exchange_piece(piece, now_ms).inspect_err(|error| self.poison_after(error)).map(|()| true)
+    }
+
+    fn exchange_piece(&mut self, piece: Piece, now_ms: i64) -> Result<(), FileError> {
+        let Piece { source, cut, aborted: [before, behind], .. } = piece;
+        io::unless_full(cut.producers.save(&self.folder, cut.offset))?;
+        source.hold_open()?;
+        swap::announce(&self.folder, cut.offset)?;
+        truncate_indexes(&source, cut.offset)?;
+        let is_deleted = cut.offset <= self.shared.read().start_offset;
+        // Readers move to the new segment before the old file shrinks, which is before it gets its final name.
+        let new = Segment::open_swapped(&self.folder, cut.offset, !behind.is_empty())?;
+        let front = Segment::open(&self.folder, source.base_offset, source.transactions.file().is_some())?;
+        front.publish(cut.position);
+        front.sending.stop();
+        front.transactions.learn(before, cut.offset, Offset(0), || true);
+        new.transactions.learn(behind, Offset(i64::MAX), Offset(0), || true);
+        let front = Arc::new(front);
+        let mut view = self.shared.write();
+        let at = view.older.partition_point(|segment| segment.base_offset < source.base_offset);
+        view.older.splice(at..=at, [front.clone(), Arc::new(new)]);
+        self.shared.split_count.fetch_add(1, Ordering::AcqRel);
+        drop(view);
+        if is_deleted {
+            self.discard_front(&front, now_ms)?;
+        } else {
+            source.withdraw(cut.position);
+            truncate_records(&front, cut.position, cut.offset)?;
+        }
+        swap::complete(&self.folder, cut.offset)
+    }
+
+    /// Deletes a segment that ends by the log's start, and those before it.
+    fn discard_front(&mut self, front: &Segment, now_ms: i64) -> Result<(), FileError> {
+        let deleted: Vec<_> = {
+            let mut view = self.shared.write();
+            let count = view.older.partition_point(|segment| segment.base_offset <= front.base_offset);
+            view.older.drain(..count).collect()
+        };
+        deleted.iter().try_for_each(|segment| self.discard(segment, now_ms))?;
+        io::sync_folder(&self.folder)
+    }
+}
+
+impl Split {
+    /// Finds the cuts that make pieces of at most `bytes_max`. False if there is none, or if a single batch is
+    /// larger.
+    pub(crate) fn prepare(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<bool, CompactionError> {
+        let segment = self.segment()?;
+        let snapshot = State::load(&self.folder, self.base_offset)?;
+        let mut state = snapshot.map_or_else(|| aborted::state_at(&self.shared, self.base_offset), Ok)?;
+        let (mut position, mut offset, mut piece_bytes) = (0, self.base_offset, 0);
+        let found = for_each_batch(&self.shared, &segment, stop, |batch| {
+            let size_bytes = batch.bytes.len() as u64;
+            if batch.header.last_offset() >= self.boundary {
+                if size_bytes > bytes_max {
+                    return Ok(ControlFlow::Break(()));
+                }
+                if position > 0 && (piece_bytes == 0 || piece_bytes + size_bytes > bytes_max) {
+                    self.cuts.push(Cut { offset, position, producers: state.producers.clone() });
+                    piece_bytes = 0;
+                }
+                piece_bytes += size_bytes;
+            }
+            self.aborted.extend(state.add(batch));
+            (position, offset) = (position + size_bytes, batch.header.next_offset());
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(found.is_continue() && !self.cuts.is_empty())
+    }
+
+    /// Whether the next piece can be cut off without harm to readers. If not, it can be later.
+    pub(crate) fn is_ready(&self) -> Result<bool, CompactionError> {
+        // The old file is then deleted rather than truncated.
+        let is_deleted = self.cuts.last().is_some_and(|cut| cut.offset <= self.shared.read().start_offset);
+        Ok(is_deleted || self.cuts.is_empty() || self.segment()?.sending.stop())
+    }
+
+    /// Copies the last batches that are to leave the segment. `None` when the split is complete. It stops
+    /// if they no longer fit into `bytes_max`.
+    pub(crate) fn next(
+        &mut self,
+        bytes_max: u64,
+        stop: &AtomicBool,
+    ) -> Result<Option<Piece>, CompactionError> {
+        let Some(cut) = self.cuts.pop() else { return Ok(None) };
+        let source = self.segment()?;
+        if source.size_bytes() - cut.position > bytes_max {
+            return Err(CompactionError::Stopped);
+        }
+        let behind = self.aborted.split_off(self.aborted.partition_point(|it| it.last_offset < cut.offset));
+        self.copy(&source, cut.offset, &behind, stop).inspect_err(|_| {
+            // Opening the log removes what stays anyway.
+            let _ = swap::discard(&self.folder, [cut.offset]);
+        })?;
+        Ok(Some(Piece { source, generation: self.generation, cut, aborted: [self.aborted.clone(), behind] }))
+    }
+
+    fn copy(
+        &self,
+        source: &Arc<Segment>,
+        from: Offset,
+        aborted: &[AbortedTransaction],
+        stop: &AtomicBool,
+    ) -> Result<(), CompactionError> {
+        let mut output = Output::create(&self.folder, from, &self.config)?;
+        let mut aborted = aborted.iter().copied().peekable();
+        let _: ControlFlow<()> = for_each_batch_from(&self.shared, source, from, stop, |batch| {
+            output.add(&batch.bytes, aborted.next_if(|it| it.last_offset <= batch.header.last_offset()))?;
+            Ok(ControlFlow::Continue(()))
+        })?;
+        output.finish()?;
+        Ok(())
+    }
+
+    fn segment(&self) -> Result<Arc<Segment>, CompactionError> {
+        let view = self.shared.read();
+        let found = view.older.iter().find(|segment| segment.base_offset == self.base_offset);
+        found.filter(|_| view.generation == self.generation).cloned().ok_or(CompactionError::Stopped)
+    }
+}
+
+/// Completes an interrupted split: removes the batches from `offset` on from the segment at `base_offset`.
+pub(super) fn finish_split(folder: &Path, base_offset: Offset, offset: Offset) -> Result<(), FileError> {
+    let segment = Segment::open(&folder.into(), base_offset, true)?;
+    let position = match segment.find(offset)? {
+        Some(found) if found.header.base_offset >= offset => found.position,
+        _ => return Ok(()),
+    };
+    truncate_indexes(&segment, offset)?;
+    truncate_records(&segment, position, offset)
+}
+
+/// Comes before the records' truncation: an index entry without its batch is evidence of a loss.
+fn truncate_indexes(segment: &Segment, end_offset: Offset) -> Result<(), FileError> {
+    let end = segment.relative(end_offset);
+    segment.offsets.truncate_where(|entry| entry.relative_offset < end)?;
+    segment.times.truncate_where(|entry| entry.relative_offset < end)?;
+    segment.offsets.sync()?;
+    segment.times.sync()
+}
+
+fn truncate_records(segment: &Segment, position: u64, end_offset: Offset) -> Result<(), FileError> {
+    match segment.transactions.truncate(end_offset).and_then(|()| segment.transactions.sync()) {
+        Err(error) if io::is_not_found(&error) => {}
+        result => result?,
+    }
+    segment.publish(position);
+    // Kafka takes the last entry of a closed segment's time index for its latest time.
+    let indexed_ms = segment.times.last()?.map(|entry| entry.timestamp_ms);
+    let latest = segment.read_latest_time()?.filter(|latest| Some(latest.timestamp_ms) > indexed_ms);
+    io::unless_full(segment.times.append(latest.as_slice()).and_then(|()| segment.times.write_pending()))?;
+    segment.times.sync()?;
+    let file = segment.log.get()?;
+    file.truncate(position)?;
+    file.sync()
+}

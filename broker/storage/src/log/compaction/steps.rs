@@ -1,0 +1,162 @@
+//! Compaction in steps of bounded size, each installed before the next is written.
+//!
+//! The steps go from the log's start to its end, so a tombstone or a marker is removed only after the records
+//! that it applies to.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use wire::ids::Offset;
+
+use super::filter::Filter;
+use super::keys::Keys;
+use super::output::Output;
+use super::transactions::Transactions;
+use super::{Compacted, Compaction, CompactionError, Group, for_each_batch, swap};
+use crate::log::aborted;
+use crate::log::roll::is_countable;
+use crate::log::segment::Segment;
+
+/// A compaction whose keys are read.
+#[derive(Debug)]
+pub(crate) struct Steps {
+    /// Without its segments, whose open files would keep their space.
+    plan: Compaction,
+    keys: Keys,
+    /// The state at `next_offset`.
+    transactions: Transactions,
+    /// The base offset of the next segment to compact.
+    next_offset: Offset,
+    /// A truncation since then would invalidate the keys.
+    generation: u64,
+}
+
+/// The result of one step.
+#[derive(Debug)]
+pub(crate) enum Step {
+    /// To be installed before the next step.
+    Written(Compacted),
+    /// The segment with this base offset must be split first: the records that it keeps do not fit.
+    TooLarge(Offset),
+    Done,
+}
+
+/// The predicted result of compacting one segment.
+struct Estimate {
+    size_bytes: u64,
+    /// The state behind the segment, if compaction would not change it.
+    unchanged: Option<Transactions>,
+}
+
+impl Compaction {
+    /// Reads the keys, with `memory_bytes` for them.
+    pub(crate) fn into_steps(
+        mut self,
+        memory_bytes: usize,
+        stop: &AtomicBool,
+    ) -> Result<Steps, CompactionError> {
+        let generation = self.shared.read().generation;
+        // The last segment may reach beyond the part that is cleaned, and keeps its index entries there.
+        let (_, end_offset) = self.shared.read().segment_at(self.end_offset.plus(-1));
+        self.aborted = aborted::between(&self.shared, Offset(0), end_offset)?;
+        let keys = self.read_keys(memory_bytes, stop)?;
+        let segments = std::mem::take(&mut self.segments);
+        let next_offset = segments.first().map_or(self.end_offset, |first| first.base_offset);
+        Ok(Steps {
+            transactions: Transactions::new(&self.aborted),
+            plan: self,
+            keys,
+            next_offset,
+            generation,
+        })
+    }
+}
+
+impl Steps {
+    /// Compacts as many of the next segments as leave at most `bytes_max` into one.
+    pub(crate) fn next(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Step, CompactionError> {
+        let base_offset = self.next_offset;
+        if base_offset >= self.plan.end_offset {
+            return Ok(Step::Done);
+        }
+        let (first, next_offset) = self.segment_at(base_offset)?;
+        let estimate = self.estimate(&first, bytes_max, stop)?;
+        if let Some(transactions) = estimate.unchanged {
+            (self.transactions, self.next_offset) = (transactions, next_offset);
+            return Ok(self.written(Vec::new()));
+        }
+        if estimate.size_bytes > bytes_max {
+            return Ok(Step::TooLarge(base_offset));
+        }
+        let group = self.write_group(bytes_max, stop).inspect_err(|_| {
+            // Opening the log removes what stays anyway.
+            let _ = swap::discard(&self.plan.folder, [base_offset]);
+        })?;
+        Ok(self.written(vec![group]))
+    }
+
+    fn written(&self, groups: Vec<Group>) -> Step {
+        Step::Written(Compacted { groups, end_offset: self.next_offset.min(self.plan.end_offset) })
+    }
+
+    fn write_group(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Group, CompactionError> {
+        let (base_offset, bytes_max) = (self.next_offset, bytes_max.min(self.plan.config.segment_bytes));
+        let mut output = Output::create(&self.plan.folder, base_offset, &self.plan.config)?;
+        let mut replaced = Vec::new();
+        while self.next_offset < self.plan.end_offset {
+            let (segment, next_offset) = self.segment_at(self.next_offset)?;
+            let left_bytes = bytes_max.saturating_sub(output.size_bytes());
+            let fits = replaced.is_empty()
+                || is_countable(base_offset, next_offset)
+                    && self.estimate(&segment, left_bytes, stop)?.size_bytes <= left_bytes;
+            if !fits {
+                break;
+            }
+            let mut filter = self.filter();
+            let _: ControlFlow<()> = for_each_batch(&self.plan.shared, &segment, stop, |batch| {
+                let (batch, aborted) = filter.apply(batch);
+                batch.map_or(Ok(()), |batch| output.add(&batch, aborted))?;
+                Ok(ControlFlow::Continue(()))
+            })?;
+            (self.transactions, self.next_offset) = (filter.transactions, next_offset);
+            replaced.push(segment);
+        }
+        Ok(Group { base_offset, replaced, has_aborted: output.finish()? })
+    }
+
+    /// Compacts a segment without writing the result, unless it fits into `bytes_max` anyway.
+    fn estimate(
+        &self,
+        segment: &Arc<Segment>,
+        bytes_max: u64,
+        stop: &AtomicBool,
+    ) -> Result<Estimate, CompactionError> {
+        if segment.size_bytes() <= bytes_max {
+            return Ok(Estimate { size_bytes: segment.size_bytes(), unchanged: None });
+        }
+        let (mut filter, mut size_bytes, mut is_changed) = (self.filter(), 0, false);
+        let _: ControlFlow<()> = for_each_batch(&self.plan.shared, segment, stop, |batch| {
+            let (kept, _) = filter.apply(batch);
+            size_bytes += kept.as_ref().map_or(0, |kept| kept.len() as u64);
+            is_changed |= kept.as_ref() != Some(&batch.bytes);
+            let is_decided = is_changed && size_bytes > bytes_max;
+            Ok(if is_decided { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        Ok(Estimate { size_bytes, unchanged: (!is_changed).then_some(filter.transactions) })
+    }
+
+    fn filter(&self) -> Filter<'_> {
+        self.plan.filter(&self.keys, self.transactions.clone())
+    }
+
+    /// The closed segment with this base offset, and the base offset of the next one.
+    fn segment_at(&self, base_offset: Offset) -> Result<(Arc<Segment>, Offset), CompactionError> {
+        let view = self.plan.shared.read();
+        let (segment, next_offset) = view.segment_at(base_offset);
+        let is_as_planned = view.generation == self.generation
+            && segment.base_offset == base_offset
+            && !Arc::ptr_eq(&segment, &view.active);
+        if is_as_planned { Ok((segment, next_offset)) } else { Err(CompactionError::Stopped) }
+    }
+}

@@ -1,0 +1,180 @@
+//! Splits and compaction in steps, with a failure at each system call.
+
+use std::sync::atomic::AtomicBool;
+
+use proptest::prelude::*;
+use rustix::io::Errno;
+use wire::batch::Record;
+
+use super::compaction::{Write, apply, committed, config, table, write};
+use super::*;
+use crate::log::io::fault::{self, Fault};
+
+const STEP_BYTES: u64 = 1200;
+const POLICY: ReliefPolicy = ReliefPolicy { may_compact: true, is_urgent: true };
+static RUN: AtomicBool = AtomicBool::new(false);
+
+/// A log with all its records in the active segment.
+fn written(folder: &TempDir, writes: &[Write], compact: bool) -> Log {
+    let mut log = create(folder, LogConfig { segment_bytes: 1 << 20, compact, ..config() });
+    let mut sequence = 0;
+    writes.iter().for_each(|write| apply(&mut log, write, &mut sequence));
+    log.reader().set_high_watermark(log.reader().end_offset());
+    log.flush().unwrap();
+    log
+}
+
+/// More than a block, with keys that are written once between those that are overwritten.
+fn writes() -> Vec<Write> {
+    let round = |round: u8| {
+        let (own, committed) = (10 + 3 * round, round.is_multiple_of(2));
+        let transaction = Write::Transaction { keys: vec![1, own + 2], committed };
+        [Write::Put { key: own, codec: 0 }, transaction, Write::Delete { key: round % 3 }]
+    };
+    (0..11).flat_map(round).collect()
+}
+
+fn assert_fits(log: &Log) {
+    let names = io::list(log.folder()).unwrap_or_default();
+    for name in names.iter().filter(|name| name.ends_with(".log.cleaned")) {
+        // A delete horizon can make a batch a few bytes longer.
+        assert!(std::fs::metadata(log.folder().join(name)).unwrap().len() <= STEP_BYTES + 64);
+    }
+}
+
+fn split(log: &mut Log, mut split: Split) -> Result<(), CompactionError> {
+    assert!(split.prepare(STEP_BYTES, &RUN)? && split.is_ready()?);
+    while let Some(piece) = split.next(STEP_BYTES, &RUN)? {
+        assert_fits(log);
+        assert!(log.install_piece(piece, NOW_MS)?);
+    }
+    Ok(())
+}
+
+fn compact(log: &mut Log, plan: Compaction) -> Result<(), CompactionError> {
+    let mut steps = plan.into_steps(1 << 20, &RUN)?;
+    loop {
+        match steps.next(STEP_BYTES, &RUN)? {
+            Step::Written(compacted) => {
+                assert_fits(log);
+                assert!(log.install(compacted, NOW_MS)?);
+            }
+            Step::TooLarge(base) => split(log, log.plan_split(base, base))?,
+            Step::Done => return Ok(()),
+        }
+    }
+}
+
+/// Does what a saturated directory does, in as many rounds as that takes.
+fn relieve(log: &mut Log) -> Result<(), CompactionError> {
+    for _ in 0..3 {
+        match log.plan_relief(POLICY, NOW_MS)? {
+            Some(Relief::Split(plan)) => split(log, plan)?,
+            Some(Relief::Compact(plan)) => compact(log, plan)?,
+            None => {}
+        }
+    }
+    Ok(log.remove_deleted(i64::MAX)?)
+}
+
+fn recover(log: Log) -> Log {
+    let last_stop = LastStop { clean: false, offsets: log.reader().offsets() };
+    Log::open_replica(log.folder(), log.config().clone(), last_stop, NOW_MS).unwrap()
+}
+
+/// The size of the segment files, which must not hold any batch twice.
+fn stored_bytes(log: &Log) -> u64 {
+    let names = io::list(log.folder()).unwrap();
+    let logs = names.iter().filter(|name| name.ends_with(".log"));
+    logs.map(|name| std::fs::metadata(log.folder().join(name)).unwrap().len()).sum()
+}
+
+/// Fails each system call of `relieve` once. The log is then recovered as after a crash, and checked before and
+/// after the work is completed.
+fn sweep(prepare: impl Fn(&TempDir) -> Log, check: impl Fn(&Log, bool)) {
+    for fail_at in 0.. {
+        let folder = in_memory();
+        let mut log = prepare(&folder);
+        let size_bytes = stored_bytes(&log);
+        fault::inject(fail_at, Fault::Once(Errno::IO));
+        let _ = relieve(&mut log);
+        let calls = fault::clear();
+        let mut log = recover(log);
+        check(&log, false);
+        assert!(stored_bytes(&log) <= size_bytes + 256, "call {fail_at}");
+        assert_eq!(log.reader().damage(), [], "call {fail_at}");
+        if fail_at >= calls {
+            assert!(calls > 100, "{calls}");
+            return check(&log, true);
+        }
+        relieve(&mut log).unwrap();
+        check(&log, false);
+    }
+}
+
+#[test]
+fn a_segment_larger_than_a_step_is_compacted_whichever_call_fails() {
+    let original = written(&in_memory(), &writes(), true).reader().size_bytes();
+    let folder = in_memory();
+    let before = table(&written(&folder, &writes(), true));
+    sweep(
+        |folder| written(folder, &writes(), true),
+        |log, is_done| {
+            assert_eq!(table(log), before);
+            assert!(!is_done || log.reader().size_bytes() < original * 3 / 4);
+        },
+    );
+}
+
+#[test]
+fn deleted_records_leave_their_segment_whichever_call_fails() {
+    let writes = [writes(), writes()[..15].to_vec()].concat();
+    let prepare = |folder: &TempDir| {
+        let mut log = written(folder, &writes, false);
+        log.save_start_offset(log.reader().end_offset().plus(-30)).unwrap();
+        log
+    };
+    let folder = in_memory();
+    let original = prepare(&folder);
+    let (before, start): (Vec<Record>, _) = (committed(&original), original.reader().start_offset());
+    sweep(prepare, |log, is_done| {
+        assert_eq!((committed(log), log.reader().start_offset()), (before.clone(), start));
+        assert!(!is_done || stored_bytes(log) < stored_bytes(&original) / 3);
+    });
+}
+
+#[test]
+fn records_behind_the_last_stable_offset_neither_change_nor_supersede_others() {
+    let folder = in_memory();
+    let mut log = written(&folder, &writes(), true);
+    let (stable, before, size_bytes) = (log.reader().end_offset(), table(&log), log.reader().size_bytes());
+    for key in [10, 13] {
+        apply(&mut log, &Write::Put { key, codec: 0 }, &mut 0);
+    }
+    let tail = records(&log, stable.0);
+    relieve(&mut log).unwrap();
+    assert!(log.reader().size_bytes() < size_bytes);
+    assert_eq!(records(&log, stable.0), tail);
+    log.truncate_to(stable, NOW_MS).unwrap();
+    assert_eq!((log.reader().end_offset(), table(&log)), (stable, before));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(20))]
+    #[test]
+    fn a_split_changes_no_record_and_steps_keep_the_table(writes in proptest::collection::vec(write(), 20..50)) {
+        let folder = in_memory();
+        let mut log = written(&folder, &writes, true);
+        let (all, before, visible) = (records(&log, 0), table(&log), committed(&log));
+        log.roll(NOW_MS).unwrap();
+        let plan = log.plan_split(Offset(0), Offset(0));
+        split(&mut log, plan).unwrap();
+        prop_assert_eq!((&records(&log, 0), &committed(&log)), (&all, &visible));
+        log = reopen(log, true);
+        prop_assert_eq!((&records(&log, 0), &committed(&log)), (&all, &visible));
+        let plan = log.plan_compaction(NOW_MS).unwrap().unwrap();
+        compact(&mut log, plan).unwrap();
+        prop_assert_eq!(&table(&log), &before);
+        prop_assert_eq!(&table(&recover(log)), &before);
+    }
+}

@@ -1,0 +1,64 @@
+//! A log's service while its directory is saturated.
+
+use bytes::Bytes;
+use wire::batch::Batches;
+use wire::ids::LeaderEpoch;
+
+use super::{LogError, PartitionError, PartitionLog};
+use crate::DirectoryUnavailable;
+use crate::clock::now_ms;
+use crate::directory::{Access, ReserveUse, State};
+use crate::log::{Appended, Incoming, Log, Origin};
+
+impl PartitionLog {
+    /// Whether the log's directory is saturated.
+    #[must_use]
+    pub fn is_saturated(&self) -> bool {
+        self.at().directory.state() == State::Saturated
+    }
+
+    /// Why the log cannot be read, if it cannot. Unlike [`unavailable`](Self::unavailable), it is `None` for
+    /// a log whose only fault is a saturated directory.
+    #[must_use]
+    pub fn unreadable(&self) -> Option<DirectoryUnavailable> {
+        let place = self.at();
+        place.directory.check_responsive().and_then(|()| place.admit(Access::Administer)).err()
+    }
+
+    /// The result of the earlier append of an idempotent producer's batch, if this is a retry of one.
+    pub async fn find_duplicate(&self, batch: Incoming) -> Option<Appended> {
+        let find = move |log: &mut Log| Ok::<_, LogError>(log.find_duplicate(&batch));
+        self.unless_stalled(self.write(Access::Administer, find)).await.ok()?.ok()?
+    }
+
+    /// As [`append_follower`](Self::append_follower), but a saturated directory takes the batches into its
+    /// reserve.
+    ///
+    /// # Errors
+    /// As [`append_follower`](Self::append_follower), and when the reserve has no room for them.
+    pub async fn append_follower_from_reserve(
+        &self,
+        batches: Bytes,
+        epoch: LeaderEpoch,
+    ) -> Result<Appended, PartitionError> {
+        let are_markers =
+            || Batches::new(batches.clone()).flatten().all(|batch| batch.header.attributes.is_control());
+        let purpose = if self.0.name.topic.is_internal() || are_markers() {
+            ReserveUse::Coordination
+        } else {
+            ReserveUse::CatchUp
+        };
+        let access = Access::Reserve(purpose, batches.len() as u64);
+        self.write(access, move |log| log.append_follower(batches.clone(), epoch, now_ms())).await
+    }
+}
+
+/// Only coordinators write into the reserve as a leader.
+pub(super) fn leader_access(batches: &Incoming, origin: Origin) -> Access {
+    match origin {
+        Origin::Coordinator | Origin::NextEpoch => {
+            Access::Reserve(ReserveUse::Coordination, batches.size_bytes() as u64)
+        }
+        Origin::Client | Origin::Replication => Access::Append,
+    }
+}
