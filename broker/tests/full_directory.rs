@@ -4,7 +4,11 @@ mod cluster;
 
 use cluster::{Cluster, until};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::DescribeClusterRequest;
+use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{DescribeClusterRequest, ProduceRequest, TopicName};
+use wire::batch::BatchBuilder;
+use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
 const MIB: usize = 1 << 20;
 
@@ -66,7 +70,8 @@ async fn a_lone_broker_says_what_to_do_and_goes_on_after_it() {
     cluster.stop_member(1).await;
     cluster.start_member(1).await;
     let refused = cluster.produce("kept", "refused", MIB / 2).await.unwrap_err();
-    assert!(refused.error.is_retriable());
+    assert_eq!(refused.error, ResponseError::KafkaStorageError);
+    assert_eq!(cluster.read_all("kept").await, ["first"]);
 
     cluster.delete_topic("deleted", 1).await;
     cluster.produce_until_accepted("kept", "after", 100).await;
@@ -93,8 +98,58 @@ async fn a_cluster_without_any_space_is_relieved_through_any_broker() {
         refused.is_err_and(|refused| refused.error == ResponseError::KafkaStorageError)
     })
     .await;
+    assert_eq!(cluster.read_all("kept").await, ["first"]);
     cluster.delete_topic("deleted", 3).await;
     cluster.produce_until_accepted("kept", "after", 100).await;
     assert_eq!(cluster.read_all("kept").await, ["first", "after"]);
+    cluster.stop().await;
+}
+
+/// Sends an idempotent producer's batch to broker 1. Returns the error code and the offset.
+async fn produce_sequence(cluster: &Cluster, topic: &'static str, sequence: i32) -> Option<(i16, i64)> {
+    let mut batch = BatchBuilder::new(Offset(0)).producer(ProducerId(7), ProducerEpoch(0), sequence);
+    let now = std::time::UNIX_EPOCH.elapsed().ok()?.as_millis() as i64;
+    batch.append(now, Some(b"key"), Some(&vec![b'x'; MIB / 2]));
+    let data = PartitionProduceData::default().with_records(Some(batch.build()));
+    let data = TopicProduceData::default().with_name(TopicName(topic.into())).with_partition_data(vec![data]);
+    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(10_000).with_topic_data(vec![data]);
+    let mut response = cluster.client(1).await.call_at(request, 11).await.ok()?;
+    let result = response.responses.pop()?.partition_responses.pop()?;
+    Some((result.error_code, result.base_offset))
+}
+
+/// A producer that missed an acknowledgement must get it before the record is consumed and deleted.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_leader_acknowledges_the_retry_of_a_committed_batch() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.create_topic("t", 1).await;
+    until("a batch is accepted", async || produce_sequence(&cluster, "t", 0).await == Some((0, 0))).await;
+    cluster.member(1).leave_free(0);
+    let refused = Some((ResponseError::KafkaStorageError.code(), -1));
+    assert_eq!(produce_sequence(&cluster, "t", 1).await, refused);
+    until("the retry is acknowledged", async || produce_sequence(&cluster, "t", 0).await == Some((0, 0)))
+        .await;
+    assert_eq!(produce_sequence(&cluster, "t", 1).await, refused);
+    cluster.stop().await;
+}
+
+/// With `min.insync.replicas=2` and one replica that has space, that one leads and the full one follows.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_replica_stays_in_sync_where_it_is_needed_but_copies_no_new_records() {
+    let mut cluster = Cluster::start(2).await;
+    cluster.create_topic_on("t", &[2, 1]).await;
+    cluster.configure((2, "t"), "min.insync.replicas", "2").await;
+    cluster.produce_until_accepted("t", "first", 100).await;
+    cluster.member(2).leave_free(0);
+    cluster.produce("t", "refused", MIB / 2).await.unwrap_err();
+    let is_handed_over = |it: &MetadataResponsePartition| it.leader_id.0 == 1 && it.isr_nodes.len() == 2;
+    cluster.until_partition("the replica with space leads", "t", is_handed_over).await;
+    let refused = cluster.produce("t", "refused", 100).await.unwrap_err();
+    assert_eq!(refused.error, ResponseError::NotEnoughReplicas);
+    assert_eq!(cluster.read_all("t").await, ["first"]);
+
+    cluster.member(2).enlarge();
+    cluster.produce_until_accepted("t", "after", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["first", "after"]);
     cluster.stop().await;
 }

@@ -100,6 +100,8 @@ async fn append(replica: &Arc<Partition>, (batch, origin): (Bytes, Origin), epoc
         tracing::debug!(partition = %replica.name(), %error, "cannot append coordinator records");
         match error.response_error() {
             ResponseError::NotEnoughReplicas => AppendError::Unavailable,
+            // The reserve has no room, and this broker stays the coordinator.
+            ResponseError::KafkaStorageError if replica.log().is_saturated() => AppendError::Unavailable,
             ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge => AppendError::TooLarge,
             ResponseError::InvalidProducerEpoch => AppendError::Fenced,
             _ => AppendError::NotLeader,

@@ -2,8 +2,10 @@
 //! requests, also within one process, so Apache Kafka's controllers work as well.
 
 mod controllers;
+pub(crate) mod directory_ids;
 pub(crate) mod heartbeat;
 mod metadata_fetcher;
+pub(crate) mod placed;
 mod registration;
 mod replay;
 mod state;

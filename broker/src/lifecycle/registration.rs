@@ -21,7 +21,9 @@ use uuid::Uuid;
 use wire::ids::{BrokerEpoch, DirectoryId, Offset};
 
 use super::controllers::{ControllerError, Controllers};
+use super::directory_ids::DirectoryIds;
 use super::heartbeat::{BrokerHeartbeat, BrokerHeartbeatReply};
+use super::placed::Placed;
 use super::state::{Event, State};
 use super::{LifecycleConfig, Metadata};
 use crate::network::Backoff;
@@ -56,7 +58,7 @@ pub struct BrokerStatus {
     pub state: State,
     /// The epoch of its registration.
     pub epoch: Option<BrokerEpoch>,
-    /// None of its log directories takes records: it stays fenced until one does.
+    /// None of its log directories can serve a replica: it stays fenced until one can. A saturated one can.
     pub is_full: bool,
 }
 
@@ -67,19 +69,6 @@ impl BrokerStatus {
     pub fn can_serve(&self) -> bool {
         self.state == State::Serving || (self.is_full && self.state == State::Fenced)
     }
-}
-
-/// This broker's log directories, as the controller is to know them.
-#[derive(Debug)]
-struct Directories {
-    /// Those that take records, or what stands for none.
-    usable: HashSet<DirectoryId>,
-    /// The full and the broken ones.
-    impaired: HashSet<DirectoryId>,
-    /// Whether there is any that takes records.
-    can_lead: bool,
-    /// Those that take no new replicas, once that is known.
-    cordoned: Option<Vec<DirectoryId>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -192,11 +181,12 @@ impl Registrar {
     async fn report(&mut self) -> Result<(), AskError> {
         let directories = self.directories();
         if self.state() != State::Registering && !self.registered.is_disjoint(&directories.impaired) {
+            self.open_reserves(&directories).await?;
             self.heartbeat(&directories).await?;
         }
         if self.state() == State::Registering || !directories.usable.is_subset(&self.registered) {
             self.has_vacancies = self.state() == State::Serving;
-            self.register(&directories).await?;
+            self.register(&directories.usable).await?;
         } else if self.state() == State::Serving {
             self.fill_vacancies().await?;
         }
@@ -234,30 +224,36 @@ impl Registrar {
         Ok(())
     }
 
-    fn directories(&mut self) -> Directories {
-        let me = self.config.node_id;
-        let directories = self.directories.borrow_and_update();
-        let known = directories.iter().filter_map(|directory| Some((directory.id?, directory)));
-        let (usable, impaired): (Vec<_>, Vec<_>) =
-            known.partition(|(_, status)| status.unavailable().is_none());
-        let ids = |directories: Vec<(DirectoryId, _)>| directories.into_iter().map(|(id, _)| id).collect();
-        let (mut usable, impaired): (HashSet<_>, HashSet<_>) = (ids(usable), ids(impaired));
-        let can_lead = !usable.is_empty();
-        if !can_lead {
-            usable.insert(DirectoryId::none_usable(me));
-        }
-        let is_known = directories.iter().all(|directory| directory.cordoned.is_some());
-        let cordoned = directories.iter().filter(|directory| directory.cordoned == Some(true));
-        let cordoned = is_known.then(|| cordoned.filter_map(|directory| directory.id).collect());
-        Directories { usable, impaired, can_lead, cordoned }
+    fn directories(&mut self) -> DirectoryIds {
+        let image = Arc::clone(&self.metadata.borrow().image);
+        let directories = self.directories.borrow_and_update().clone();
+        DirectoryIds::of(self.config.node_id, &directories, &self.registered, &image)
     }
 
-    async fn register(&mut self, directories: &Directories) -> Result<(), AskError> {
-        let response = self.controllers.call(self.registration(&directories.usable)).await?;
+    /// Registers the reserve ids of directories that have just filled, and moves the replicas there that
+    /// would otherwise leave their partitions without a leader.
+    async fn open_reserves(&mut self, directories: &DirectoryIds) -> Result<(), AskError> {
+        let filled: HashSet<_> = self.registered.intersection(&directories.saturated).copied().collect();
+        if filled.is_empty() {
+            return Ok(());
+        }
+        let reserves = filled.iter().map(|id| id.reserve());
+        self.register(&self.registered.iter().copied().chain(reserves).collect()).await?;
+        let (me, image) = (self.config.node_id, Arc::clone(&self.metadata.borrow().image));
+        for moves in Placed::without_successor(&image, me, &filled).chunks(Placed::REQUEST_MAX) {
+            let request = Placed::request(me, self.broker_status.borrow().epoch, moves);
+            // The replica manager repeats a move that is refused.
+            self.controllers.call(request).await?;
+        }
+        Ok(())
+    }
+
+    async fn register(&mut self, directories: &HashSet<DirectoryId>) -> Result<(), AskError> {
+        let response = self.controllers.call(self.registration(directories)).await?;
         if let Some(error) = ResponseError::try_from_code(response.error_code) {
             return Err(AskError::Refused(error));
         }
-        self.registered.clone_from(&directories.usable);
+        self.registered.clone_from(directories);
         self.broker_status
             .send_modify(|broker_status| broker_status.epoch = Some(BrokerEpoch(response.broker_epoch)));
         self.step(Event::Registered);
@@ -293,8 +289,8 @@ impl Registrar {
     }
 
     /// Reports where the broker is. It asks to be fenced while it lags behind, and while none of its
-    /// directories takes records.
-    async fn heartbeat(&mut self, directories: &Directories) -> Result<(), AskError> {
+    /// directories can serve a replica.
+    async fn heartbeat(&mut self, directories: &DirectoryIds) -> Result<(), AskError> {
         let state = self.state();
         let (offset, caught_up) = {
             let metadata = self.metadata.borrow_and_update();

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use metadata::{BrokerImage, PartitionImage};
-use wire::ids::TopicPartition;
+use wire::ids::{BrokerId, TopicPartition};
 
 use super::manager::ReplicaManager;
+use super::saturation::is_withdrawn;
 
 impl ReplicaManager {
     /// The partitions that would have fewer than `min.insync.replicas` in sync without this broker, and more
@@ -20,8 +21,11 @@ impl ReplicaManager {
         for topic in image.topics() {
             let min_isr = self.topic_config(topic.name.as_str(), &image).1;
             let depends = |partition: &PartitionImage| {
-                let (in_sync, replicas) = (partition.isr.len(), partition.replicas.len());
-                partition.isr.contains(&me) && in_sync < replicas && in_sync <= min_isr.min(replicas)
+                let PartitionImage { isr, replicas, .. } = partition;
+                let is_coming = |id: &BrokerId| !isr.contains(id) && !is_withdrawn(&image, partition, *id);
+                isr.contains(&me)
+                    && replicas.iter().any(is_coming)
+                    && isr.len() <= min_isr.min(replicas.len())
             };
             let needed = topic.partitions.iter().filter(|(_, partition)| depends(partition));
             dependents.extend(

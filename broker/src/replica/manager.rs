@@ -4,6 +4,7 @@ mod damage;
 mod disposition;
 mod local_log;
 pub(super) mod log_report;
+mod log_start;
 mod reconcile;
 
 use std::collections::HashMap;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage};
 use parking_lot::{Mutex, RwLock};
-use storage::{LogConfig, LogManager};
+use storage::{LogConfig, LogManager, State};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -28,7 +29,9 @@ use super::fetcher::{FetcherConfig, Fetchers};
 use super::isr_changer::{self, Proposal};
 use super::partition::Partition;
 use super::role::{Assignment, Event};
+use super::saturation::ReplicaView;
 use super::throttle::Throttles;
+use crate::lifecycle::placed::healthy_in_sync;
 use crate::lifecycle::{Lifecycle, Metadata};
 
 /// The replica settings.
@@ -118,6 +121,7 @@ impl ReplicaManager {
         };
         manager.spawn(Arc::clone(&manager).run(reporter));
         manager.spawn(Arc::clone(&manager).tick());
+        manager.spawn(Arc::clone(&manager).follow_log_starts());
         manager
     }
 
@@ -153,7 +157,9 @@ impl ReplicaManager {
         // A deleted topic of the same name may still have its replica here, and what it took now would go
         // with it.
         let found = self.get(topic.name.as_str(), partition);
-        found.filter(|found| found.id().topic_id == topic.id).ok_or(ReplicaError::UnknownPartition)
+        let exists = topic.partitions.contains_key(&partition);
+        let missing = if exists { ReplicaError::NotLeader } else { ReplicaError::UnknownPartition };
+        found.filter(|found| found.id().topic_id == topic.id).ok_or(missing)
     }
 
     fn get(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {
@@ -239,10 +245,14 @@ impl ReplicaManager {
         }
     }
 
-    /// Takes their roles from the replicas whose logs take no records, at once.
+    fn has_saturated_directory(&self) -> bool {
+        self.logs.directories().iter().any(|directory| directory.state == State::Saturated)
+    }
+
+    /// Takes their roles from the replicas whose logs cannot be read, at once.
     fn impair(&self) {
         for partition in self.partitions() {
-            if let Some(why) = partition.log().unavailable()
+            if let Some(why) = partition.log().unreadable()
                 && !partition.is_impaired()
             {
                 partition.step(Event::Impaired(why));
@@ -264,11 +274,12 @@ impl ReplicaManager {
         Some((leader, partition.leader_epoch))
     }
 
-    /// Waits while this broker is the leader of a partition that another could lead.
+    /// Waits while this broker is the leader of a partition that a healthy replica could lead.
     pub async fn handed_over(&self, topic: &str, topic_id: Uuid, partition: i32) {
         let is_over = |metadata: &Metadata| {
             described(&metadata.image, topic, topic_id, partition).is_none_or(|partition| {
-                partition.leader != Some(self.config.node_id) || partition.isr.len() < 2
+                let me = self.config.node_id;
+                partition.leader != Some(me) || healthy_in_sync(&metadata.image, partition, me) == 0
             })
         };
         // It fails only when the broker stops.
@@ -310,14 +321,16 @@ impl ReplicaManager {
     }
 }
 
-pub(super) fn assignment(wanted: &PartitionImage, min_isr: usize) -> Assignment {
+pub(super) fn assignment(view: &ReplicaView<'_>) -> Assignment {
+    let wanted = view.partition;
     Assignment {
         leader: wanted.leader,
         leader_epoch: wanted.leader_epoch,
         partition_epoch: wanted.partition_epoch,
         isr: wanted.isr.clone(),
         replicas: wanted.replicas.clone(),
-        min_isr: min_isr.min(wanted.replicas.len()),
+        min_isr: view.min_isr(),
+        saturated: view.saturated_peers(),
     }
 }
 

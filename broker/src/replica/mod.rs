@@ -18,6 +18,7 @@ mod purgatory;
 mod repair;
 mod repair_source;
 mod role;
+pub(crate) mod saturation;
 #[cfg(test)]
 mod simulation;
 mod throttle;

@@ -1,6 +1,7 @@
 //! One partition's replica on this broker: its role, its log, and the requests that wait for it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -43,6 +44,8 @@ pub struct Partition {
     /// The followers that fetch from here.
     subscribers: Subscribers,
     throttled: Throttled,
+    /// Whether the partition needs this replica although its directory is saturated.
+    uses_reserve: AtomicBool,
     /// Locked by the task that repairs the log.
     pub(super) repairing: Arc<tokio::sync::Mutex<()>>,
     /// Held for reading while a leader's append is on its way: another role begins only when all have
@@ -68,6 +71,7 @@ impl Partition {
             purgatory: Arc::default(),
             subscribers: Subscribers::default(),
             throttled: Throttled::default(),
+            uses_reserve: AtomicBool::new(false),
             repairing: Arc::default(),
             appends: Arc::default(),
             proposals,
@@ -98,7 +102,7 @@ impl Partition {
         if let Role::Follower(following) = &*self.role() { Some(*following) } else { None }
     }
 
-    /// Whether this replica's directory is full or offline.
+    /// Whether this replica has no role because its directory is full or offline.
     #[must_use]
     pub fn is_impaired(&self) -> bool {
         matches!(&*self.role(), Role::Impaired(..))
@@ -143,6 +147,11 @@ impl Partition {
         let (end, high_watermark) = (self.log.end_offset(), self.log.high_watermark());
         let (me, now) = (self.me, Instant::now());
         self.step(Event::Assigned { me, assignment, end, high_watermark, now })
+    }
+
+    /// Lets this replica copy its leader's records into the reserve of a saturated directory, or stops that.
+    pub(super) fn use_reserve(&self, is_allowed: bool) {
+        self.uses_reserve.store(is_allowed, Ordering::Relaxed);
     }
 
     /// Has the log keep to new settings.
@@ -233,7 +242,23 @@ impl Partition {
         origin: Origin,
         acks: Acks,
     ) -> Result<Appending, ReplicaError> {
-        self.queue_in(None, batches.into(), origin, acks).await
+        let batches = batches.into();
+        let refusal = match self.queue_in(None, batches.clone(), origin, acks).await {
+            Err(refusal) if origin == Origin::Client && self.lacks_space() => refusal,
+            queued => return queued,
+        };
+        // A retry of a committed batch needs no space. If it were refused until the batch is consumed and
+        // deleted, a replica that restarts its log behind it could lead and append it again.
+        let duplicate = self.log.find_duplicate(batches).await;
+        let is_committed =
+            |it: &Appended| self.leading(|leader| leader.high_watermark() > it.last_offset) == Some(true);
+        duplicate.filter(is_committed).map(|appended| std::future::ready(Ok(appended)).boxed()).ok_or(refusal)
+    }
+
+    /// Whether this replica leads, and refuses producers because of a full disk.
+    fn lacks_space(&self) -> bool {
+        let is_saturated = self.log.is_saturated();
+        self.leading(|leader| is_saturated || leader.too_few_with_space().is_some()).unwrap_or_default()
     }
 
     /// As [`append`](Self::append), for one who may write in this epoch only: a coordinator, whose state is
@@ -259,7 +284,7 @@ impl Partition {
         acks: Acks,
     ) -> Result<Appending, ReplicaError> {
         let arriving = self.log.unless_stalled(Arc::clone(&self.appends).read_owned()).await?;
-        let epoch = self.admit(acks)?;
+        let epoch = self.admit(origin, acks)?;
         if only.is_some_and(|only| only != epoch) {
             return Err(ReplicaError::NotLeader);
         }
@@ -284,17 +309,23 @@ impl Partition {
     }
 
     /// The epoch to append in, if this replica leads and enough others are in sync.
-    fn admit(&self, acks: Acks) -> Result<LeaderEpoch, ReplicaError> {
+    fn admit(&self, origin: Origin, acks: Acks) -> Result<LeaderEpoch, ReplicaError> {
         let role = self.role();
         let leader = match &*role {
             Role::Leader(leader) => leader,
             Role::Impaired(why, _) => return Err(why.clone().into()),
             Role::Idle | Role::Follower(_) => return Err(ReplicaError::NotLeader),
         };
-        if matches!(acks, Acks::All(_)) && !leader.has_min_isr() {
-            return Err(ReplicaError::TooFewInSync { in_sync: leader.isr().len(), needed: leader.min_isr() });
-        }
-        Ok(leader.epoch())
+        let is_producer = origin == Origin::Client;
+        let too_few = (matches!(acks, Acks::All(_)) && !leader.has_min_isr()).then(|| leader.isr().len());
+        let Some(in_sync) = is_producer.then(|| leader.too_few_with_space()).flatten().or(too_few) else {
+            return Ok(leader.epoch());
+        };
+        let needed = leader.min_isr();
+        drop(role);
+        // A full directory is the cause that the producer's user can act on.
+        let full = self.log.unavailable().filter(|_| is_producer);
+        Err(full.map_or(ReplicaError::TooFewInSync { in_sync, needed }, ReplicaError::from))
     }
 
     /// Waits until the record at `last` is committed.
@@ -355,9 +386,12 @@ impl Partition {
     ) -> Result<(), ReplicaError> {
         let _arriving = self.appends.read().await;
         self.check_following(from)?;
-        if !batches.is_empty() {
-            self.log.append_follower(batches, from.epoch).await?;
-        }
+        let appended = match (batches.is_empty(), self.uses_reserve.load(Ordering::Relaxed)) {
+            (true, _) => Ok(()),
+            (false, true) => self.log.append_follower_from_reserve(batches, from.epoch).await.map(drop),
+            (false, false) => self.log.append_follower(batches, from.epoch).await.map(drop),
+        };
+        // The leader's offsets apply even without room for its records, because they free space.
         let end = self.log.end_offset();
         if committed.min(end) > self.log.high_watermark() {
             self.log.set_high_watermark(committed.min(end));
@@ -366,7 +400,21 @@ impl Partition {
             self.log.set_start_offset(leader_start.min(end)).await?;
         }
         self.purgatory.reached(self.reached());
-        Ok(())
+        Ok(appended?)
+    }
+
+    /// Moves the start of a withdrawn replica's log to its leader's.
+    pub(super) async fn adopt_start(&self, leader_start: Offset) -> Result<(), PartitionError> {
+        let _no_other_role = self.appends.read().await;
+        if !self.is_impaired() || leader_start <= self.log.start_offset() {
+            return Ok(());
+        }
+        if leader_start > self.log.end_offset() {
+            return self.log.truncate_fully_and_start_at(leader_start).await;
+        }
+        // The start cannot pass the high watermark, and no record below the leader's start is read again.
+        self.log.set_high_watermark(self.log.high_watermark().max(leader_start));
+        self.log.set_start_offset(leader_start).await.map(drop)
     }
 
     /// Moves the log's start, at most to the high watermark, and has the followers move theirs. Returns where

@@ -30,6 +30,8 @@ pub(crate) struct Assignment {
     pub(crate) replicas: Vec<BrokerId>,
     /// `min.insync.replicas`, at most the number of replicas.
     pub(crate) min_isr: usize,
+    /// The other replicas that serve from a saturated directory.
+    pub(crate) saturated: Vec<BrokerId>,
 }
 
 /// The replica's role. Every change goes through [`Role::transition`]:
@@ -45,15 +47,15 @@ pub(crate) struct Assignment {
 /// | `Ticked`                   | –                  | –                | the ISR shrinks                                |
 /// | `IsrChanged`, `IsrRefused` | see below          | –                | the proposal ends                              |
 ///
-/// A leader or follower ignores an assignment of an older epoch. A replica in a directory that is full or
-/// offline is assigned nothing until the directory is back. If it was the leader, it keeps its
+/// A leader or follower ignores an assignment of an older epoch. A replica in an offline directory, or one
+/// that is withdrawn from a saturated directory, is assigned nothing. If it was the leader, it keeps its
 /// [`Suspended`] ISR up to date meanwhile.
 #[derive(Debug, Default)]
 pub(crate) enum Role {
     /// There is no leader.
     #[default]
     Idle,
-    /// Its log directory is full or offline.
+    /// Its log directory is offline, or saturated while the partition does not need this replica.
     Impaired(DirectoryUnavailable, Option<Suspended>),
     /// Copies the leader's log.
     Follower(Following),
@@ -79,6 +81,7 @@ pub(crate) struct Leadership {
     end: Offset,
     high_watermark: Offset,
     min_isr: usize,
+    saturated: Vec<BrokerId>,
     isr: Isr,
     followers: Vec<Progress>,
 }
@@ -266,6 +269,7 @@ impl Leadership {
             end,
             high_watermark,
             min_isr: assignment.min_isr,
+            saturated: assignment.saturated,
             isr,
             followers: Vec::new(),
         };
@@ -302,6 +306,14 @@ impl Leadership {
     /// Whether enough replicas are in sync for `acks=all`.
     pub(crate) fn has_min_isr(&self) -> bool {
         self.isr.committed().len() >= self.min_isr
+    }
+
+    /// The number of in-sync replicas with space, if it is too small and saturated ones make up for it.
+    /// Producers must then be refused whatever their `acks`: those replicas could copy their records only
+    /// into the reserve, and no marker behind them could be committed.
+    pub(crate) fn too_few_with_space(&self) -> Option<usize> {
+        let with_space = self.isr().iter().filter(|replica| !self.saturated.contains(replica)).count();
+        (!self.saturated.is_empty() && with_space < self.min_isr).then_some(with_space)
     }
 
     /// `min.insync.replicas` as it counts here.
@@ -341,7 +353,7 @@ impl Leadership {
     }
 
     fn reassign(&mut self, assignment: Assignment, now: Instant) -> Outcome {
-        self.min_isr = assignment.min_isr;
+        (self.min_isr, self.saturated) = (assignment.min_isr, assignment.saturated);
         self.follow(&assignment.replicas, now);
         self.isr.commit(assignment.isr, assignment.partition_epoch);
         Outcome { high_watermark: self.advance(), ..Outcome::default() }

@@ -13,6 +13,7 @@ fn assigned(leader: i32, epoch: i32, partition_epoch: i32, isr: &[i32], now: Ins
         isr: isr.iter().copied().map(BrokerId).collect(),
         replicas: [0, 1, 2].map(BrokerId).to_vec(),
         min_isr: 1,
+        saturated: Vec::new(),
     };
     Event::Assigned { me: ME, assignment, end: Offset(0), high_watermark: Offset(0), now }
 }

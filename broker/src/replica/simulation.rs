@@ -2,7 +2,7 @@
 //!
 //! Messages are late, lost and reordered. Brokers crash and are cut off. Disks fill, stall, lose unsynced
 //! records and are wiped. An operator reassigns the partition and changes configs. No acknowledged record may
-//! be lost.
+//! be lost, and a cluster whose disks are all full must serve every one.
 //!
 //! A failing seed is run alone, with a trace, by `SEED=n cargo nextest run -p broker --lib
 //! brokers_keep_what`.
@@ -10,6 +10,7 @@
 mod broker;
 mod controller;
 mod faults;
+mod full_cluster;
 mod invariants;
 mod log;
 mod network;
@@ -48,6 +49,8 @@ struct World {
     /// Each version of the metadata, with the offset behind it.
     versions: Vec<(MetadataImage, Offset)>,
     topic: TopicId,
+    /// Whether saturated replicas treat the topic as a coordinator's.
+    is_internal: bool,
     brokers: BTreeMap<i32, Broker>,
     messages: Vec<Message>,
     /// Records that a producer waits for: on which broker, in which epoch, at which offset.
@@ -68,6 +71,7 @@ impl World {
         let mut world = Self {
             rules: StaticMinIsr(random.random_range(1..=3)),
             brokers: (1..=BROKERS).map(|id| (id, Broker::new(&mut random))).collect(),
+            is_internal: random.random_bool(0.3),
             random,
             is_traced,
             base: Instant::now(),
@@ -130,7 +134,10 @@ impl World {
                 self.apply_metadata(id, version);
             }
             38..42 if is_reachable => self.report_logs(id),
-            42..57 => (1..=BROKERS).for_each(|id| self.produce(id)),
+            42..57 => {
+                let is_coordinator = self.random.random_bool(0.3);
+                (1..=BROKERS).for_each(|id| self.produce(id, is_coordinator));
+            }
             57..70 => self.fetch(id),
             70..73 => self.decide(|draft| draft.fence_expired()),
             73..79 => self.step(id, Event::Ticked { now, lag_max: LAG_MAX }),
@@ -181,6 +188,9 @@ fn run(seed: u64, is_traced: bool) -> usize {
     for _ in 0..STEPS {
         world.act();
         world.check();
+    }
+    if world.random.random_bool(0.5) {
+        world.serve_while_full();
     }
     world.heal();
     world.acknowledged.len()

@@ -37,7 +37,8 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
     if let (Some(broker), None) = (&registered, &same_life) {
         // A process locks its directories, so a new process with the same one proves that the old one has
         // exited.
-        let took_over = directories.iter().any(|directory| broker.directories.contains(directory));
+        let is_same = |new: &DirectoryId| broker.directories.iter().any(|old| old.reserve() == new.reserve());
+        let took_over = directories.iter().any(is_same);
         if draft.sessions.is_alive(id, draft.now) && !broker.in_controlled_shutdown && !took_over {
             let message = format!("another broker with id {id} has an active session");
             return Err(ApiError::new(ResponseError::DuplicateBrokerRegistration, message));

@@ -93,15 +93,18 @@ impl Draft<'_> {
     fn elect(&self, id: (TopicId, i32), partition: &mut PartitionImage, election: Election) {
         let can_lead = |broker: &BrokerId| self.can_lead(partition, *broker);
         let in_sync = |broker: &BrokerId| partition.isr.contains(broker) && can_lead(broker);
-        let preferred = partition.replicas.first().copied().filter(in_sync);
+        // A saturated replica refuses producers, so it is the last choice. As the leader it withdraws by itself.
+        let is_saturated =
+            |broker: &BrokerId| partition.directory_of(*broker).is_some_and(DirectoryId::is_reserve);
+        let any = partition.replicas.iter().copied().filter(in_sync).min_by_key(is_saturated);
+        let preferred = any.filter(|any| partition.replicas.first() == Some(any));
         let present = partition.leader.filter(in_sync);
-        let any = partition.replicas.iter().copied().find(in_sync);
         let leader = match election {
             Election::Preferred => preferred.or(present).or(any),
             Election::Needed | Election::Unclean => present.or(any),
         };
         // Eligible replicas have every record that was ever shown to anyone.
-        let eligible = partition.eligible.iter().copied().find(can_lead);
+        let eligible = partition.eligible.iter().copied().filter(can_lead).min_by_key(is_saturated);
         partition.leader = leader.or(eligible).or_else(|| self.recover(id, partition, election));
         if let (None, Some(elected)) = (leader, partition.leader) {
             partition.isr = vec![elected];

@@ -1,6 +1,5 @@
 //! DeleteRecords: advances a partition's log start offset. The response waits until the in-sync followers
-//! have it too, so the next leader does not serve the records either. A saturated directory with the only
-//! in-sync replica accepts it without a leader, because it frees space.
+//! have it too, so the next leader does not serve the records either.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -81,10 +80,7 @@ async fn delete(
     if super::topics::is_internal(topic) {
         return Err(ResponseError::InvalidTopicException);
     }
-    let is_alone = is_last_in_sync(broker, topic, asked.partition_index);
-    if !is_alone {
-        partition.check_epoch(LeaderEpoch::NONE, true).map_err(|error| error.response_error())?;
-    }
+    partition.check_epoch(LeaderEpoch::NONE, true).map_err(|error| error.response_error())?;
     if is_only_compacted(broker, topic) {
         return Err(ResponseError::PolicyViolation);
     }
@@ -93,15 +89,18 @@ async fn delete(
     let start = match asked.offset {
         HIGH_WATERMARK => committed,
         offset if (0..=committed.0).contains(&offset) => Offset(offset),
+        // A new leader may not know yet that the offset is committed.
+        offset if (0..=log.end_offset().0).contains(&offset) && !partition.knows_committed() => {
+            return Err(ResponseError::LeaderNotAvailable);
+        }
         _ => return Err(ResponseError::OffsetOutOfRange),
     };
     if start > log.start_offset() {
         partition.set_start_offset(start).await.map_err(|error| error.response_error())?;
     }
-    while !is_alone
-        && !partition
-            .leading(|leader| leader.is_followed_from(start))
-            .ok_or(ResponseError::NotLeaderOrFollower)?
+    while !partition
+        .leading(|leader| leader.is_followed_from(start))
+        .ok_or(ResponseError::NotLeaderOrFollower)?
     {
         if Instant::now() >= deadline {
             return Err(ResponseError::RequestTimedOut);
@@ -114,16 +113,4 @@ async fn delete(
 fn is_only_compacted(broker: &Broker, topic: &str) -> bool {
     let (config, _) = broker.replicas.topic_config(topic, &broker.image());
     config.compact && !config.delete
-}
-
-/// Whether nobody leads the partition because only this broker could.
-fn is_last_in_sync(broker: &Broker, topic: &str, partition: i32) -> bool {
-    let image = broker.image();
-    let Some(partition) = image.topic(topic).and_then(|topic| topic.partitions.get(&partition)) else {
-        return false;
-    };
-    let mut candidates = partition.isr.iter().chain(&partition.eligible).chain(&partition.last_eligible);
-    partition.leader.is_none()
-        && candidates.next() == Some(&broker.node_id)
-        && candidates.all(|candidate| *candidate == broker.node_id)
 }

@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use metadata::{MetadataImage, TopicImage};
 
+use super::topics;
 use crate::api::broker::Broker;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::replica::saturation::assign_internal;
 
 /// A client that asked is kept waiting for so long, so that its first response has the topic with its
 /// leaders.
@@ -105,11 +109,32 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
         ]),
         _ => {}
     }
-    CreatableTopic::default()
+    let topic = CreatableTopic::default()
         .with_name(TopicName(StrBytes::from_string(name.to_owned())))
-        .with_num_partitions(partitions)
-        .with_replication_factor(i16::try_from(replicas).unwrap_or(i16::MAX))
-        .with_configs(configs)
+        .with_configs(configs);
+    match segment_bytes.and_then(|_| assignments_when_full(&broker.image(), partitions, replicas)) {
+        Some(assignments) => {
+            topic.with_num_partitions(-1).with_replication_factor(-1).with_assignments(assignments)
+        }
+        None => topic
+            .with_num_partitions(partitions)
+            .with_replication_factor(i16::try_from(replicas).unwrap_or(i16::MAX)),
+    }
+}
+
+/// The replicas of an internal topic that needs saturated brokers.
+fn assignments_when_full(
+    image: &MetadataImage,
+    partitions: i32,
+    replicas: i32,
+) -> Option<Vec<CreatableReplicaAssignment>> {
+    let assigned = assign_internal(image, partitions.try_into().ok()?, replicas.try_into().ok()?)?;
+    let assignment = |(index, brokers): (i32, Vec<_>)| {
+        CreatableReplicaAssignment::default()
+            .with_partition_index(index)
+            .with_broker_ids(topics::ids(&brokers))
+    };
+    Some((0..).zip(assigned).map(assignment).collect())
 }
 
 pub(crate) fn property(name: &'static str, value: &str) -> CreatableTopicConfig {

@@ -10,7 +10,6 @@ use wire::ids::{BrokerId, DirectoryId, Offset, TopicIdPartition};
 
 use super::ReplicaManager;
 use crate::network::Backoff;
-use crate::replica::directories::Placed;
 use crate::replica::partition::Partition;
 use crate::replica::repair::{RepairError, Repairer, Unavailable};
 use crate::replica::repair_source::RepairSource;
@@ -70,11 +69,7 @@ impl ReplicaManager {
 
     /// Has the controller move the leadership away from a replica whose log cannot be opened.
     pub(super) fn report_offline(&self, id: &TopicIdPartition, assigned: Option<DirectoryId>) {
-        let (partition, directory) = (id.topic_partition.partition, DirectoryId::LOST);
-        if assigned != Some(directory) {
-            // Sending fails only when the broker stops.
-            let _ = self.placed.send(Placed { topic_id: id.topic_id, partition, directory });
-        }
+        self.assign_directory(id, assigned, DirectoryId::LOST);
     }
 
     /// Keeps a replica whose directory was missing at start-up from leading as if it had always been empty.

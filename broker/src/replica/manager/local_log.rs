@@ -59,7 +59,8 @@ impl ReplicaManager {
         let is_own = |stray: &Stray| {
             stray.topic_id == Some(id.topic_id)
                 && stray.partition.partition == name.partition
-                && (is_unplaced || stray.directory() == assigned)
+                && (is_unplaced
+                    || stray.directory().zip(assigned).is_some_and(|(own, id)| own.is_named_by(id)))
         };
         let rank = |stray: &Stray| (stray.partition == *name, stray.size_bytes);
         self.logs.strays(is_own).into_iter().max_by_key(rank)

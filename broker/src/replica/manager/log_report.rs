@@ -122,7 +122,7 @@ impl<'a> StoredLogs<'a> {
         match assigned {
             DirectoryId::UNASSIGNED | DirectoryId::MIGRATING => false,
             DirectoryId::LOST => self.directories.iter().any(is_offline),
-            id => match self.directories.iter().find(|directory| directory.id == Some(id)) {
+            id => match self.directories.iter().find(|it| it.id.is_some_and(|own| own.is_named_by(id))) {
                 Some(directory) => is_offline(directory),
                 None => self.directories.iter().any(|directory| directory.id.is_none()),
             },

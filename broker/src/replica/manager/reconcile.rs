@@ -17,6 +17,7 @@ use crate::config::inherited;
 use crate::replica::directories::Placed;
 use crate::replica::partition::Partition;
 use crate::replica::role::Event;
+use crate::replica::saturation::{ReplicaView, has_reserve};
 
 /// Before a log is made again that could not be, though its directory is well.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -39,6 +40,10 @@ impl ReplicaManager {
                     before.into_iter().chain(topic).for_each(|topic| self.reconcile_topic(topic))
                 }
             }
+        }
+        // Which saturated replicas serve depends on the brokers' registrations.
+        if old.brokers().chain(new.brokers()).any(has_reserve) && !old.brokers().eq(new.brokers()) {
+            new.topics().for_each(|topic| self.reconcile_topic(topic));
         }
         for resource in new.changed_configs(old) {
             match resource {
@@ -123,70 +128,116 @@ impl ReplicaManager {
     }
 
     async fn host(self: &Arc<Self>, id: TopicIdPartition, wanted: &PartitionImage, image: &MetadataImage) {
-        let name = &id.topic_partition;
+        let (me, name) = (self.config.node_id, &id.topic_partition);
         let (config, min_isr) = self.topic_config(name.topic.as_str(), image);
-        let assigned = wanted.directory_of(self.config.node_id);
         let partition = match self.get(name.topic.as_str(), name.partition) {
             Some(partition) => {
                 partition.configure(config).await;
                 partition
             }
-            None => {
-                let log = match self.logs.create(&id, self.placement(assigned), config).await {
-                    Ok(log) => log,
-                    Err(CreateError::Unopenable(_)) => return self.report_offline(&id, assigned),
-                    Err(error) => {
-                        tracing::warn!(partition = %name, %error, "cannot create the replica's log; retrying when a directory comes online");
-                        // No directory comes back where none is away: the process has too many files open.
-                        if matches!(&error, CreateError::Unavailable(why) if why.state == State::Online) {
-                            tokio::time::sleep(AGAIN).await;
-                            self.reconcile(name.clone());
-                        }
-                        return;
-                    }
-                };
-                self.note_lost_directory(&log, wanted).await;
-                let partition = Partition::new(id.clone(), self.config.node_id, log, self.proposals.clone());
-                let mut partitions = self.partitions.write();
-                partitions
-                    .entry(name.topic.clone())
-                    .or_default()
-                    .insert(name.partition, Arc::clone(&partition));
-                partition
-            }
+            None => match self.create_replica(&id, wanted, config).await {
+                Some(partition) => partition,
+                None => return,
+            },
         };
         let fitness = self.handle_damage(&partition, wanted, image).await;
-        partition.throttled().configure(image, partition.name(), self.config.node_id);
-        let directory =
-            if fitness == Fitness::Any { partition.log().dependable_directory() } else { DirectoryId::LOST };
-        if assigned != Some(directory) {
-            let placed = Placed { topic_id: id.topic_id, partition: name.partition, directory };
-            // Nobody listens any more only when the broker stops.
-            let _ = self.placed.send(placed);
-        }
-        if let Some(why) = partition.log().unavailable() {
+        partition.throttled().configure(image, name, me);
+        let view =
+            ReplicaView { image, partition: wanted, me, min_isr, is_internal: name.topic.is_internal() };
+        let (log, is_saturated) = (partition.log(), partition.log().is_saturated());
+        let directory = match log.dependable_directory() {
+            own if fitness == Fitness::Any && own != DirectoryId::LOST => view.directory(own, is_saturated),
+            _ => DirectoryId::LOST,
+        };
+        self.assign_directory(&id, wanted.directory_of(me), directory);
+        partition.use_reserve(directory.is_reserve());
+        let withdrawn = || log.unavailable().filter(|_| is_saturated && !view.has_role(directory));
+        if let Some(why) = log.unreadable().or_else(withdrawn) {
             partition.step(Event::Impaired(why));
             return;
         }
-        if fitness == Fitness::None
-            || directory == DirectoryId::LOST && wanted.leader == Some(self.config.node_id)
-        {
+        if fitness == Fitness::None || directory == DirectoryId::LOST && wanted.leader == Some(me) {
             // It lacks records that others have: the controller elects one of them as soon as it is told.
             return;
         }
-        if partition.assign(assignment(wanted, min_isr)).await {
+        if partition.assign(assignment(&view)).await {
             self.fetchers.follow(&partition, |fetcher| self.spawn(fetcher));
+        }
+    }
+
+    /// Reports a replica's directory, unless it is the `assigned` one.
+    pub(super) fn assign_directory(
+        &self,
+        id: &TopicIdPartition,
+        assigned: Option<DirectoryId>,
+        directory: DirectoryId,
+    ) {
+        if assigned != Some(directory) {
+            let placed = Placed { topic_id: id.topic_id, partition: id.topic_partition.partition, directory };
+            // Sending fails only when the broker stops.
+            let _ = self.placed.send(placed);
+        }
+    }
+
+    async fn create_replica(
+        self: &Arc<Self>,
+        id: &TopicIdPartition,
+        wanted: &PartitionImage,
+        config: LogConfig,
+    ) -> Option<Arc<Partition>> {
+        let (name, assigned) = (&id.topic_partition, wanted.directory_of(self.config.node_id));
+        let log = match self.logs.create(id, self.placement(assigned), config).await {
+            Ok(log) => log,
+            Err(error) => {
+                self.handle_create_error(id, assigned, error).await;
+                return None;
+            }
+        };
+        self.note_lost_directory(&log, wanted).await;
+        let partition = Partition::new(id.clone(), self.config.node_id, log, self.proposals.clone());
+        let mut partitions = self.partitions.write();
+        partitions.entry(name.topic.clone()).or_default().insert(name.partition, Arc::clone(&partition));
+        Some(partition)
+    }
+
+    async fn handle_create_error(
+        self: &Arc<Self>,
+        id: &TopicIdPartition,
+        assigned: Option<DirectoryId>,
+        error: CreateError,
+    ) {
+        let name = &id.topic_partition;
+        if matches!(error, CreateError::Unopenable(_)) {
+            return self.report_offline(id, assigned);
+        }
+        tracing::warn!(partition = %name, %error, "cannot create the replica's log; retrying when a directory comes online");
+        // The controller takes a replica on a reserve id, or on none yet, for one that works.
+        let has_online = self.logs.directories().iter().any(|it| it.state == State::Online);
+        let saturated = self.logs.directories().into_iter().filter(|it| it.state == State::Saturated);
+        let is_meant = |own: &DirectoryId| {
+            assigned == Some(own.reserve()) || assigned == Some(DirectoryId::UNASSIGNED) && !has_online
+        };
+        if let Some(own) = saturated.filter_map(|it| it.id).find(is_meant) {
+            self.assign_directory(id, assigned, own);
+        }
+        // No directory comes back where none is away: the process has too many files open.
+        if matches!(&error, CreateError::Unavailable(why) if why.state == State::Online) {
+            tokio::time::sleep(AGAIN).await;
+            self.reconcile(name.clone());
         }
     }
 
     /// A directory that is assigned but is none of ours was replaced, unless one of ours cannot tell its id.
     fn placement(&self, assigned: Option<DirectoryId>) -> Placement {
+        let Some(assigned) = assigned else { return Placement::Any };
         let directories = self.logs.directories();
-        let may_be = |assigned: &DirectoryId| {
-            *assigned == DirectoryId::LOST
-                || directories.iter().any(|directory| directory.id.is_none_or(|id| id == *assigned))
-        };
-        assigned.filter(may_be).map_or(Placement::Any, Placement::Directory)
+        match directories.iter().filter_map(|it| it.id).find(|own| own.is_named_by(assigned)) {
+            Some(own) => Placement::Directory(own),
+            None if assigned == DirectoryId::LOST || directories.iter().any(|it| it.id.is_none()) => {
+                Placement::Directory(assigned)
+            }
+            None => Placement::Any,
+        }
     }
 
     pub(crate) fn topic_config(&self, topic: &str, image: &MetadataImage) -> (LogConfig, usize) {

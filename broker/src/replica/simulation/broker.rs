@@ -1,5 +1,7 @@
 //! A simulated broker: the real role around a simulated log.
 
+use std::collections::HashSet;
+
 use metadata::MetadataImage;
 use metadata::controller::{LogReport, LogState};
 use metadata::image::ConfigResource;
@@ -8,19 +10,23 @@ use rand::rngs::StdRng;
 use uuid::Uuid;
 use wire::ids::{BrokerEpoch, BrokerId, DirectoryId, Offset, TopicIdPartition};
 
+use super::faults::impaired;
 use super::log::Log;
 use super::network::Message;
 use super::{MIN_ISR, TOPIC, World};
 use crate::replica::manager::assignment;
 use crate::replica::manager::log_report::{self, LocalLogs};
 use crate::replica::role::{Event, Leadership, Outcome, Role};
+use crate::replica::saturation::ReplicaView;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Disk {
     #[default]
     Online,
+    /// Serves under its reserve id where the partition needs it.
+    Saturated,
     /// Reported through OfflineLogDirs.
-    Full,
+    Offline,
     /// Reported through AssignReplicasToDirs.
     Stalled,
 }
@@ -38,14 +44,20 @@ pub(super) struct Broker {
     pub(super) has_unreported_loss: bool,
     pub(super) has_log: bool,
     pub(super) disk: Disk,
+    /// The records that a saturated disk still takes.
+    pub(super) reserve: usize,
+    /// Whether it may copy its leader's records into the reserve.
+    pub(super) uses_reserve: bool,
     pub(super) directory: Uuid,
+    /// The directory ids that it has registered.
+    pub(super) registered: HashSet<DirectoryId>,
     pub(super) incarnation: u128,
     pub(super) epoch: BrokerEpoch,
     /// The version of the metadata that it has applied.
     pub(super) version: usize,
     pub(super) role: Role,
     pub(super) log: Log,
-    static_min_isr: usize,
+    pub(super) static_min_isr: usize,
 }
 
 impl Broker {
@@ -58,7 +70,17 @@ impl Broker {
         (self.has_log, self.log, self.role) = (false, Log::default(), Role::default());
     }
 
-    fn min_isr(&self, me: BrokerId, image: &MetadataImage) -> usize {
+    /// Whether the disk has room for another record. A saturated one takes it from its reserve, if allowed.
+    pub(super) fn take_space(&mut self, from_reserve: bool) -> bool {
+        if self.disk != Disk::Saturated {
+            return true;
+        }
+        let fits = from_reserve && self.reserve > 0;
+        self.reserve -= usize::from(fits);
+        fits
+    }
+
+    pub(super) fn min_isr(&self, me: BrokerId, image: &MetadataImage) -> usize {
         use ConfigResource::{Broker, Topic};
         let levels = [Topic(TOPIC.into()), Broker(Some(me)), Broker(None)];
         let dynamic = levels.iter().find_map(|level| image.config(level, MIN_ISR));
@@ -76,7 +98,7 @@ impl LocalLogs for Broker {
 impl World {
     /// Starts a process, unless the controller still has a session with the previous one.
     pub(super) fn start(&mut self, id: i32) {
-        if self.register(id) {
+        if self.register(id, self.directory_ids(id).usable) {
             self.trace(format_args!("broker {id} has started"));
             let version = self.versions.len() - 1;
             let broker = self.broker(id);
@@ -88,7 +110,11 @@ impl World {
         self.trace(format_args!("broker {id} stops, cleanly: {cleanly}"));
         let broker = self.broker(id);
         (broker.is_alive, broker.is_ready, broker.is_leaving) = (false, false, false);
-        (broker.role, broker.disk, broker.stopped_cleanly) = (Role::default(), Disk::Online, cleanly);
+        (broker.role, broker.stopped_cleanly) = (Role::default(), cleanly);
+        broker.registered.clear();
+        if broker.disk != Disk::Saturated {
+            broker.disk = Disk::Online;
+        }
         broker.incarnation += 1;
         if cleanly {
             broker.log.sync();
@@ -122,12 +148,24 @@ impl World {
         }
         let Some(partition) = image.partition(self.topic, 0) else { return };
         let Some(assigned) = partition.directory_of(me) else { return self.broker(id).remove_log() };
-        let Broker { disk, directory, .. } = self.brokers[&id];
-        let directory = if disk == Disk::Stalled { DirectoryId::LOST } else { DirectoryId(directory) };
+        let Broker { disk, directory, has_log, .. } = self.brokers[&id];
+        let (min_isr, is_internal) = (self.brokers[&id].min_isr(me, &image), self.is_internal);
+        let view = ReplicaView { image: &image, partition, me, min_isr, is_internal };
+        // A saturated disk makes no log for a producer's topic.
+        let lacks_log = disk == Disk::Saturated && !has_log && !is_internal;
+        let directory = match disk {
+            Disk::Stalled => DirectoryId::LOST,
+            _ if lacks_log => DirectoryId(directory),
+            _ => view.directory(DirectoryId(directory), disk == Disk::Saturated),
+        };
         if directory != assigned {
             self.assign_directory(id, directory);
         }
-        if disk != Disk::Online {
+        self.broker(id).uses_reserve = directory.is_reserve();
+        if disk == Disk::Saturated && (lacks_log || !view.has_role(directory)) {
+            return self.step(id, impaired());
+        }
+        if matches!(disk, Disk::Stalled | Disk::Offline) {
             return;
         }
         let broker = self.broker(id);
@@ -137,8 +175,7 @@ impl World {
             broker.log.begin_epoch(partition.leader_epoch, broker.log.records.len());
         }
         let (end, high_watermark) = (broker.log.end(), Offset(broker.log.high_watermark as i64));
-        let assignment = assignment(partition, broker.min_isr(me, &image));
-        self.step(id, Event::Assigned { me, assignment, end, high_watermark, now });
+        self.step(id, Event::Assigned { me, assignment: assignment(&view), end, high_watermark, now });
     }
 
     pub(super) fn report_logs(&mut self, id: i32) {
@@ -149,11 +186,16 @@ impl World {
         }
     }
 
-    /// Appends a record. It counts as acknowledged once the high watermark has passed it.
-    pub(super) fn produce(&mut self, id: i32) {
+    /// Appends a producer's record or a coordinator's. It counts as acknowledged once the high watermark has
+    /// passed it.
+    pub(super) fn produce(&mut self, id: i32, is_coordinator: bool) {
         let now = self.instant();
         let broker = self.brokers.get_mut(&id).unwrap();
-        let Some(epoch) = broker.role.leadership().map(Leadership::epoch) else { return };
+        let admits = |leader: &&Leadership| is_coordinator || leader.too_few_with_space().is_none();
+        let Some(epoch) = broker.role.leadership().filter(admits).map(Leadership::epoch) else { return };
+        if !broker.take_space(is_coordinator) {
+            return;
+        }
         let first = *self.leaders.entry(epoch).or_insert(id);
         assert_eq!(first, id, "two brokers take records in epoch {epoch}");
         self.next_record += 1;

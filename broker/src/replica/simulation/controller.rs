@@ -1,20 +1,27 @@
 //! The simulated brokers' requests to their controller, which decides by the real functions.
 
+use std::collections::HashSet;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
-    AlterPartitionRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
-    alter_partition_request, alter_partition_response,
+    AlterPartitionRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest, alter_partition_request,
+    alter_partition_response,
 };
 use kafka_protocol::protocol::StrBytes;
 use metadata::controller::{self, Draft, LOG_REPORT_FEATURE, Rules};
 use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage, SUPPORTED_FEATURES};
+use rand::RngExt as _;
+use storage::{DirectoryStatus, State};
 use uuid::Uuid;
-use wire::ids::{BrokerEpoch, DirectoryId};
+use wire::ids::{BrokerEpoch, BrokerId, DirectoryId};
 use wire::records::metadata::{ConfigRecord, FeatureLevelRecord};
 
-use super::broker::Disk;
+use super::broker::{Broker, Disk};
+use super::network::Message;
 use super::{MIN_ISR, World};
+use crate::lifecycle::directory_ids::DirectoryIds;
+use crate::lifecycle::placed::Placed;
 use crate::replica::isr::IsrChange;
 use crate::replica::isr_changer::partition_data;
 
@@ -77,7 +84,7 @@ impl World {
     }
 
     /// Returns whether the controller accepted the registration.
-    pub(super) fn register(&mut self, id: i32) -> bool {
+    pub(super) fn register(&mut self, id: i32, directories: HashSet<DirectoryId>) -> bool {
         let broker = &self.brokers[&id];
         let features =
             SUPPORTED_FEATURES.iter().cloned().chain([(LOG_REPORT_FEATURE, 0..=1)]).map(|(name, levels)| {
@@ -90,42 +97,87 @@ impl World {
             .with_broker_id(id.into())
             .with_incarnation_id(Uuid::from_u128(broker.incarnation))
             .with_features(features.collect())
-            .with_log_dirs(vec![broker.directory])
+            .with_log_dirs(sorted(directories.iter().copied()))
             .with_previous_broker_epoch(if broker.stopped_cleanly { broker.epoch.0 } else { -1 });
         let registered = self.decide(|draft| controller::register(draft, request));
         match &registered {
-            Ok(epoch) => self.broker(id).epoch = *epoch,
+            Ok(epoch) => (self.broker(id).epoch, self.broker(id).registered) = (*epoch, directories),
             Err(refusal) => assert_eq!(refusal.error, ResponseError::DuplicateBrokerRegistration),
         }
         registered.is_ok()
     }
 
-    pub(super) fn heartbeat(&mut self, id: i32) {
+    pub(super) fn directory_ids(&self, id: i32) -> DirectoryIds {
         let broker = &self.brokers[&id];
-        let lost = (broker.disk == Disk::Full).then_some(broker.directory);
+        let status = DirectoryStatus {
+            id: Some(DirectoryId(broker.directory)),
+            path: "/d".into(),
+            state: match broker.disk {
+                Disk::Online | Disk::Stalled => State::Online,
+                Disk::Saturated => State::Saturated,
+                Disk::Offline => State::Offline,
+            },
+            reason: None,
+            total_bytes: 0,
+            usable_bytes: 0,
+            ballast_bytes: 0,
+            saturated_count: 0,
+            relieved_count: 0,
+            detached_logs: 0,
+            cordoned: None,
+            stalled: false,
+        };
+        DirectoryIds::of(BrokerId(id), &[status], &broker.registered, &self.versions[broker.version].0)
+    }
+
+    /// One round of the registrar.
+    pub(super) fn heartbeat(&mut self, id: i32) {
+        let (me, ids) = (BrokerId(id), self.directory_ids(id));
+        let Broker { registered, version, epoch, .. } = &self.brokers[&id];
+        let (registered, epoch) = (registered.clone(), *epoch);
+        let filled: HashSet<_> = registered.intersection(&ids.saturated).copied().collect();
+        if !filled.is_empty() {
+            let moves = Placed::without_successor(&self.versions[*version].0, me, &filled);
+            let reserves = filled.iter().map(|directory| directory.reserve());
+            assert!(self.register(id, registered.iter().copied().chain(reserves).collect()));
+            self.deliver(Message::Report(Placed::request(me, Some(epoch), &moves)));
+        }
+        if !registered.is_disjoint(&ids.impaired) {
+            self.send_heartbeat(id, &ids);
+        }
+        if self.brokers[&id].is_alive {
+            if !ids.usable.is_subset(&self.brokers[&id].registered) {
+                assert!(self.register(id, ids.usable.clone()));
+            }
+            self.send_heartbeat(id, &ids);
+        }
+    }
+
+    fn send_heartbeat(&mut self, id: i32, ids: &DirectoryIds) {
+        let broker = &self.brokers[&id];
         let request = BrokerHeartbeatRequest::default()
             .with_broker_id(id.into())
             .with_broker_epoch(broker.epoch.0)
             .with_current_metadata_offset(self.versions[broker.version].1.0 - 1)
-            .with_want_fence(lost.is_some() || !broker.is_ready)
+            .with_want_fence(!ids.can_lead || !broker.is_ready)
             .with_want_shut_down(broker.is_leaving)
-            .with_offline_log_dirs(lost.into_iter().collect());
+            .with_offline_log_dirs(sorted(broker.registered.intersection(&ids.impaired).copied()));
+        self.broker(id).registered.retain(|directory| !ids.impaired.contains(directory));
         if self.decide(|draft| controller::heartbeat(draft, &request)).unwrap().should_shut_down {
             self.stop(id, true);
         }
     }
 
+    /// A move to or from the reserve id may arrive late.
     pub(super) fn assign_directory(&mut self, id: i32, directory: DirectoryId) {
-        use kafka_protocol::messages::assign_replicas_to_dirs_request::{
-            DirectoryData, PartitionData, TopicData,
-        };
-        let topic =
-            TopicData::default().with_topic_id(self.topic.0).with_partitions(vec![PartitionData::default()]);
-        let request = AssignReplicasToDirsRequest::default()
-            .with_broker_id(id.into())
-            .with_broker_epoch(self.brokers[&id].epoch.0)
-            .with_directories(vec![DirectoryData::default().with_id(directory.0).with_topics(vec![topic])]);
-        self.decide(|draft| controller::assign_replicas(draft, request)).unwrap();
+        let placed = Placed { topic_id: self.topic, partition: 0, directory };
+        let message =
+            Message::Report(Placed::request(BrokerId(id), Some(self.brokers[&id].epoch), &[placed]));
+        if self.brokers[&id].disk == Disk::Saturated && self.random.random_bool(0.5) {
+            self.messages.push(message);
+        } else {
+            self.deliver(message);
+        }
     }
 
     pub(super) fn alter(
@@ -144,4 +196,11 @@ impl World {
         let mut response = self.decide(|draft| controller::alter_partition(draft, request)).unwrap();
         response.topics[0].partitions.remove(0)
     }
+}
+
+/// A set's order would make runs differ for one seed.
+fn sorted(directories: impl Iterator<Item = DirectoryId>) -> Vec<Uuid> {
+    let mut ids: Vec<_> = directories.map(|directory| directory.0).collect();
+    ids.sort_unstable();
+    ids
 }

@@ -8,14 +8,14 @@ use uuid::Uuid;
 use wire::ids::BrokerId;
 
 use super::broker::Disk;
-use super::{MIN_ISR, TOPIC, World};
+use super::{BROKERS, MIN_ISR, TOPIC, World};
 use crate::replica::role::Event;
 
 impl World {
     pub(super) fn inject_fault(&mut self, id: i32) {
         let broker = &self.brokers[&id];
         let (is_alive, is_online) = (broker.is_alive, broker.is_ready && broker.disk == Disk::Online);
-        match self.random.random_range(0..12) {
+        match self.random.random_range(0..16) {
             0..8 if !is_alive => self.wipe(id),
             0..2 => self.crash(id),
             2 => {
@@ -27,7 +27,7 @@ impl World {
                 self.lose_unsynced(id);
             }
             4 | 5 => self.broker(id).is_leaving = true,
-            6 if is_online => self.impair(id, Disk::Full),
+            6 if is_online => self.impair(id, Disk::Offline),
             7 if is_online => self.impair(id, Disk::Stalled),
             8 | 9 => self.cut_off = Some(id),
             10 => self.activate_controller(),
@@ -35,7 +35,19 @@ impl World {
                 self.partition().isr.clone().into_iter().for_each(|replica| self.crash(replica.0));
                 self.lose_unsynced(id);
             }
+            12..15 => self.saturate(id),
+            15 => (1..=BROKERS).for_each(|id| self.saturate(id)),
             _ => {}
+        }
+    }
+
+    /// Fills a disk. Its reserve may be gone too.
+    pub(super) fn saturate(&mut self, id: i32) {
+        if self.brokers[&id].disk == Disk::Online {
+            let reserve = self.random.random_range(0..30_usize).saturating_sub(5);
+            self.trace(format_args!("broker {id}: disk is saturated, with a reserve of {reserve}"));
+            let broker = self.broker(id);
+            (broker.disk, broker.reserve) = (Disk::Saturated, reserve);
         }
     }
 
@@ -44,8 +56,8 @@ impl World {
         self.cut_off.take_if(|cut_off| *cut_off == id);
         if !self.brokers[&id].is_alive {
             self.start(id);
-        } else if std::mem::take(&mut self.broker(id).disk) == Disk::Full {
-            assert!(self.register(id));
+        } else {
+            self.broker(id).disk = Disk::Online;
         }
     }
 
@@ -66,8 +78,7 @@ impl World {
     fn impair(&mut self, id: i32, disk: Disk) {
         self.trace(format_args!("broker {id}: disk is {disk:?}"));
         self.broker(id).disk = disk;
-        let why = DirectoryUnavailable { path: "/d".into(), state: State::Saturated, reason: "fault".into() };
-        self.step(id, Event::Impaired(why));
+        self.step(id, impaired());
     }
 
     /// Replaces the disk of a stopped broker, or removes only the partition's directory.
@@ -120,6 +131,14 @@ impl World {
             && self.has_all(other.0)
             && in_flight.all(|(.., at, record)| self.has(other.0, *at, *record))
     }
+}
+
+pub(super) fn impaired() -> Event {
+    Event::Impaired(DirectoryUnavailable {
+        path: "/d".into(),
+        state: State::Saturated,
+        reason: "fault".into(),
+    })
 }
 
 fn tolerates_power_loss(image: &MetadataImage) -> bool {

@@ -40,6 +40,15 @@ impl World {
                 assert!(self.has_all(*id), "broker {id} is in the {set}, and lacks acknowledged records");
             }
         }
+        // Consumers read up to a leader's high watermark.
+        let leader = partition.leader.and_then(|id| Some((id.0, self.brokers[&id.0].role.leadership()?)));
+        if let Some((id, leader)) = leader.filter(|(_, it)| it.epoch() == partition.leader_epoch) {
+            let exposed = &self.brokers[&id].log.records[..leader.high_watermark().0 as usize];
+            for BrokerId(other) in partition.isr.iter().filter(|other| self.brokers[&other.0].is_ready) {
+                let is_held = self.brokers[other].log.records.starts_with(exposed);
+                assert!(is_held, "broker {id} exposes records that broker {other} in the ISR lacks");
+            }
+        }
         let is_in_sync = |id: &i32| self.brokers[id].is_ready && partition.isr.contains(&BrokerId(*id));
         self.lost_power = self.lost_power.filter(|id| !is_in_sync(id));
     }

@@ -15,10 +15,33 @@ use crate::replica::role::{Event, Following, Leadership, Role};
 
 #[derive(Clone, Debug)]
 pub(super) enum Message {
-    Fetch { from: i32, broker_epoch: BrokerEpoch, following: Following, end: usize, last: LeaderEpoch },
-    Answer { to: i32, incarnation: u128, following: Following, end: usize, answer: Answer },
-    Alter { from: i32, incarnation: u128, broker_epoch: BrokerEpoch, change: IsrChange },
-    Altered { to: i32, incarnation: u128, change: IsrChange, result: PartitionData },
+    Fetch {
+        from: i32,
+        broker_epoch: BrokerEpoch,
+        following: Following,
+        end: usize,
+        last: LeaderEpoch,
+    },
+    Answer {
+        to: i32,
+        incarnation: u128,
+        following: Following,
+        end: usize,
+        answer: Answer,
+    },
+    Alter {
+        from: i32,
+        incarnation: u128,
+        broker_epoch: BrokerEpoch,
+        change: IsrChange,
+    },
+    Altered {
+        to: i32,
+        incarnation: u128,
+        change: IsrChange,
+        result: PartitionData,
+    },
+    /// A log report or a directory assignment.
     Report(AssignReplicasToDirsRequest),
 }
 
@@ -67,7 +90,12 @@ impl World {
                 }
                 match answer {
                     Answer::Records(records, high_watermark) => {
-                        records.into_iter().for_each(|record| broker.log.append(record));
+                        for record in records {
+                            if !broker.take_space(broker.uses_reserve) {
+                                break;
+                            }
+                            broker.log.append(record);
+                        }
                         let committed = high_watermark.min(broker.log.records.len());
                         broker.log.high_watermark = broker.log.high_watermark.max(committed);
                     }

@@ -84,7 +84,7 @@ impl World {
         let update = FeatureUpdateKey::default()
             .with_feature("eligible.leader.replicas.version".into())
             .with_max_version_level(is_enabled.into())
-            .with_allow_downgrade(true);
+            .with_allow_downgrade(!is_enabled);
         let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
         assert_eq!(self.decide(|draft| controller::update_features(draft, request)).error_code, 0);
     }

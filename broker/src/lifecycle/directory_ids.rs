@@ -1,0 +1,68 @@
+//! The log directory ids that a broker has registered with the controller.
+//!
+//! A heartbeat takes a whole directory id offline, which moves all its leaderships at once. A saturated
+//! directory does that with its own id, and registers its [reserve id](DirectoryId::reserve) for the replicas
+//! that keep serving.
+
+use std::collections::HashSet;
+
+use metadata::MetadataImage;
+use storage::{DirectoryStatus, State};
+use wire::ids::{BrokerId, DirectoryId};
+
+/// This broker's log directories, as the controller is to know them.
+#[derive(Debug, Default)]
+pub(crate) struct DirectoryIds {
+    /// The ids to register, or the placeholder for none.
+    pub(crate) usable: HashSet<DirectoryId>,
+    /// The ids to take offline.
+    pub(crate) impaired: HashSet<DirectoryId>,
+    /// The own ids of the saturated directories, a subset of `impaired`.
+    pub(crate) saturated: HashSet<DirectoryId>,
+    /// Whether any directory can serve a replica.
+    pub(crate) can_lead: bool,
+    /// The ids that take no new replicas, once those are known.
+    pub(crate) cordoned: Option<Vec<DirectoryId>>,
+}
+
+impl DirectoryIds {
+    pub(crate) fn of(
+        me: BrokerId,
+        directories: &[DirectoryStatus],
+        registered: &HashSet<DirectoryId>,
+        image: &MetadataImage,
+    ) -> Self {
+        let mut ids = Self::default();
+        for (id, status) in directories.iter().filter_map(|status| Some((status.id?, status))) {
+            let is_online = status.unavailable().is_none();
+            let is_saturated = status.state == State::Saturated && !status.stalled;
+            // Replicas stay in the ISR if they move back to the directory's own id before the reserve id goes.
+            let is_returning = is_online
+                && registered.contains(&id.reserve())
+                && (!registered.contains(&id) || has_replicas(image, me, id.reserve()));
+            ids.add(id, is_online);
+            ids.add(id.reserve(), is_saturated || is_returning);
+            ids.saturated.extend(is_saturated.then_some(id));
+        }
+        ids.can_lead = !ids.usable.is_empty();
+        if directories.iter().all(|status| status.cordoned.is_some()) {
+            let own = directories.iter().filter(|status| status.cordoned == Some(true));
+            let reserves = directories.iter().filter_map(|status| Some(status.id?.reserve()));
+            let reserves = reserves.filter(|id| ids.usable.contains(id));
+            ids.cordoned = Some(own.filter_map(|status| status.id).chain(reserves).collect());
+        }
+        if !ids.can_lead {
+            ids.usable.insert(DirectoryId::none_usable(me));
+        }
+        ids
+    }
+
+    fn add(&mut self, id: DirectoryId, is_usable: bool) {
+        if is_usable { &mut self.usable } else { &mut self.impaired }.insert(id);
+    }
+}
+
+fn has_replicas(image: &MetadataImage, me: BrokerId, directory: DirectoryId) -> bool {
+    let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
+    partitions.any(|partition| partition.directory_of(me) == Some(directory))
+}

@@ -1,0 +1,75 @@
+//! The directory assignments of replicas (AssignReplicasToDirs, KIP-858).
+
+use std::collections::{HashMap, HashSet};
+
+use kafka_protocol::messages::AssignReplicasToDirsRequest;
+use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
+use metadata::{MetadataImage, PartitionImage};
+use wire::ids::{BrokerEpoch, BrokerId, DirectoryId, TopicId};
+
+/// A replica and its directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Placed {
+    pub(crate) topic_id: TopicId,
+    pub(crate) partition: i32,
+    pub(crate) directory: DirectoryId,
+}
+
+impl Placed {
+    /// The most replicas that a controller takes in one request.
+    pub(crate) const REQUEST_MAX: usize = 2000;
+
+    /// The request for these assignments. Of several for one replica, the last counts.
+    pub(crate) fn request(
+        me: BrokerId,
+        epoch: Option<BrokerEpoch>,
+        all: &[Self],
+    ) -> AssignReplicasToDirsRequest {
+        let latest: HashMap<_, _> =
+            all.iter().map(|it| ((it.topic_id, it.partition), it.directory)).collect();
+        let mut directories: HashMap<DirectoryId, HashMap<TopicId, Vec<PartitionData>>> = HashMap::new();
+        for ((topic_id, partition), directory) in latest {
+            let partitions = directories.entry(directory).or_default().entry(topic_id).or_default();
+            partitions.push(PartitionData::default().with_partition_index(partition));
+        }
+        let topic = |(id, partitions): (TopicId, _)| {
+            TopicData::default().with_topic_id(id.0).with_partitions(partitions)
+        };
+        let directory = |(id, topics): (DirectoryId, HashMap<_, _>)| {
+            DirectoryData::default().with_id(id.0).with_topics(topics.into_iter().map(topic).collect())
+        };
+        AssignReplicasToDirsRequest::default()
+            .with_broker_id(me.0.into())
+            .with_broker_epoch(epoch.map_or(-1, |epoch| epoch.0))
+            .with_directories(directories.into_iter().map(directory).collect())
+    }
+
+    /// The moves to the reserve ids of `saturated` directories for the in-sync replicas that no healthy one
+    /// can replace. Made before the directories' own ids go offline, they keep those partitions led.
+    pub(crate) fn without_successor(
+        image: &MetadataImage,
+        me: BrokerId,
+        saturated: &HashSet<DirectoryId>,
+    ) -> Vec<Self> {
+        let partitions = image.topics().flat_map(|topic| topic.partitions.iter().map(|it| (topic.id, it)));
+        let moves = partitions.filter_map(|(topic_id, (index, partition))| {
+            let directory = partition.directory_of(me).filter(|directory| saturated.contains(directory))?;
+            let is_last = partition.isr.contains(&me) && healthy_in_sync(image, partition, me) == 0;
+            is_last.then(|| Self { topic_id, partition: *index, directory: directory.reserve() })
+        });
+        moves.collect()
+    }
+}
+
+/// Whether a replica is on an active broker, in a directory that takes producers' records.
+pub(crate) fn is_healthy(image: &MetadataImage, partition: &PartitionImage, replica: BrokerId) -> bool {
+    let (broker, directory) = (image.broker(replica), partition.directory_of(replica));
+    broker.zip(directory).is_some_and(|(broker, directory)| {
+        broker.is_active() && broker.has_directory(directory) && !directory.is_reserve()
+    })
+}
+
+/// The number of healthy replicas in the ISR, apart from this broker's.
+pub(crate) fn healthy_in_sync(image: &MetadataImage, partition: &PartitionImage, me: BrokerId) -> usize {
+    partition.isr.iter().filter(|replica| **replica != me && is_healthy(image, partition, **replica)).count()
+}

@@ -1,0 +1,135 @@
+//! The rules for replicas in a saturated directory, without I/O.
+//!
+//! Such a replica is either *serving* or *withdrawn*. A serving one is assigned to its directory's reserve id,
+//! and leads or follows under the usual ISR rules. A withdrawn one is assigned to the directory's own id, which
+//! is offline, and has no role. Both are ordinary directory assignments, so no choice made here, however stale
+//! its metadata, can elect a replica that lacks committed records.
+
+use metadata::{BrokerImage, MetadataImage, PartitionImage};
+use wire::ids::{BrokerId, DirectoryId};
+
+use crate::lifecycle::placed::{healthy_in_sync, is_healthy};
+
+/// One replica and the metadata around it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReplicaView<'a> {
+    pub(super) image: &'a MetadataImage,
+    pub(super) partition: &'a PartitionImage,
+    pub(super) me: BrokerId,
+    /// `min.insync.replicas`.
+    pub(super) min_isr: usize,
+    /// Whether coordinators keep their state in the topic.
+    pub(super) is_internal: bool,
+}
+
+impl ReplicaView<'_> {
+    /// The directory id to assign to a replica whose log is in the directory `own`.
+    pub(super) fn directory(&self, own: DirectoryId, is_saturated: bool) -> DirectoryId {
+        let is_registered = |id| self.image.broker(self.me).is_some_and(|it| it.directories.contains(&id));
+        // A move to an id that is not registered yet would take the replica out of the ISR.
+        let wants_reserve = if is_saturated {
+            self.is_needed()
+        } else {
+            self.partition.directory_of(self.me) == Some(own.reserve()) && !is_registered(own)
+        };
+        if wants_reserve && is_registered(own.reserve()) { own.reserve() } else { own }
+    }
+
+    /// Whether a saturated replica that is to be in `directory` has a role. A leader keeps it until its
+    /// successor is elected, so that reads continue.
+    pub(super) fn has_role(&self, directory: DirectoryId) -> bool {
+        directory.is_reserve() || self.partition.leader == Some(self.me)
+    }
+
+    /// Whether the partition needs this saturated replica to have a leader or to commit.
+    fn is_needed(&self) -> bool {
+        let Self { image, partition, me, .. } = *self;
+        let (healthy, min_isr) = (healthy_in_sync(image, partition, me), self.min_isr());
+        if healthy >= min_isr {
+            return false;
+        }
+        // The leader withdraws so that a healthy replica takes over. None joins meanwhile, since a controller
+        // might elect it instead.
+        let is_handing_over = healthy > 0
+            && partition.leader.is_some_and(|leader| {
+                leader == me || !is_healthy(image, partition, leader) && !partition.isr.contains(&me)
+            });
+        !is_handing_over && (self.is_internal || self.is_first_choice())
+    }
+
+    /// Replicas that were in sync last lack only an uncommitted tail. Any other may lag by more than its
+    /// reserve holds, and serves only if those are too few.
+    fn is_first_choice(&self) -> bool {
+        let PartitionImage { replicas, isr, eligible, last_eligible, leader, .. } = self.partition;
+        let is_complete = |replica: &BrokerId| isr.contains(replica) || eligible.contains(replica);
+        let is_recent = |replica: &BrokerId| is_complete(replica) || last_eligible.contains(replica);
+        let running = || replicas.iter().filter(|replica| self.is_running(**replica));
+        // Unclean recovery elects the longest log, which may be any replica's.
+        let is_recovering = leader.is_none() && !running().any(is_complete);
+        is_recent(&self.me) || is_recovering || running().filter(|it| is_recent(it)).count() < self.min_isr()
+    }
+
+    fn is_running(&self, replica: BrokerId) -> bool {
+        self.image.broker(replica).is_some_and(BrokerImage::is_active)
+            && self.partition.directory_of(replica) != Some(DirectoryId::LOST)
+    }
+
+    pub(super) fn min_isr(&self) -> usize {
+        self.min_isr.min(self.partition.replicas.len())
+    }
+
+    /// The other replicas that serve from a saturated directory.
+    pub(super) fn saturated_peers(&self) -> Vec<BrokerId> {
+        let is_serving = |replica: &BrokerId| {
+            *replica != self.me
+                && self.partition.directory_of(*replica).is_some_and(DirectoryId::is_reserve)
+                && self.is_running(*replica)
+        };
+        self.partition.replicas.iter().copied().filter(is_serving).collect()
+    }
+}
+
+/// Whether a replica is in a saturated directory and does not serve.
+pub(super) fn is_withdrawn(image: &MetadataImage, partition: &PartitionImage, replica: BrokerId) -> bool {
+    image.broker(replica).zip(partition.directory_of(replica)).is_some_and(|(broker, directory)| {
+        broker.is_active() && !broker.has_directory(directory) && broker.has_directory(directory.reserve())
+    })
+}
+
+/// Whether a broker has a saturated directory, or one that is coming back online.
+pub(crate) fn has_reserve(broker: &BrokerImage) -> bool {
+    broker.directories.iter().any(|directory| directory.is_reserve())
+}
+
+/// The replicas of a new internal topic if too few brokers have space, in which case a controller would not
+/// place it. Groups need the topic most when the disks are full.
+pub(crate) fn assign_internal(
+    image: &MetadataImage,
+    partitions: usize,
+    replication_factor: usize,
+) -> Option<Vec<Vec<BrokerId>>> {
+    let (saturated, healthy): (Vec<_>, Vec<_>) = image
+        .brokers()
+        .filter(|broker| broker.is_active())
+        .partition(|broker| has_reserve(broker) && broker.directories.iter().all(|it| it.is_reserve()));
+    if healthy.len() >= replication_factor || healthy.len() + saturated.len() < replication_factor {
+        return None;
+    }
+    let rotated = |brokers: &[&BrokerImage], turn: usize| -> Vec<BrokerId> {
+        brokers.iter().map(|broker| broker.id).cycle().skip(turn).take(brokers.len()).collect()
+    };
+    let replicas = |turn: usize| {
+        let mut replicas = [rotated(&healthy, turn), rotated(&saturated, turn)].concat();
+        replicas.truncate(replication_factor);
+        // Preferred leaders are spread over all brokers, for the time when they have space again.
+        replicas.rotate_left(turn % replication_factor);
+        replicas
+    };
+    let all_saturated =
+        |turn: usize| rotated(&saturated, turn).into_iter().take(replication_factor).collect();
+    Some(
+        (0..partitions)
+            .map(|turn| if healthy.is_empty() { all_saturated(turn) } else { replicas(turn) })
+            .collect(),
+    )
+}
