@@ -11,6 +11,7 @@ mod groups;
 mod page;
 mod partitions;
 mod raw;
+mod saturated;
 mod usage;
 
 use std::net::SocketAddr;
@@ -28,6 +29,7 @@ use figure::Samples;
 pub use figure::{Figure, table};
 pub use groups::GroupPlan;
 pub use page::page;
+pub use saturated::run_saturated;
 
 const PARTITIONS: i32 = 6;
 /// Records of a raw client's batch: 64 KiB with those of 1,000 bytes.

@@ -16,6 +16,7 @@ use crate::view::View;
 pub(super) struct Arguments {
     /// The brokers to compare.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "plimsoll,apache-kafka")]
+    #[arg(default_value_if("saturated", "true", "plimsoll"))]
     target: Vec<TargetName>,
     /// Nodes of each cluster; every partition is on all of them.
     #[arg(long, default_value_t = 1)]
@@ -43,6 +44,10 @@ pub(super) struct Arguments {
     /// Benchmark creation, idle cost and restart of this many partitions on three nodes instead.
     #[arg(long, group = "solo", conflicts_with = "nodes", value_parser = clap::value_parser!(u32).range(1..))]
     partitions: Option<u32>,
+    /// Compare consuming from a saturated log directory with consuming from a healthy one instead. The default
+    /// target is then Plimsoll alone.
+    #[arg(long, group = "solo", conflicts_with = "nodes")]
+    saturated: bool,
     /// Write the figures into this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
@@ -70,6 +75,7 @@ impl Arguments {
             groups.or(self.partitions.map(Solo::Partitions)).or(self.failover.then_some(Solo::Failover));
         let figures = match solo {
             Some(solo) => bench::run_solo(folder.path(), &casts, (solo, self.rounds), say)?,
+            None if self.saturated => bench::run_saturated(folder.path(), &casts, plan, say)?,
             None => bench::run(folder.path(), &casts, plan, say)?,
         };
         println!("{}", bench::table(&figures));

@@ -7,6 +7,7 @@
 mod connection;
 mod leaders;
 mod log_dirs;
+mod offsets;
 mod topics;
 
 use std::net::SocketAddr;

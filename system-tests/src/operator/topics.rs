@@ -80,8 +80,8 @@ pub struct PartitionView {
 }
 
 impl PartitionView {
-    /// Whether a leader takes records. Plimsoll names the full broker as leader of what has none, so that
-    /// clients are told why; but it is not in sync then.
+    /// Whether it has a leader. For a partition without one, Plimsoll names the broker whose directory has
+    /// failed, so that clients learn the cause; that broker is not in sync.
     #[must_use]
     pub fn is_led(&self) -> bool {
         self.leader.is_some_and(|leader| self.in_sync.contains(&leader))

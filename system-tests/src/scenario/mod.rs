@@ -1,6 +1,7 @@
 //! Scenarios: a cluster, a load, what is done to them, and what must be true then.
 
 mod context;
+mod full;
 mod orders;
 mod steps;
 mod suite;
@@ -9,6 +10,7 @@ mod watchdog;
 use crate::scenarios;
 
 pub use context::TestContext;
+pub(crate) use full::PADDING;
 pub use orders::{ORDERS, Orders};
 pub use suite::{Options, Suite};
 
@@ -39,6 +41,13 @@ pub const ALL: &[Scenario] = &[
     scenarios::one_directory_fills::SCENARIO,
     scenarios::every_directory_fills::SCENARIO,
     scenarios::every_broker_fills::SCENARIO,
+    scenarios::full_cluster_drains::SCENARIO,
+    scenarios::full_cluster_reads::THREE_NODES,
+    scenarios::full_cluster_reads::ONE_NODE,
+    scenarios::full_cluster_commits::SCENARIO,
+    scenarios::full_cluster_deletes::SCENARIO,
+    scenarios::full_cluster_compacts::SCENARIO,
+    scenarios::full_cluster_grows::SCENARIO,
     scenarios::leaders_move::SCENARIO,
     scenarios::retention_frees::SCENARIO,
     scenarios::retention_frees_replicas::SCENARIO,

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, ensure};
 
 use crate::cluster::{Cluster, Disk, Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::{Probe, TIMEOUT};
 use crate::workload::Load;
@@ -27,10 +27,10 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.create(&cluster, &NewTopic::new("flood", vec![vec![1]]))?;
     let flood = context.load(&cluster, &Load::new("flood", 1))?;
-    context.partitions("the directory is full", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("the directory is full", &cluster, "flood")?;
     ballast_is(context, &cluster, "the ballast is released", 0)?;
     context.step("the disk grows", || disk(&cluster)?.resize(256 * MIB))?;
-    context.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
+    context.has_space("flood has space again", &cluster, "flood")?;
     ballast_is(context, &cluster, "the ballast is there again", 1)?;
     context.give_up(flood);
 

@@ -1,14 +1,15 @@
 //! Compaction on a disk that is full for a while.
 
-use crate::cluster::Layout;
-use crate::operator::{NewTopic, PartitionView};
+use crate::cluster::{Layout, Node};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
+use crate::wait::Probe;
 use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "compaction-resumes",
-    shows: "Compaction pauses while the directory is full and resumes afterwards, keeping the last record \
-            of every key.",
+    shows: "Compaction keeps the last record of every key while another program fills the disk, and \
+            afterwards.",
     tier: Tier::Long,
     play: run,
 };
@@ -27,9 +28,13 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("compaction makes room for more than fits", &accounts, MORE_THAN_FITS)?;
     let disk = cluster.disk(1, 0)?;
     context.step("something else fills the disk", || disk.fill())?;
-    context.partitions("accounts has no leader", &cluster, "accounts", |partition| !partition.is_led())?;
+    // Compaction may free enough for the directory to come back by itself.
+    context.until("the directory has been full", || {
+        let log = cluster.nodes().first().map(Node::log).unwrap_or_default();
+        Ok(Probe::holds(log.contains("log directory is full"), || "the broker has not logged it".into()))
+    })?;
     context.step("give the space back", || disk.unfill())?;
-    context.partitions("accounts has a leader again", &cluster, "accounts", PartitionView::is_whole)?;
+    context.has_space("accounts has space again", &cluster, "accounts")?;
     context.progress("compaction makes room again", &accounts, MORE_THAN_FITS)?;
     context.verify(&cluster, accounts.stop(), Vec::new()).map(drop)
 }

@@ -1,14 +1,14 @@
 //! The disk below a group's offsets and below transactions is full.
 
 use crate::cluster::Layout;
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::{Group, Load};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "coordinators-fill",
-    shows: "When the only copy of a group's offsets and of the transactions' state is on a full disk, both \
-            wait, and continue from where they were.",
+    shows: "When the only copy of a group's offsets and of the transactions' state is on a disk that \
+            fills repeatedly, both continue from where they were.",
     tier: Tier::Long,
     play: run,
 };
@@ -28,9 +28,9 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let disk = cluster.disk(1, 0)?;
     for _ in 0..2 {
         context.step("fill the disk", || disk.fill())?;
-        context.partitions("nothing is led", &cluster, "ledger", |partition| !partition.is_led())?;
+        context.is_full("the directory is full", &cluster, "ledger")?;
         context.step("give the space back", || disk.unfill())?;
-        context.partitions("ledger has a leader again", &cluster, "ledger", PartitionView::is_whole)?;
+        context.has_space("ledger has space again", &cluster, "ledger")?;
         context.progress("transactions go through", &ledger, 200)?;
     }
     let written = ledger.stop();

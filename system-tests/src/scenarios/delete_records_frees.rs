@@ -1,7 +1,7 @@
 //! An operator deletes a full topic's records, and keeps the topic.
 
 use crate::cluster::Layout;
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
 use crate::workload::Load;
@@ -20,13 +20,13 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let cluster = context.cluster(&Layout::new(1, 1))?;
     context.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 2]))?;
     let flood = context.load(&cluster, &Load::new("flood", 2))?;
-    context.partitions("flood fills the directory", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("flood fills the directory", &cluster, "flood")?;
     let operator = cluster.operator();
     context.until("delete its records", || {
         (0..2).try_for_each(|partition| operator.delete_records("flood", partition, ALL))?;
         Ok(Probe::Ready(()))
     })?;
-    context.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
+    context.has_space("flood has space again", &cluster, "flood")?;
     context.progress("its producer continues", &flood, 500)?;
     context.verify(&cluster, flood.stop(), Vec::new()).map(drop)
 }

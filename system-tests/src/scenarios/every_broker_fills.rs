@@ -19,7 +19,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::new("flood", spread.clone()).config("min.insync.replicas", 1))?;
     context.create(&cluster, &NewTopic::new("calm", spread.clone()))?;
     let flood = context.load(&cluster, &Load::new("flood", 3))?;
-    context.partitions("no partition has a leader", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("every replica is full", &cluster, "flood")?;
     context.step("the controllers' disks are full too", || {
         cluster.nodes().iter().try_for_each(|node| node.metadata.resize(node.metadata.usage()?.used_bytes))
     })?;
@@ -29,12 +29,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         .step("configure calm", || Ok(operator.configure_topic("calm", &[("retention.ms", "3600000")])?))?;
     context.step("delete flood", || Ok(operator.delete_topic("flood")?))?;
     context.space_is_back(&cluster, 16 * MIB)?;
-    context.partitions(
-        "calm is fully replicated again",
-        &cluster,
-        "calm",
-        crate::operator::PartitionView::is_whole,
-    )?;
+    context.has_space("calm is fully replicated again", &cluster, "calm")?;
     let calm = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("calm", 3) })?;
     context.progress("calm takes records", &calm, 200)?;
     context.verify(&cluster, calm.stop(), Vec::new()).map(drop)

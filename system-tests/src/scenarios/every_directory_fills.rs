@@ -19,7 +19,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let cluster = context.cluster(&Layout::new(1, 2).directory_bytes(48 * MIB))?;
     context.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 4]))?;
     let flood = context.load(&cluster, &Load::new("flood", 4))?;
-    context.partitions("no partition has a leader", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("every replica is full", &cluster, "flood")?;
     context.step("the broker reports the size of every replica", || {
         let directories = cluster.operator().log_dirs(1)?;
         let replicas =

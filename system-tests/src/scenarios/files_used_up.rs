@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
@@ -27,10 +27,10 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let disk = cluster.nodes().first().and_then(|node| node.directories.first()).context("no directory")?;
     context.step("room for 40 more files", || disk.limit_files(Some(40)))?;
     let flood = context.load(&cluster, &Load::new("flood", 1))?;
-    context.partitions("no file can be made any more", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("no file can be made any more", &cluster, "flood")?;
     context.give_up(flood);
     context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
-    context.partitions("the other topic has a leader again", &cluster, "kept", PartitionView::is_whole)?;
+    context.has_space("the other topic has space again", &cluster, "kept")?;
     context.progress("it takes records", &kept, 100)?;
     context.verify(&cluster, kept.stop(), Vec::new()).map(drop)
 }

@@ -1,7 +1,7 @@
 //! A broker is killed again and again on its way into a full disk and out of it.
 
 use crate::cluster::{Cluster, Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
 use crate::workload::Load;
@@ -23,7 +23,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let flood = context.load(&cluster, &Load { records_per_second: Some(1_000), ..Load::new("flood", 2) })?;
     context.progress("the disk fills", &flood, 500)?;
     kill(context, &mut cluster, "kill the broker and start it")?;
-    context.partitions("the disk is full", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("the disk is full", &cluster, "flood")?;
     kill(context, &mut cluster, "kill the broker and start it, full")?;
 
     context.step("start it once more, and kill it after its first log line", || {
@@ -42,9 +42,9 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     kill(context, &mut cluster, "kill the broker at once and start it")?;
     context.space_is_back(&cluster, 48 * MIB)?;
-    context.partitions("the other topic has a leader again", &cluster, "orders", PartitionView::is_whole)?;
+    context.has_space("the other topic has space again", &cluster, "orders")?;
     kill(context, &mut cluster, "kill the broker, which has just returned, and start it")?;
-    context.partitions("it has a leader again", &cluster, "orders", PartitionView::is_whole)?;
+    context.has_space("it has space again", &cluster, "orders")?;
     context.progress("it takes records", &orders, 100)?;
     context.verify(&cluster, orders.stop(), Vec::new()).map(drop)
 }

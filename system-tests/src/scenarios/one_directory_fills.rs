@@ -25,9 +25,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         &Load { records_per_second: Some(50), record_bytes: 1 << 10, ..Load::new("calm", 1) },
     )?;
     let flood = context.load(&cluster, &Load::new("flood", 1))?;
-    context.partitions("flood fills its directory and loses its leader", &cluster, "flood", |partition| {
-        !partition.is_led()
-    })?;
+    context.is_full("flood fills its directory", &cluster, "flood")?;
     context.progress("calm continues", &calm, 100)?;
     context.create(&cluster, &NewTopic::new("meanwhile", vec![vec![1]; 4]))?;
     for partition in 0..4 {

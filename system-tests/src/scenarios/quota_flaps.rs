@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
@@ -24,9 +24,9 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 2]))?;
     let flood = context.load(&cluster, &Load { record_bytes: 10_000, ..Load::new("flood", 2) })?;
     for round in 1..=4 {
-        context.partitions("the disk is full", &cluster, "flood", |partition| !partition.is_led())?;
+        context.is_full("the disk is full", &cluster, "flood")?;
         context.step("it grows", || disk.resize(disk.usage()?.size_bytes + (32 + round) * MIB))?;
-        context.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
+        context.has_space("flood has space again", &cluster, "flood")?;
     }
     context.step("it grows permanently", || disk.resize(1024 * MIB))?;
     context.progress("the producer continues", &flood, 500)?;

@@ -1,7 +1,7 @@
 //! A broker is killed, and then stopped, while its disk is full.
 
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::TIMEOUT;
 use crate::workload::Load;
@@ -22,7 +22,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let kept = kept.stop();
     context.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 2]))?;
     let flood = context.load(&cluster, &Load::new("flood", 2))?;
-    context.partitions("both directories are full", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("both directories are full", &cluster, "flood")?;
 
     context.step("kill the broker and start it", || {
         cluster.node(1)?.kill();
@@ -38,6 +38,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.give_up(flood);
     context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     context.space_is_back(&cluster, 24 * MIB)?;
-    context.partitions("the other topic has a leader again", &cluster, "kept", PartitionView::is_whole)?;
+    context.has_space("the other topic has space again", &cluster, "kept")?;
     context.verify(&cluster, kept, Vec::new()).map(drop)
 }

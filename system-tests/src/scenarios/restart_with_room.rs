@@ -1,7 +1,7 @@
 //! A full disk is enlarged while its broker is down.
 
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::TIMEOUT;
 use crate::workload::Load;
@@ -17,14 +17,14 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let mut cluster = context.cluster(&Layout::new(1, 1))?;
     context.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 2]))?;
     let flood = context.load(&cluster, &Load { records_per_second: Some(2_000), ..Load::new("flood", 2) })?;
-    context.partitions("the directory is full", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("the directory is full", &cluster, "flood")?;
     context.step("stop the broker, enlarge its disk and start it", || {
         cluster.node(1)?.stop(TIMEOUT)?;
         cluster.disk(1, 0)?.resize(512 * MIB)?;
         cluster.node(1)?.start()?;
         cluster.wait_until_ready()
     })?;
-    context.partitions("flood is led", &cluster, "flood", PartitionView::is_whole)?;
+    context.has_space("flood has space", &cluster, "flood")?;
     context.progress("its producer continues", &flood, 500)?;
     context.verify(&cluster, flood.stop(), Vec::new()).map(drop)
 }

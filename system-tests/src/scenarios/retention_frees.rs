@@ -1,7 +1,7 @@
 //! A full topic is given a shorter retention.
 
 use crate::cluster::Layout;
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
@@ -16,11 +16,11 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let cluster = context.cluster(&Layout::new(1, 1))?;
     context.create(&cluster, &NewTopic::new("flood", vec![vec![1]; 2]))?;
     let flood = context.load(&cluster, &Load { records_per_second: Some(2_000), ..Load::new("flood", 2) })?;
-    context.partitions("flood fills the directory", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("flood fills the directory", &cluster, "flood")?;
     context.step("keep only 4 MiB of each partition", || {
         Ok(cluster.operator().configure_topic("flood", &[("retention.bytes", "4194304")])?)
     })?;
-    context.partitions("flood has a leader again", &cluster, "flood", PartitionView::is_whole)?;
+    context.has_space("flood has space again", &cluster, "flood")?;
     context.progress("its producer continues, past the size of the disk", &flood, 5_000)?;
     context.verify(&cluster, flood.stop(), Vec::new()).map(drop)
 }

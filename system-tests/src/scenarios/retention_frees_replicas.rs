@@ -1,7 +1,7 @@
 //! Every replica of a topic is full, and all its records are in the segments that were being written.
 
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
+use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
 use crate::workload::Load;
@@ -18,7 +18,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let operator = cluster.operator();
     context.create(&cluster, &NewTopic::spread("flood", 3, 3).config("segment.bytes", 1024 * MIB))?;
     let flood = context.load(&cluster, &Load::new("flood", 3))?;
-    context.partitions("no partition has a leader", &cluster, "flood", |partition| !partition.is_led())?;
+    context.is_full("every replica is full", &cluster, "flood")?;
     context.give_up(flood);
     context.step("kill node 1 and start it", || {
         cluster.node(1)?.kill();
@@ -32,7 +32,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     };
     retain("keep nothing", "1")?;
     context.space_is_back(&cluster, 9 * MIB)?;
-    context.partitions("every replica is in sync", &cluster, "flood", PartitionView::is_whole)?;
+    context.has_space("every replica is in sync", &cluster, "flood")?;
     retain("keep everything", "-1")?;
 
     let calm = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("flood", 3) })?;
@@ -43,7 +43,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         cluster.node(leader)?.kill();
         cluster.revive()
     })?;
-    context.partitions("every replica is in sync again", &cluster, "flood", PartitionView::is_whole)?;
+    context.has_space("every replica is in sync again", &cluster, "flood")?;
     let acknowledged = written.acknowledged();
     // The checks skip what lies before a log's start.
     let read = context.verify(&cluster, written, Vec::new())?.read.len() as u64;

@@ -2,6 +2,7 @@
 
 mod group;
 mod history;
+mod open_transactions;
 mod pipeline;
 mod producer;
 mod reader;
@@ -11,6 +12,7 @@ mod transaction;
 
 pub use group::Group;
 pub use history::{Clock, Fate, Fates, History, Outcome, Read, Sent};
+pub(crate) use open_transactions::OpenTransactions;
 pub use pipeline::Pipeline;
 pub use producer::{Load, Producers, Written, key_of};
 pub use reader::{Contents, read_all};

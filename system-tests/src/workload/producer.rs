@@ -176,6 +176,7 @@ pub struct Producers {
 }
 
 /// The results of stopped producers.
+#[derive(Clone)]
 pub struct Written {
     /// The load.
     pub load: Load,

@@ -1,0 +1,101 @@
+//! Steps for clusters whose log directories are saturated.
+
+use anyhow::Context as _;
+
+use super::TestContext;
+use crate::cluster::{Cluster, Disk, Node};
+use crate::operator::{NewTopic, PartitionView};
+use crate::wait::Probe;
+use crate::workload::{Load, Producers};
+
+/// The topic with one replica on each node, which takes the last free space.
+pub(crate) const PADDING: &str = "padding";
+
+impl TestContext {
+    /// Waits until no replica of `topic` accepts records from producers.
+    pub(crate) fn is_full(&self, condition: &str, cluster: &Cluster, topic: &str) -> anyhow::Result<()> {
+        // Apache Kafka reports no directory states, and leaves a full partition without a leader.
+        self.partitions(condition, cluster, topic, |partition| {
+            let is_saturated = |node: &i32| is_saturated(cluster, *node, topic, partition);
+            !partition.is_led() || partition.replicas.iter().all(is_saturated)
+        })
+    }
+
+    /// Waits until every replica of `topic` is in sync, in a directory with space.
+    pub(crate) fn has_space(&self, condition: &str, cluster: &Cluster, topic: &str) -> anyhow::Result<()> {
+        self.partitions(condition, cluster, topic, |partition| {
+            let is_saturated = |node: &i32| is_saturated(cluster, *node, topic, partition);
+            partition.is_whole() && !partition.replicas.iter().any(is_saturated)
+        })
+    }
+
+    /// Fills the only log directory of every running node with `load`, and leaves the controllers' disks no
+    /// free space. Returns the producers, which keep retrying.
+    pub(crate) fn fill_every_node(&self, cluster: &Cluster, load: &Load) -> anyhow::Result<Producers> {
+        let nodes: Vec<_> = cluster.nodes().iter().filter(|node| node.is_running()).collect();
+        self.create(cluster, &NewTopic::new(PADDING, nodes.iter().map(|node| vec![node.id]).collect()))?;
+        let saturated = |condition: &str, wanted: usize| {
+            self.until(condition, || {
+                let states: Vec<_> =
+                    nodes.iter().flat_map(|node| Cluster::states_at(node.address.ip())).collect();
+                let count = states.iter().filter(|(_, state)| state == "saturated").count();
+                Ok(cluster
+                    .death()
+                    .map_or_else(|| Probe::holds(count >= wanted, || format!("{states:?}")), Probe::Hopeless))
+            })
+        };
+        let producers = self.load(cluster, load)?;
+        // With min.insync.replicas=2 the producers stop before the last node is full.
+        saturated(&format!("{} fills the disks", load.topic), nodes.len().saturating_sub(1).max(1))?;
+        let padding = Load::new(PADDING, i32::try_from(nodes.len())?);
+        // Otherwise the records for the full nodes could fill the client's buffer.
+        let padding = padding.client("enable.idempotence", "false").client("message.timeout.ms", "1000");
+        let padding = self.load(cluster, &padding)?;
+        saturated("every log directory is saturated", nodes.len())?;
+        self.give_up(padding);
+        self.step("the controllers' disks are full too", || {
+            nodes.iter().try_for_each(|node| node.metadata.resize(node.metadata.usage()?.used_bytes))
+        })?;
+        Ok(producers)
+    }
+
+    /// Kills a node, discards what it has not synced, and starts it again.
+    pub(crate) fn power_cycle(&self, cluster: &mut Cluster, node: i32) -> anyhow::Result<()> {
+        self.step(&format!("node {node} loses its power and starts again"), || {
+            cluster.node(node)?.kill();
+            cluster.node(node)?.disks().try_for_each(Disk::lose_power)?;
+            cluster.revive()
+        })
+    }
+
+    /// Kills every node, and starts them again.
+    pub(crate) fn kill_all(&self, cluster: &mut Cluster) -> anyhow::Result<()> {
+        self.step("kill every node and start it", || {
+            cluster.nodes_mut().iter_mut().for_each(Node::kill);
+            cluster.revive()
+        })
+    }
+
+    /// Waits until a partition has enough in-sync replicas to tolerate the next power loss, and returns its
+    /// leader.
+    pub(crate) fn replicated_leader(&self, cluster: &Cluster, topic: &str) -> anyhow::Result<i32> {
+        self.partitions(&format!("{topic} has min.insync.replicas"), cluster, topic, |partition| {
+            partition.is_led() && partition.in_sync.len() >= partition.replicas.len().min(2)
+        })?;
+        self.until(&format!("find the leader of {topic}-0"), || {
+            let partitions = cluster.operator().partitions(topic)?.unwrap_or_default();
+            Ok(Probe::Ready(partitions.first().and_then(|first| first.leader).context("it has none")?))
+        })
+    }
+}
+
+/// A node that does not respond counts as not saturated.
+fn is_saturated(cluster: &Cluster, node: i32, topic: &str, partition: &PartitionView) -> bool {
+    let state = || {
+        let index = cluster.directory_of(node, &format!("{topic}-{}", partition.partition)).ok()??;
+        let node = cluster.nodes().iter().find(|found| found.id == node)?;
+        let path = node.directories.get(index)?.path();
+        Cluster::states_at(node.address.ip()).into_iter().find(|(found, _)| found == path)
+    };
+    state().is_some_and(|(_, state)| state == "saturated")
+}
