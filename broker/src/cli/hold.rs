@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use metadata::Holds;
 use wire::client::Client;
 
-use crate::network::connector;
+use super::connection::CommandConfig;
 
 /// The resource type of brokers; without a name all of them are meant.
 const BROKER: i8 = 4;
@@ -36,12 +36,14 @@ pub(super) struct Hold {
     /// Any broker of the cluster.
     #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT")]
     broker: String,
+    #[command(flatten)]
+    config: CommandConfig,
 }
 
 impl Hold {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let place = || format!("sending a request to the broker at {}", self.broker);
-        let client = connector::connect(self.broker.as_str(), "plimsoll-hold").await.with_context(place)?;
+        let client = self.config.connect(&self.broker, "plimsoll-hold").await?;
         if self.release {
             set(&client, None).await.with_context(place)?;
         } else if !self.movements.is_empty() {

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::Args;
 
+use super::connection::CommandConfig;
 use super::forecast::{self, JsonPressure};
 use super::{advice, damage, removal, strays};
 use crate::api::broker::log_dirs::{
     Damaged, Directory, LogDirsReportRequest, Report, Restoration, RestoreLogDirsRequest, RestoredLog,
 };
 use crate::api::broker::strays::StrayLog;
-use crate::network::connector;
 use crate::pressure::report::PressureReport;
 
 /// Shows a running broker's log directories and how fast they fill, and handles deleted files.
@@ -21,6 +21,8 @@ pub(super) struct LogDirs {
     /// The broker to query.
     #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT")]
     broker: String,
+    #[command(flatten)]
+    config: CommandConfig,
     /// Restore files that were deleted or replaced while the broker had them open.
     #[arg(long)]
     restore: bool,
@@ -77,8 +79,7 @@ impl<'a> JsonReport<'a> {
 impl LogDirs {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let place = || format!("sending a request to the broker at {}", self.broker);
-        let client =
-            connector::connect(self.broker.as_str(), "plimsoll-log-dirs").await.with_context(place)?;
+        let client = self.config.connect(&self.broker, "plimsoll-log-dirs").await?;
         if self.strays.is_requested() {
             return self.strays.run(&client).await;
         }
@@ -100,7 +101,7 @@ impl LogDirs {
             return damage::drop_damaged(&client, partition, self.force, self.json).await;
         }
         if self.advise {
-            print!("{}", advice::advise(&client, &self.broker, self.json).await.with_context(place)?);
+            print!("{}", advice::advise(&client, &client.arguments, self.json).await.with_context(place)?);
             return Ok(());
         }
         let answer = client.call(LogDirsReportRequest::default()).await.with_context(place)?;
@@ -110,7 +111,7 @@ impl LogDirs {
         if self.json {
             println!("{}", serde_json::to_string_pretty(&JsonReport::new(&report, &pressure, &strays))?);
         } else {
-            print!("{}{}", described(&report, &pressure), strays::describe(&strays, &self.broker));
+            print!("{}{}", described(&report, &pressure), strays::describe(&strays, &client.arguments));
             print!("{}", damage::describe(&report.damaged, &self.broker));
         }
         Ok(())

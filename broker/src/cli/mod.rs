@@ -2,6 +2,7 @@
 
 mod advice;
 mod check;
+mod connection;
 mod damage;
 mod dev;
 mod dump_log;
@@ -97,6 +98,9 @@ pub fn run() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("plimsoll: {}", describe(&error));
+            if let Some(hint) = connection::hint(&error) {
+                eprintln!("hint: {hint}");
+            }
             ExitCode::FAILURE
         }
     }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use wire::client::{CallError, Client};
 
+use super::connection::Connection;
 use super::log_dirs::{bytes, quote};
 use super::rebuild::{self, Options};
 use crate::api::broker::strays::{StrayCommand, StrayLog};
@@ -31,7 +32,7 @@ impl StrayOptions {
         self.adopt_stray.is_some() || !self.delete_stray.is_empty()
     }
 
-    pub(super) async fn run(self, client: &Client) -> anyhow::Result<()> {
+    pub(super) async fn run(self, client: &Connection) -> anyhow::Result<()> {
         for path in self.delete_stray {
             for stray in (StrayCommand::Delete { path }).send(client).await? {
                 println!("deleted {} ({})", stray.path.display(), bytes(stray.size_bytes));
@@ -53,12 +54,11 @@ pub(super) async fn list(client: &Client) -> anyhow::Result<Vec<StrayLog>> {
     }
 }
 
-/// Lists strays, with the commands that adopt or delete them.
+/// Lists strays, with the commands that adopt or delete them. `address` is quoted, and may have options after it.
 pub(super) fn describe(strays: &[StrayLog], address: &str) -> String {
     if strays.is_empty() {
         return String::new();
     }
-    let address = quote(address);
     let mut text =
         "\nStray logs, which the metadata does not account for. Each may be the only copy of its records:\n"
             .to_owned();

@@ -39,6 +39,9 @@ keys! {
     listener_security_protocol_map: Vec<String> = "listener.security.protocol.map", List, Some(PROTOCOL_MAP), PerBroker;
     /// Listener for connections between brokers.
     inter_broker_listener_name: Option<String> = "inter.broker.listener.name", Text, None, ReadOnly;
+    /// Security protocol between brokers, which is also the listener's name unless inter.broker.listener.name
+    /// is set.
+    security_inter_broker_protocol: Option<String> = "security.inter.broker.protocol", Text, None, ReadOnly;
     /// Names of the controller listeners. Brokers connect to the first.
     controller_listener_names: Vec<String> = "controller.listener.names", List, None, ReadOnly;
     /// Comma-separated voters of a static quorum, as id@host:port.

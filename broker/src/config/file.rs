@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use super::broker::BROKER;
 use super::key::Properties;
+use super::listener_keys::listener_key;
+use super::providers;
 
 /// Why a configuration cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -21,7 +23,7 @@ pub enum FileError {
     Override(String),
 }
 
-/// Reads a file, then lays `overrides` (`key=value`) over it.
+/// Reads a file, then lays `overrides` (`key=value`) over it and resolves the variables of `config.providers`.
 ///
 /// # Errors
 /// See [`FileError`].
@@ -32,6 +34,8 @@ pub fn load(path: &Path, overrides: &[String]) -> Result<Properties, FileError> 
         let (key, value) = text.split_once('=').ok_or_else(|| FileError::Override(text.clone()))?;
         properties.insert(key.trim().to_owned(), value.trim().to_owned());
     }
+    let unresolved = |cause| FileError::Read { path: path.into(), source: std::io::Error::other(cause) };
+    let mut properties = providers::resolve(&properties).map_err(unresolved)?;
     // The name that node.id had before KRaft.
     if let Some(id) = properties.remove("broker.id") {
         properties.entry("node.id".to_owned()).or_insert(id);
@@ -41,7 +45,13 @@ pub fn load(path: &Path, overrides: &[String]) -> Result<Properties, FileError> 
 
 /// The keys that have no effect: unknown ones, and Kafka's that set something which is not here.
 pub fn without_effect(properties: &Properties) -> impl Iterator<Item = &str> {
-    properties.keys().map(String::as_str).filter(|name| !BROKER.iter().any(|key| key.name == *name))
+    let has_effect = |name: &str| {
+        BROKER.iter().any(|key| key.name == name)
+            || listener_key(name).is_some()
+            || security::sasl::reads_key(name)
+            || name.starts_with("config.providers")
+    };
+    properties.keys().map(String::as_str).filter(move |name| !has_effect(name))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::broker::BrokerConfig;
 use super::key::ConfigError;
+use super::listener::SecurityProtocol;
 
 /// A listener as `listeners` and `advertised.listeners` write it: `NAME://host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +18,11 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
+    /// Kafka compares listener names in any letter case.
+    fn is_named(&self, name: &str) -> bool {
+        self.listener.eq_ignore_ascii_case(name)
+    }
+
     /// `host:port` to bind or to connect to.
     #[must_use]
     pub fn address(&self) -> String {
@@ -74,8 +80,9 @@ impl NodeConfig {
             return Err(ConfigError::new("controller.listener.names", "", allowed));
         }
         let listeners = endpoints("listeners", &config.listeners)?;
-        let (controller_listeners, listeners): (Vec<_>, Vec<_>) =
-            listeners.into_iter().partition(|endpoint| controller_names.contains(&endpoint.listener));
+        let (controller_listeners, listeners): (Vec<_>, Vec<_>) = listeners
+            .into_iter()
+            .partition(|endpoint| controller_names.iter().any(|name| endpoint.is_named(name)));
         if is_controller && controller_listeners.is_empty() {
             let allowed = format!("a controller must also listen on {}", controller_names.join(", "));
             return Err(ConfigError::new("listeners", &config.listeners.join(","), allowed));
@@ -84,24 +91,19 @@ impl NodeConfig {
             let allowed = "a broker needs a listener that is not the controller's";
             return Err(ConfigError::new("listeners", &config.listeners.join(","), allowed));
         }
-        for endpoint in listeners.iter().chain(&controller_listeners) {
-            check_plaintext(config, &endpoint.listener)?;
+        let served = || listeners.iter().chain(&controller_listeners);
+        // A node without the controller role connects through the first controller listener.
+        for name in served().map(|endpoint| &endpoint.listener).chain(controller_names.first()) {
+            SecurityProtocol::of(config, name)?;
         }
-        // A node without the controller role connects through this listener.
-        controller_names.first().map_or(Ok(()), |name| check_plaintext(config, name))?;
-        let advertised =
+        let mut advertised =
             endpoints("advertised.listeners", config.advertised_listeners.as_deref().unwrap_or_default())?;
-        let inter_broker_listener = match &config.inter_broker_listener_name {
-            Some(name) if is_broker && !listeners.iter().any(|endpoint| endpoint.listener == *name) => {
-                return Err(ConfigError::new(
-                    "inter.broker.listener.name",
-                    name,
-                    "one of listeners is expected",
-                ));
+        for endpoint in &mut advertised {
+            if let Some(bound) = served().find(|bound| bound.is_named(&endpoint.listener)) {
+                endpoint.listener.clone_from(&bound.listener);
             }
-            Some(name) => name.clone(),
-            None => "PLAINTEXT".to_owned(),
-        };
+        }
+        let inter_broker_listener = inter_broker_listener(config, is_broker.then_some(&listeners))?;
         let voters = voters(&config.controller_quorum_voters)?;
         // Port 0 is this node's own, which is known once it listens.
         let mut controllers: Vec<String> = voters
@@ -153,7 +155,7 @@ fn endpoints(key: &str, given: &[String]) -> Result<Vec<Endpoint>, ConfigError> 
     for text in given {
         let refused = |allowed: &str| ConfigError::new(key, text, allowed);
         let endpoint = endpoint(text).ok_or_else(|| refused("NAME://host:port is expected"))?;
-        if endpoints.iter().any(|other| other.listener == endpoint.listener) {
+        if endpoints.iter().any(|other| other.is_named(&endpoint.listener)) {
             return Err(refused("listener names must be unique"));
         }
         endpoints.push(endpoint);
@@ -178,24 +180,42 @@ fn voters(given: &[String]) -> Result<Vec<Voter>, ConfigError> {
     given.iter().map(|text| voter(text).ok_or_else(|| refused(text))).collect()
 }
 
-/// Other protocols than PLAINTEXT are refused: silently serving a listener without encryption would be worse.
-fn check_plaintext(config: &BrokerConfig, listener: &str) -> Result<(), ConfigError> {
-    let map = &config.listener_security_protocol_map;
-    let mut entries = map.iter().filter_map(|entry| entry.split_once(':'));
-    let protocol = entries.rfind(|(name, _)| name.trim().eq_ignore_ascii_case(listener));
-    // Kafka takes PLAINTEXT for a controller listener that the map does not name, as long as the map is its
-    // default.
-    let protocol = match protocol {
-        Some((_, protocol)) => protocol,
-        None if config.controller_listener_names.iter().any(|name| name == listener) => "PLAINTEXT",
-        None => "",
+/// The name of the inter-broker listener. `listeners` are those of a broker, and absent on other nodes.
+fn inter_broker_listener(
+    config: &BrokerConfig,
+    listeners: Option<&Vec<Endpoint>>,
+) -> Result<String, ConfigError> {
+    const PROTOCOL: &str = "security.inter.broker.protocol";
+    let given = config.security_inter_broker_protocol.as_deref().filter(|name| !name.is_empty());
+    let parse = |name| {
+        SecurityProtocol::parse(name)
+            .ok_or_else(|| ConfigError::new(PROTOCOL, name, SecurityProtocol::EXPECTED))
     };
-    if protocol.trim().eq_ignore_ascii_case("PLAINTEXT") {
-        return Ok(());
+    let protocol = given.map(parse).transpose()?;
+    let (key, name) = match &config.inter_broker_listener_name {
+        Some(name) => ("inter.broker.listener.name", name.clone()),
+        None => (PROTOCOL, protocol.unwrap_or_default().to_string()),
+    };
+    let Some(listeners) = listeners else { return Ok(name) };
+    let Some(found) = listeners.iter().find(|endpoint| endpoint.is_named(&name)) else {
+        // A single broker without security has always started without an inter-broker listener.
+        let mut protocols = SecurityProtocol::in_use(config).chain(protocol);
+        if key == PROTOCOL && protocols.all(|protocol| protocol == SecurityProtocol::Plaintext) {
+            return Ok(name);
+        }
+        return Err(ConfigError::new(
+            key,
+            &name,
+            "one of listeners is expected; inter.broker.listener.name selects it",
+        ));
+    };
+    let actual = SecurityProtocol::of(config, &found.listener)?;
+    match protocol.filter(|protocol| *protocol != actual) {
+        Some(other) => {
+            Err(ConfigError::new(PROTOCOL, &other.to_string(), format!("listener {name} uses {actual}")))
+        }
+        None => Ok(found.listener.clone()),
     }
-    let allowed =
-        format!("listener {listener} needs an entry {listener}:PLAINTEXT, the only protocol served");
-    Err(ConfigError::new("listener.security.protocol.map", &map.join(","), allowed))
 }
 
 #[cfg(test)]
@@ -228,22 +248,14 @@ mod tests {
     }
 
     #[test]
-    fn a_secured_controller_listener_is_never_used_as_plaintext() {
-        let map = ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,controller : SSL");
-        let voters = ("controller.quorum.voters", "2@localhost:9093");
-        let broker_only = [map, voters, ("process.roles", "broker"), ("listeners", "PLAINTEXT://:9092")];
-        for entries in [&[map][..], &broker_only] {
-            assert_eq!(read(entries).unwrap_err().key, map.0);
-        }
-    }
-
-    #[test]
     fn a_refused_value_names_key_value_and_what_is_allowed() {
         for (key, value, allowed) in [
             ("listeners", "PLAINTEXT://:http", "NAME://host:port"),
             ("process.roles", "broker,zookeeper", "broker, controller"),
             ("controller.quorum.voters", "localhost:9093", "id@host:port"),
-            ("listener.security.protocol.map", "PLAINTEXT:SSL", "PLAINTEXT:PLAINTEXT"),
+            ("listener.security.protocol.map", "SSL:SSL", "PLAINTEXT:PLAINTEXT"),
+            ("listener.security.protocol.map", "PLAINTEXT:SSL", "CONTROLLER:SSL"),
+            ("security.inter.broker.protocol", "SSL", "one of listeners"),
             ("inter.broker.listener.name", "INTERNAL", "one of listeners"),
             ("num.partitions", "0", "from 1"),
         ] {

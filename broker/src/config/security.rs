@@ -1,12 +1,18 @@
 //! Refuses security settings that this broker would not enforce.
 
+use super::broker::BrokerConfig;
 use super::key::{ConfigError, Properties};
+use super::listener::{SecurityProtocol, split_prefix};
 
 /// Keys that restrict clients, each with the missing feature and the values that restrict nothing.
 const UNENFORCED: &[(&str, &str, &[&str])] = &[
     ("authorizer.class.name", "authorization", &[]),
-    ("security.inter.broker.protocol", "TLS or SASL between brokers", &["PLAINTEXT"]),
-    ("ssl.client.auth", "TLS client authentication", &["none", "requested"]),
+    ("security.providers", "Java security providers", &[]),
+    (
+        "ssl.engine.factory.class",
+        "custom SSL engines",
+        &["org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"],
+    ),
     (
         "principal.builder.class",
         "custom principal builders",
@@ -20,8 +26,7 @@ const UNENFORCED: &[(&str, &str, &[&str])] = &[
 /// Fails at the first restriction that would be ignored.
 pub(crate) fn check_enforced(properties: &Properties) -> Result<(), ConfigError> {
     for (key, value) in properties.iter().filter(|(_, value)| !value.trim().is_empty()) {
-        let per_listener = key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'));
-        let name = per_listener.map_or(key.as_str(), |(_, name)| name);
+        let name = split_prefix(key).map_or(key.as_str(), |(_, name)| name);
         let found = UNENFORCED.iter().find(|(known, ..)| known.eq_ignore_ascii_case(name));
         if let Some((_, feature, harmless)) = found
             && !harmless.iter().any(|harmless| harmless.eq_ignore_ascii_case(value.trim()))
@@ -36,6 +41,24 @@ pub(crate) fn check_enforced(properties: &Properties) -> Result<(), ConfigError>
     Ok(())
 }
 
+/// Refuses `ssl.client.auth=required` on a broker without any TLS listener.
+pub(crate) fn check_client_auth(properties: &Properties, config: &BrokerConfig) -> Result<(), ConfigError> {
+    let is_broker = config.process_roles.iter().any(|role| role == "broker");
+    let is_required = |(key, value): &(&String, &String)| {
+        key.ends_with("ssl.client.auth") && value.trim().eq_ignore_ascii_case("required")
+    };
+    match properties.iter().find(is_required) {
+        Some((key, value))
+            if is_broker && !SecurityProtocol::in_use(config).any(SecurityProtocol::has_tls) =>
+        {
+            let reason =
+                "no listener uses TLS, so it would not be enforced. Use SSL or SASL_SSL, or remove the key";
+            Err(ConfigError::new(key, value, reason))
+        }
+        _ => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -48,8 +71,7 @@ mod tests {
     fn a_restriction_that_would_be_ignored_is_refused_by_name() {
         for (key, value) in [
             ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-            ("security.inter.broker.protocol", "SASL_SSL"),
-            ("listener.name.internal.ssl.client.auth", "required"),
+            ("listener.name.internal.ssl.engine.factory.class", "com.example.Engine"),
             ("create.topic.policy.class.name", "com.example.Policy"),
         ] {
             assert_eq!(check(key, value).unwrap_err().key, key);
@@ -59,6 +81,6 @@ mod tests {
     #[test]
     fn a_value_that_restricts_nothing_is_accepted() {
         assert_eq!(check("authorizer.class.name", " "), Ok(()));
-        assert_eq!(check("security.inter.broker.protocol", "plaintext"), Ok(()));
+        assert_eq!(check("security.providers", ""), Ok(()));
     }
 }

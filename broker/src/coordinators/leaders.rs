@@ -11,7 +11,7 @@ use wire::ids::{BrokerId, Offset, TopicId, TopicName};
 use wire::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use super::peers::Peers;
-use crate::lifecycle::Metadata;
+use crate::lifecycle::{Lifecycle, Metadata};
 
 /// ListOffsets' timestamp for the end of a partition.
 const LATEST: i64 = -1;
@@ -26,8 +26,8 @@ pub(crate) struct Leaders {
 }
 
 impl Leaders {
-    pub(super) fn new(me: BrokerId, listener: String, metadata: watch::Receiver<Metadata>) -> Self {
-        Self { peers: Peers::new(me, listener, metadata.clone()), metadata }
+    pub(super) fn new(me: BrokerId, listener: String, lifecycle: &Lifecycle) -> Self {
+        Self { peers: Peers::new(me, listener, lifecycle), metadata: lifecycle.metadata() }
     }
 
     pub(crate) async fn high_watermark(

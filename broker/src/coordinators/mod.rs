@@ -87,7 +87,7 @@ impl Coordinators {
         let group_config = Arc::new(config.groups.clone());
         let topics =
             Arc::new(LiveTopics { metadata: metadata.clone(), me, config: config.protocols.clone() });
-        let peers = Arc::new(Peers::new(me, config.inter_broker_listener.clone(), metadata.clone()));
+        let peers = Arc::new(Peers::new(me, config.inter_broker_listener.clone(), lifecycle));
         let persister = Arc::new(Persister::new(me, Arc::clone(&peers), metadata.clone()));
         let for_groups = Arc::clone(&persister);
         let groups = Shards::new(
@@ -129,7 +129,7 @@ impl Coordinators {
             transactions,
             share_states,
             persister,
-            leaders: Leaders::new(me, config.inter_broker_listener.clone(), metadata.clone()),
+            leaders: Leaders::new(me, config.inter_broker_listener.clone(), lifecycle),
             topic_creator: TopicCreator::new(lifecycle.controllers(), tasks.clone(), stop.clone()),
             config,
             metadata,

@@ -10,8 +10,8 @@ use tokio::sync::watch;
 use wire::client::{CallError, Client, ConnectError};
 use wire::ids::BrokerId;
 
-use crate::lifecycle::Metadata;
-use crate::network::connector;
+use crate::lifecycle::{Lifecycle, Metadata};
+use crate::network::Connector;
 
 /// The connect and request timeout.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,13 +37,21 @@ type Connection = Arc<tokio::sync::Mutex<Option<Arc<Client>>>>;
 pub(super) struct Peers {
     listener: String,
     client_id: String,
+    connector: Connector,
     metadata: watch::Receiver<Metadata>,
     connections: Mutex<HashMap<BrokerId, Connection>>,
 }
 
 impl Peers {
-    pub(super) fn new(me: BrokerId, listener: String, metadata: watch::Receiver<Metadata>) -> Self {
-        Self { listener, client_id: format!("coordinator-{me}"), metadata, connections: Mutex::default() }
+    pub(super) fn new(me: BrokerId, listener: String, lifecycle: &Lifecycle) -> Self {
+        let (connector, metadata) = (lifecycle.to_brokers(), lifecycle.metadata());
+        Self {
+            listener,
+            connector,
+            client_id: format!("coordinator-{me}"),
+            metadata,
+            connections: Mutex::default(),
+        }
     }
 
     pub(super) async fn call<R: Request>(
@@ -75,7 +83,7 @@ impl Peers {
                 metadata.image.endpoint(broker, &self.listener).ok_or(PeerError::Unknown(broker))?;
             (endpoint.host.clone(), endpoint.port)
         };
-        let client = connector::connect(address, &self.client_id).await?;
+        let client = self.connector.connect_to(address, &self.client_id).await?;
         Ok(Arc::clone(connection.insert(Arc::new(client))))
     }
 }

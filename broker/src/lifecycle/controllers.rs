@@ -8,7 +8,7 @@ use tokio::sync::{Mutex, watch};
 use wire::client::{CallError, Client, ConnectError};
 use wire::ids::{BrokerId, LeaderEpoch};
 
-use crate::network::connector;
+use crate::network::Connector;
 
 /// The connect and request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,11 +57,16 @@ pub struct Controllers {
     active: watch::Receiver<Option<ActiveController>>,
     connection: Mutex<Option<(Arc<str>, Arc<Client>)>>,
     client_id: String,
+    connector: Connector,
 }
 
 impl Controllers {
-    pub(super) fn new(active: watch::Receiver<Option<ActiveController>>, client_id: String) -> Self {
-        Self { active, connection: Mutex::default(), client_id }
+    pub(super) fn new(
+        active: watch::Receiver<Option<ActiveController>>,
+        client_id: String,
+        connector: Connector,
+    ) -> Self {
+        Self { active, connection: Mutex::default(), client_id, connector }
     }
 
     /// Asks the active controller once.
@@ -87,7 +92,7 @@ impl Controllers {
         max_wait: Duration,
     ) -> Result<R::Response, ControllerError> {
         let address = self.address().await.ok_or(ControllerError::Unknown)?;
-        let client = connect(&address, &self.client_id).await?;
+        let client = connect(&self.connector, &address, &self.client_id).await?;
         ask(address, &client, request, max_wait + TIMEOUT).await
     }
 
@@ -109,7 +114,7 @@ impl Controllers {
         {
             return Ok((address, Arc::clone(client)));
         }
-        let client = Arc::new(connect(&address, &self.client_id).await?);
+        let client = Arc::new(connect(&self.connector, &address, &self.client_id).await?);
         *connection = Some((Arc::clone(&address), Arc::clone(&client)));
         Ok((address, client))
     }
@@ -128,8 +133,12 @@ async fn ask<R: Request>(
 }
 
 /// Connects to the controller at `address`.
-pub(super) async fn connect(address: &Arc<str>, client_id: &str) -> Result<Client, ControllerError> {
-    match tokio::time::timeout(TIMEOUT, connector::connect(&**address, client_id)).await {
+pub(super) async fn connect(
+    connector: &Connector,
+    address: &Arc<str>,
+    client_id: &str,
+) -> Result<Client, ControllerError> {
+    match tokio::time::timeout(TIMEOUT, connector.connect(address, client_id)).await {
         Ok(client) => {
             client.map_err(|source| ControllerError::Connect { address: Arc::clone(address), source })
         }

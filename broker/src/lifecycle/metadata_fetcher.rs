@@ -21,6 +21,7 @@ use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::controllers::{ActiveController, ControllerError, connect};
 use super::replay::{Position, Replay, ReplayError};
+use crate::network::Connector;
 use history::Anchor;
 
 const TOPIC: &str = "__cluster_metadata";
@@ -81,6 +82,7 @@ pub(super) struct MetadataFetcher {
     pub(super) node_id: BrokerId,
     pub(super) cluster_id: String,
     pub(super) client_id: String,
+    pub(super) connector: Connector,
     /// Where controllers may be found: `host:port`.
     pub(super) bootstrap: Vec<Arc<str>>,
     pub(super) active: watch::Sender<Option<ActiveController>>,
@@ -127,7 +129,7 @@ impl MetadataFetcher {
 
     /// Follows the log on one controller for as long as it leads.
     async fn follow(&mut self, address: &Arc<str>, anchor: &mut Option<Anchor>) -> FetchError {
-        let client = match connect(address, &self.client_id).await {
+        let client = match connect(&self.connector, address, &self.client_id).await {
             Ok(client) => client,
             Err(error) => return error.into(),
         };

@@ -24,6 +24,7 @@ pub use metadata_fetcher::Metadata;
 pub use registration::{AdvertisedListener, BrokerStatus};
 pub use state::State;
 
+use crate::network::Connector;
 use metadata_fetcher::MetadataFetcher;
 use registration::Registrar;
 
@@ -53,6 +54,7 @@ pub struct Lifecycle {
     metadata: watch::Receiver<Metadata>,
     broker_status: watch::Receiver<BrokerStatus>,
     controllers: Arc<Controllers>,
+    to_brokers: Connector,
     stop: CancellationToken,
     registrar: JoinHandle<()>,
     fetcher: JoinHandle<()>,
@@ -63,15 +65,26 @@ impl Lifecycle {
     /// and the metadata is caught up on.
     #[must_use]
     pub fn start(config: LifecycleConfig, logs: Arc<LogManager>, ready: watch::Receiver<bool>) -> Self {
+        Self::start_with(config, logs, ready, Connector::default(), Connector::default())
+    }
+
+    pub(crate) fn start_with(
+        config: LifecycleConfig,
+        logs: Arc<LogManager>,
+        ready: watch::Receiver<bool>,
+        to_controllers: Connector,
+        to_brokers: Connector,
+    ) -> Self {
         let (active, known) = watch::channel(None);
         let (published, metadata) = watch::channel(Metadata::default());
         let (standings, broker_status) = watch::channel(BrokerStatus::default());
         let client_id = format!("broker-{}", config.node_id);
-        let controllers = Arc::new(Controllers::new(known, client_id.clone()));
+        let controllers = Arc::new(Controllers::new(known, client_id.clone(), to_controllers.clone()));
         let fetcher = MetadataFetcher {
             node_id: config.node_id,
             cluster_id: config.cluster_id.clone(),
             client_id,
+            connector: to_controllers,
             bootstrap: config.controllers.iter().map(|address| address.as_str().into()).collect(),
             active,
             metadata: published,
@@ -91,6 +104,7 @@ impl Lifecycle {
             metadata,
             broker_status,
             controllers,
+            to_brokers,
             registrar: tokio::spawn(registrar.run(stop.clone())),
             stop,
             fetcher: tokio::spawn(fetcher.run()),
@@ -119,6 +133,11 @@ impl Lifecycle {
     #[must_use]
     pub fn controllers(&self) -> Arc<Controllers> {
         Arc::clone(&self.controllers)
+    }
+
+    /// The connector for the inter-broker listener.
+    pub(crate) fn to_brokers(&self) -> Connector {
+        self.to_brokers.clone()
     }
 
     /// Requests a controlled shutdown, waits up to `max_wait` for it, and stops.

@@ -1,6 +1,5 @@
 //! One connection: frames in, responses out in the same order.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,7 +10,6 @@ use kafka_protocol::messages::{ApiVersionsRequest, ProduceRequest};
 use kafka_protocol::protocol::Request;
 use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
-use tokio::net::tcp::WriteHalf;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -21,8 +19,11 @@ use wire::request::{CodecError, RequestHeader, count_elements, encode_response};
 use super::Server;
 use super::admission::{Admission, RequestMemory};
 use super::backlog::{Backlog, ResponseMemory};
+use super::peer::Peer;
 use super::sender::{SendError, Sender};
 use super::service::{Api, Frame, Principal, Reply, RequestContext, Service};
+use super::session::{Outcome, SASL_APIS, Session};
+use super::transport::Transport;
 
 /// Answers that may wait for those before them: of a producer that pipelines, mostly.
 const IN_FLIGHT_MAX: usize = 64;
@@ -34,6 +35,8 @@ const GRACE: Duration = Duration::from_secs(30);
 const ELEMENT_BYTES: usize = 256;
 /// The elements of a request up to this length are not counted, so that it never waits.
 const SHORT_BYTES: usize = 4 << 10;
+/// The time that a new connection has for its TLS handshake, and then for SASL.
+const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time that a stopping node waits for in-flight responses.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -57,13 +60,6 @@ enum ConnectionError {
     Send(#[from] SendError),
 }
 
-/// The remote end of a connection.
-pub(super) struct Peer {
-    pub(super) address: SocketAddr,
-    pub(super) listener: Arc<str>,
-    pub(super) principal: Principal,
-}
-
 /// A request that was begun, and all that ends with its response.
 struct Begun<'a> {
     reply: Reply,
@@ -74,10 +70,24 @@ struct Begun<'a> {
     _response: Option<ResponseMemory<'a>>,
 }
 
+impl Begun<'_> {
+    /// A reply of the connection itself, outside any API's metrics.
+    fn own(reply: Reply, admission: &Arc<Admission>) -> Self {
+        Self {
+            reply,
+            api_key: -1,
+            request_bytes: 0,
+            since: Instant::now(),
+            _memory: admission.request(),
+            _response: None,
+        }
+    }
+}
+
 /// Serves one connection until its peer leaves or breaks the protocol, or until `stop`: then what has begun
 /// is still answered.
 pub(super) async fn serve<S: Service>(
-    mut stream: TcpStream,
+    stream: TcpStream,
     peer: Peer,
     server: Arc<Server<S>>,
     stop: CancellationToken,
@@ -85,15 +95,20 @@ pub(super) async fn serve<S: Service>(
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(peer = %peer.address, %error, "TCP_NODELAY was refused");
     }
-    let (reader, writer) = stream.split();
+    let accept = peer.accept(stream, AUTHENTICATION_TIMEOUT.min(server.admission.limits().idle_max));
+    let Some(Some((Transport { reader, writer, .. }, session))) = stop.run_until_cancelled(accept).await
+    else {
+        return;
+    };
+    let mut sender = Sender::new(writer);
     let backlog = Backlog::new(&server.admission);
     let (begun, to_answer) = mpsc::channel(IN_FLIGHT_MAX);
     let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
     // Both halves run in this one task: nothing is woken across threads for a response that is ready.
     let both = async {
         tokio::try_join!(
-            read_requests(frames, &peer, &server, &backlog, begun, &stop),
-            write_responses(writer, &server, &backlog, to_answer)
+            read_requests(frames, session, &peer, &server, &backlog, begun, &stop),
+            write_responses(&mut sender, &server, &backlog, to_answer)
         )
     };
     let served = tokio::select! {
@@ -101,6 +116,7 @@ pub(super) async fn serve<S: Service>(
         // Some answers wait for others than this node, such as the rest of a group.
         () = async { stop.cancelled().await; tokio::time::sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
+    sender.close();
     let (address, listener) = (peer.address, &peer.listener);
     server.service.left(address);
     match served {
@@ -115,25 +131,40 @@ pub(super) async fn serve<S: Service>(
 
 async fn read_requests<'a, S: Service>(
     mut frames: FrameReader<impl AsyncRead + Unpin>,
+    mut session: Session,
     peer: &Peer,
     server: &Arc<Server<S>>,
     backlog: &'a Backlog<'a>,
     begun: mpsc::Sender<Begun<'a>>,
     stop: &CancellationToken,
 ) -> Result<(), ConnectionError> {
+    let respond = |outcome| send_outcome(outcome, peer, &server.admission, &begun);
     loop {
         let length = tokio::select! {
             biased;
             () = stop.cancelled() => return Ok(()),
-            length = timeout(server.admission.limits().idle_max, frames.length()) => length,
+            length = timeout(session.max_wait(server.admission.limits().idle_max), frames.length()) => length,
         };
         let Ok(length) = length else { return Ok(()) };
         let Some(length) = length? else { return Ok(()) };
-        let max_wait = GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S);
+        if let Some(refusal) = session.refuse_frame(length) {
+            respond(refusal).await;
+            return Ok(());
+        }
+        let max_wait = session.max_wait(GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S));
         let frame = timeout(max_wait, read_body(&mut frames, length, &server.admission)).await;
         let (mut frame, mut memory) = frame.map_err(|_| ConnectionError::Stalled { length })??;
         let since = Instant::now();
-        let header = RequestHeader::take(&mut frame)?;
+        let header = (!session.expects_bare_token()).then(|| RequestHeader::take(&mut frame)).transpose()?;
+        let header = match header {
+            Some(header) if session.passes(header.api_key) => header,
+            header => {
+                if respond(Box::pin(session.handle(header, frame)).await?).await {
+                    continue;
+                }
+                return Ok(());
+            }
+        };
         backlog.room(header.api_key).await;
         if length > SHORT_BYTES {
             let decoded_bytes = count_elements(&header, &frame) * ELEMENT_BYTES;
@@ -144,8 +175,8 @@ async fn read_requests<'a, S: Service>(
         }
         let context = RequestContext {
             listener: Arc::clone(&peer.listener),
-            principal: peer.principal.clone(),
-            authentication: super::Authentication::default(),
+            principal: session.principal.clone(),
+            authentication: session.authentication,
             peer: peer.address,
             client_id: header.client_id,
             api_key: header.api_key,
@@ -169,6 +200,33 @@ async fn read_requests<'a, S: Service>(
             return Ok(());
         }
     }
+}
+
+/// Queues the session's own response, and returns whether the connection stays open.
+async fn send_outcome(
+    outcome: Outcome,
+    peer: &Peer,
+    admission: &Arc<Admission>,
+    begun: &mpsc::Sender<Begun<'_>>,
+) -> bool {
+    let (response, failure) = match outcome {
+        Outcome::Respond(response) => (Some(response), None),
+        Outcome::Fail { response, reason } => {
+            let failure = peer.failed(&reason);
+            tokio::time::sleep(peer.security.failure_delay).await;
+            (response, Some(failure))
+        }
+    };
+    let stays_open = failure.is_none();
+    let replies = [response.map(|frame| Reply::Now(Ok(Frame::Whole(frame)))), failure.map(Reply::Disconnect)];
+    for reply in replies {
+        if let Some(reply) = reply
+            && begun.send(Begun::own(reply, admission)).await.is_err()
+        {
+            return false;
+        }
+    }
+    stays_open
 }
 
 /// Reads a frame whose length is known. A short one, which came with its length, needs no room: so members
@@ -205,7 +263,7 @@ async fn answer<S: Service>(
         // KIP-511: a client newer than we are learns from a response of version 0 what we speak.
         let response = ApiVersionsResponse::default()
             .with_error_code(ResponseError::UnsupportedVersion.code())
-            .with_api_keys(advertised(S::APIS));
+            .with_api_keys(advertised(S::APIS).into_iter().filter(|api| api.api_key == api_key).collect());
         let frame = encode_response::<ApiVersionsRequest>(context.correlation_id, 0, &response);
         Ok(Reply::Now(frame.map(Frame::Whole)))
     } else {
@@ -213,7 +271,7 @@ async fn answer<S: Service>(
     }
 }
 
-/// The served APIs as ApiVersions lists them.
+/// The APIs of a service and of the connection itself, as ApiVersions lists them.
 pub(crate) fn advertised(apis: &[Api]) -> Vec<ApiVersion> {
     let entry = |api: &Api| {
         // librdkafka compresses nothing where Produce does not begin at 0 (KAFKA-18659).
@@ -223,21 +281,22 @@ pub(crate) fn advertised(apis: &[Api]) -> Vec<ApiVersion> {
             .with_min_version(oldest)
             .with_max_version(api.versions.max)
     };
-    apis.iter().map(entry).collect()
+    let mut entries: Vec<_> = apis.iter().chain(&SASL_APIS).map(entry).collect();
+    entries.sort_by_key(|entry| entry.api_key);
+    entries
 }
 
 async fn write_responses<'a, S>(
-    writer: WriteHalf<'_>,
+    sender: &mut Sender,
     server: &Arc<Server<S>>,
     backlog: &'a Backlog<'a>,
     mut to_answer: mpsc::Receiver<Begun<'a>>,
 ) -> Result<(), ConnectionError> {
-    let mut sender = Sender::new(writer);
     let idle_max = server.admission.limits().idle_max;
     while let Some(request) = to_answer.recv().await {
         let sent_bytes = tokio::select! {
             biased;
-            sent = write_response(&mut sender, backlog, request.reply, idle_max) => sent?,
+            sent = write_response(sender, backlog, request.reply, idle_max) => sent?,
             () = backlog.overdue() => return Err(ConnectionError::Overdue),
         };
         server.metrics.answered(request.api_key, request.request_bytes, sent_bytes, request.since.elapsed());
@@ -246,7 +305,7 @@ async fn write_responses<'a, S>(
 }
 
 async fn write_response<'a>(
-    sender: &mut Sender<'_>,
+    sender: &mut Sender,
     backlog: &'a Backlog<'a>,
     reply: Reply,
     idle_max: Duration,

@@ -10,8 +10,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Server;
-use super::connection::{self, Peer};
-use super::service::{Principal, Service};
+use super::connection;
+use super::peer::Peer;
+use super::secure::ListenerSecurity;
+use super::service::Service;
+use crate::config::SecurityProtocol;
 
 /// Why a listener cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -62,6 +65,7 @@ pub struct Listener {
     name: Arc<str>,
     socket: TcpListener,
     address: SocketAddr,
+    security: Arc<ListenerSecurity>,
 }
 
 impl Listener {
@@ -82,7 +86,16 @@ impl Listener {
         }
         let socket = listening.map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
-        Ok(Self { name: name.into(), socket, address })
+        Ok(Self { name: name.into(), socket, address, security: Arc::default() })
+    }
+
+    /// Serves it with these settings instead of as PLAINTEXT.
+    pub(crate) fn secured(self, security: Arc<ListenerSecurity>) -> Self {
+        Self { security, ..self }
+    }
+
+    pub(crate) fn protocol(&self) -> SecurityProtocol {
+        self.security.protocol()
     }
 
     /// The listener's name, as in `listeners`.
@@ -122,7 +135,8 @@ impl Listener {
                 tracing::warn!(listener = %self.name, peer = %address, "closed a connection: connection limit reached");
                 continue;
             };
-            let peer = Peer { address, listener: Arc::clone(&self.name), principal: Principal::anonymous() };
+            let peer =
+                Peer { address, listener: Arc::clone(&self.name), security: Arc::clone(&self.security) };
             let served = connection::serve(stream, peer, Arc::clone(&server), stop.clone());
             connections.spawn(async move {
                 served.await;

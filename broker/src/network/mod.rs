@@ -7,12 +7,17 @@ mod connection;
 mod connection_limits;
 pub(crate) mod connector;
 mod listener;
+mod login;
 mod metrics;
 mod opaque;
+mod peer;
+mod secure;
 mod sender;
 mod service;
+mod session;
 #[cfg(test)]
 mod tests;
+mod transport;
 
 use std::sync::Arc;
 
@@ -20,11 +25,14 @@ pub use admission::{Admission, Limits};
 pub(crate) use backoff::Backoff;
 pub(crate) use connection::advertised;
 pub(crate) use connection_limits::ConnectionLimits;
+pub(crate) use connector::Connector;
 pub use listener::{Listener, ListenerError, SocketOptions};
 pub use metrics::ServerMetrics;
 pub(crate) use opaque::opaque_message;
+pub(crate) use secure::{ListenerSecurity, NodeSecurity, SecurityCollector};
 pub(crate) use service::apis;
 pub use service::{Answer, Api, Authentication, Frame, Principal, Reply, RequestContext, Service};
+pub use session::SASL_APIS;
 
 /// The state shared by all listeners of one service.
 #[derive(Debug)]

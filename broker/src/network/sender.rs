@@ -1,4 +1,4 @@
-//! Writes responses to a connection. Records go from the page cache to the socket.
+//! Writes responses to a connection. Without TLS, records go from the page cache to the socket.
 
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -8,10 +8,14 @@ use bytes::Bytes;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::sockopt::set_tcp_cork;
 use storage::{PartitionError, Piece, StoredRecords, Transfer};
-use tokio::io::{AsyncWriteExt as _, Interest};
-use tokio::net::tcp::WriteHalf;
+use tokio::io::{AsyncWrite, AsyncWriteExt as _, Interest};
+use tokio::net::TcpStream;
 
 use super::service::Frame;
+use super::transport::{TlsWriter, Writer};
+
+/// The bytes of stored records that a TLS connection has in memory at a time.
+const COPY_BYTES: usize = 256 << 10;
 
 /// Why a response was not sent whole: the connection has to be closed.
 #[derive(Debug, thiserror::Error)]
@@ -25,14 +29,14 @@ pub(super) enum SendError {
 }
 
 /// A connection's end that responses are written to.
-pub(super) struct Sender<'a> {
-    writer: WriteHalf<'a>,
+pub(super) struct Sender {
+    writer: Writer,
     /// The socket once more, for the threads of log directories; made when it is first needed.
     socket: Option<Arc<OwnedFd>>,
 }
 
-impl<'a> Sender<'a> {
-    pub(super) fn new(writer: WriteHalf<'a>) -> Self {
+impl Sender {
+    pub(super) fn new(writer: Writer) -> Self {
         Self { writer, socket: None }
     }
 
@@ -56,53 +60,80 @@ impl<'a> Sender<'a> {
             }
         }
         in_memory.push(tail);
-        if pieces.is_empty() {
-            self.write(&in_memory).await?;
-        } else {
-            pieces.push(Piece::Memory(in_memory));
-            set_tcp_cork(self.writer.as_ref(), true).map_err(io::Error::from)?;
-            self.transfer(Transfer::new(pieces)).await?;
-            set_tcp_cork(self.writer.as_ref(), false).map_err(io::Error::from)?;
+        match &mut self.writer {
+            Writer::Plaintext(writer) if pieces.is_empty() => write(writer, &in_memory).await?,
+            Writer::Plaintext(writer) => {
+                pieces.push(Piece::Memory(in_memory));
+                let stream: &TcpStream = writer.as_ref();
+                let socket = match &self.socket {
+                    Some(socket) => socket,
+                    None => self.socket.insert(Arc::new(stream.as_fd().try_clone_to_owned()?)),
+                };
+                set_tcp_cork(stream, true).map_err(io::Error::from)?;
+                transfer(stream, socket, Transfer::new(pieces)).await?;
+                set_tcp_cork(stream, false).map_err(io::Error::from)?;
+            }
+            Writer::Tls(writer) => {
+                pieces.push(Piece::Memory(in_memory));
+                copy(writer, pieces).await?;
+            }
         }
         Ok(size_bytes)
     }
 
-    async fn write(&mut self, pieces: &[Bytes]) -> io::Result<()> {
-        let mut slices: Vec<_> =
-            pieces.iter().filter(|piece| !piece.is_empty()).map(|piece| IoSlice::new(piece)).collect();
-        let mut left = slices.as_mut_slice();
-        while !left.is_empty() {
-            match self.writer.write_vectored(left).await? {
-                0 => return Err(io::ErrorKind::WriteZero.into()),
-                written => IoSlice::advance_slices(&mut left, written),
+    /// Sends TLS's `close_notify` if the socket takes it at once, so that the client sees an orderly end.
+    pub(super) fn close(self) {
+        if let Writer::Tls(mut writer) = self.writer {
+            let _ = futures::FutureExt::now_or_never(writer.shutdown());
+        }
+    }
+}
+
+async fn write(writer: &mut (impl AsyncWrite + Unpin), pieces: &[Bytes]) -> io::Result<()> {
+    let mut slices: Vec<_> =
+        pieces.iter().filter(|piece| !piece.is_empty()).map(|piece| IoSlice::new(piece)).collect();
+    let mut left = slices.as_mut_slice();
+    while !left.is_empty() {
+        match writer.write_vectored(left).await? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => IoSlice::advance_slices(&mut left, written),
+        }
+    }
+    Ok(())
+}
+
+/// Reads stored records in parts and encrypts them.
+async fn copy(writer: &mut TlsWriter, pieces: Vec<Piece>) -> Result<(), SendError> {
+    for piece in pieces {
+        match piece {
+            Piece::Memory(bytes) => write(writer, &bytes).await?,
+            Piece::Stored(slice, log) => {
+                for sent_bytes in (0..slice.size_bytes()).step_by(COPY_BYTES) {
+                    writer.write_all(&log.read_part(&slice, sent_bytes, COPY_BYTES).await??).await?;
+                }
             }
         }
-        Ok(())
     }
+    Ok(writer.flush().await?)
+}
 
-    /// Has the threads of the logs' directories send records from the page cache.
-    async fn transfer(&mut self, mut transfer: Transfer) -> Result<(), SendError> {
-        let socket = self.socket()?;
-        while !transfer.is_over() {
-            // A reader that is slow is waited for here, not on the threads of the directories.
-            self.writer.as_ref().async_io(Interest::WRITABLE, || is_writable(&socket)).await?;
-            let sent = transfer.go_on(&socket).await;
-            if sent.is_err() {
-                // A blocked I/O thread still holds the socket, so closing it would not end the connection.
-                let _ = rustix::net::shutdown(&socket, rustix::net::Shutdown::Both);
-            }
-            sent??;
+/// Has the threads of the logs' directories send records from the page cache.
+async fn transfer(
+    stream: &TcpStream,
+    socket: &Arc<OwnedFd>,
+    mut transfer: Transfer,
+) -> Result<(), SendError> {
+    while !transfer.is_over() {
+        // A reader that is slow is waited for here, not on the threads of the directories.
+        stream.async_io(Interest::WRITABLE, || is_writable(socket)).await?;
+        let sent = transfer.go_on(socket).await;
+        if sent.is_err() {
+            // A blocked I/O thread still holds the socket, so closing it would not end the connection.
+            let _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Both);
         }
-        Ok(())
+        sent??;
     }
-
-    fn socket(&mut self) -> io::Result<Arc<OwnedFd>> {
-        if let Some(socket) = &self.socket {
-            return Ok(Arc::clone(socket));
-        }
-        let socket = Arc::new(self.writer.as_ref().as_fd().try_clone_to_owned()?);
-        Ok(Arc::clone(self.socket.insert(socket)))
-    }
+    Ok(())
 }
 
 /// Asks the system: the runtime only knows of what it has written itself.

@@ -16,13 +16,14 @@ use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 use wire::ids::{BrokerId, DirectoryId};
 
-use super::{StartError, advertised, directories, settings};
+use super::listeners::bind_all;
+use super::{StartError, advertised, directories};
 use crate::api::controller::{
     ControllerCollector, ControllerNode, ControllerSettings, PriorState, QUORUM_DIRECTORY, other_controllers,
 };
-use crate::config::{BrokerConfig, NodeConfig, Properties, log_dirs, metadata_dir};
+use crate::config::{BrokerConfig, Levels, NodeConfig, Properties, log_dirs, metadata_dir};
 use crate::lifecycle::AdvertisedListener;
-use crate::network::{Admission, Listener, Server, ServerMetrics, Service as _};
+use crate::network::{Admission, NodeSecurity, Server, ServerMetrics, Service as _};
 
 /// A failure to determine the initial voters.
 #[derive(Debug, thiserror::Error)]
@@ -91,13 +92,11 @@ impl RunningController {
         cluster_id: &str,
         properties: &Properties,
         admission: &Arc<Admission>,
+        security: &Arc<NodeSecurity>,
         registry: &mut Registry,
     ) -> Result<Self, StartError> {
-        let mut listeners = Vec::with_capacity(node.controller_listeners.len());
-        let sockets = settings::sockets(config);
-        for endpoint in &node.controller_listeners {
-            listeners.push(Listener::bind(&endpoint.listener, &endpoint.address(), sockets).await?);
-        }
+        let levels = Levels { file: properties.clone(), ..Levels::default() };
+        let listeners = bind_all(&node.controller_listeners, config, security, &levels).await?;
         let addresses: Vec<_> =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
         let directory = metadata_dir(config);
@@ -137,7 +136,9 @@ impl RunningController {
             own,
             properties: properties.clone(),
         };
-        let controller = ControllerNode::start_with(config, settings, options).await?;
+        let controller =
+            ControllerNode::start_with(config, settings, options, security.to_controllers()).await?;
+        security.controller_credentials.follow(controller.images());
         registry.register_collector(Box::new(ControllerCollector(Arc::clone(&controller))));
         let server = Arc::new(Server {
             metrics: ServerMetrics::new(registry, ControllerNode::APIS),
@@ -148,6 +149,12 @@ impl RunningController {
         // In a log directory, the broker does that.
         if let Some(found) = found.filter(|_| !(node.is_broker && log_dirs(config).contains(&directory))) {
             connections.spawn(stop.clone().run_until_cancelled_owned(keep_identity(directory, found)));
+        }
+        // On a combined node the broker does that, for all listeners.
+        if !node.is_broker {
+            let controller = Arc::clone(&controller);
+            let follow = Arc::clone(security).follow(move || controller.levels());
+            connections.spawn(stop.clone().run_until_cancelled_owned(follow));
         }
         for listener in listeners {
             connections.spawn(listener.serve(Arc::clone(&server), stop.clone()));

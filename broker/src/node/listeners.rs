@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::settings;
+use super::{StartError, settings};
 use crate::api::broker::Broker;
 use crate::config::{BrokerConfig, Endpoint, Levels, NodeConfig, host_limits};
-use crate::network::{ConnectionLimits, Listener, ListenerError, Server};
+use crate::network::{ConnectionLimits, Listener, NodeSecurity, Server};
 
 /// The delay before an address is tried again that could not be bound.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,6 +35,10 @@ impl Listeners {
         let broker = Arc::clone(&server.service);
         let config = broker.levels(&broker.image()).effective().unwrap_or_else(|_| broker.config.clone());
         server.admission.limit_connections(connection_limits(&config, &broker.node).await);
+        broker.security.reload(&broker.levels(&broker.image())).await;
+        let watched = Arc::clone(&broker);
+        let reload = Arc::clone(&broker.security).follow(move || watched.levels(&watched.image()));
+        connections.spawn(stop.clone().run_until_cancelled_owned(reload));
         let mut listeners =
             Self { server, served: Vec::new(), stop: stop.clone(), connections: connections.clone() };
         for (endpoint, listener) in broker.node.listeners.iter().zip(bound) {
@@ -56,7 +60,7 @@ impl Listeners {
             let levels = broker.levels(&broker.image());
             if applied.as_ref() != Some(&levels) {
                 if let Err(error) = self.apply(&levels, &broker.node).await {
-                    tracing::warn!(%error, "cannot bind a dynamically configured listener; retrying");
+                    tracing::warn!(%error, "cannot open a dynamically configured listener; retrying");
                     tokio::time::sleep(RETRY_INTERVAL).await;
                     continue;
                 }
@@ -68,11 +72,13 @@ impl Listeners {
         }
     }
 
-    async fn apply(&mut self, levels: &Levels, node: &NodeConfig) -> Result<(), ListenerError> {
+    async fn apply(&mut self, levels: &Levels, node: &NodeConfig) -> Result<(), StartError> {
         // An invalid value is reported by the task that follows the other settings.
         let Ok(config) = levels.effective() else { return Ok(()) };
         self.server.admission.limit_connections(connection_limits(&config, node).await);
-        let wanted = match NodeConfig::read(&config).and_then(|new| node.check_change(&new).map(|()| new)) {
+        let security = Arc::clone(&self.server.service.security);
+        let changed = security.check_protocols(&config).and_then(|()| NodeConfig::read(&config));
+        let wanted = match changed.and_then(|new| node.check_change(&new).map(|()| new)) {
             Ok(new) => new.listeners,
             Err(error) => {
                 tracing::warn!(%error, "ignoring the dynamic config of listeners");
@@ -82,18 +88,43 @@ impl Listeners {
         for (endpoint, stop) in self.served.extract_if(.., |(endpoint, _)| !wanted.contains(endpoint)) {
             tracing::info!(%endpoint, "closing a listener");
             stop.cancel();
+            security.close(&endpoint.listener);
         }
         for endpoint in wanted {
             if self.served.iter().all(|(served, _)| *served != endpoint) {
-                let listener =
-                    Listener::bind(&endpoint.listener, &endpoint.address(), settings::sockets(&config))
-                        .await?;
+                let bound = bind(&endpoint, &config, &security, levels).await;
+                let listener = bound.inspect_err(|_| security.close(&endpoint.listener))?;
                 tracing::info!(%endpoint, address = %listener.address(), "opened a listener");
                 self.serve(endpoint, listener);
             }
         }
         Ok(())
     }
+}
+
+/// Binds a listener with its security settings.
+async fn bind(
+    endpoint: &Endpoint,
+    config: &BrokerConfig,
+    security: &NodeSecurity,
+    levels: &Levels,
+) -> Result<Listener, StartError> {
+    let security = security.open(&endpoint.listener, levels).await?;
+    let listener = Listener::bind(&endpoint.listener, &endpoint.address(), settings::sockets(config)).await?;
+    Ok(listener.secured(security))
+}
+
+pub(super) async fn bind_all(
+    endpoints: &[Endpoint],
+    config: &BrokerConfig,
+    security: &NodeSecurity,
+    levels: &Levels,
+) -> Result<Vec<Listener>, StartError> {
+    let mut listeners = Vec::with_capacity(endpoints.len());
+    for endpoint in endpoints {
+        listeners.push(bind(endpoint, config, security, levels).await?);
+    }
+    Ok(listeners)
 }
 
 async fn connection_limits(config: &BrokerConfig, node: &NodeConfig) -> ConnectionLimits {

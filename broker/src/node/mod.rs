@@ -23,13 +23,15 @@ use wire::ids::BrokerId;
 
 use crate::api::broker::Broker;
 use crate::config::{
-    BrokerConfig, ConfigError, Levels, NodeConfig, Properties, check_enforced, log_dirs, metadata_dir,
-    not_a_directory,
+    BrokerConfig, ConfigError, Levels, NodeConfig, Properties, SecurityProtocol, check_enforced, log_dirs,
+    metadata_dir, not_a_directory,
 };
 use crate::coordinators::{CoordinatorConfig, Coordinators};
 use crate::lifecycle::{AdvertisedListener, BrokerStatus, Lifecycle, LifecycleConfig};
 use crate::metrics::BrokerCollector;
-use crate::network::{Admission, Listener, ListenerError, Server, ServerMetrics, Service as _};
+use crate::network::{
+    Admission, Listener, ListenerError, NodeSecurity, SecurityCollector, Server, ServerMetrics, Service as _,
+};
 use crate::pressure::Pressure;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
@@ -132,22 +134,43 @@ impl Node {
         if node.is_broker {
             known_directories::check(&log_dirs(&config), &directories(&config), &cluster_id)?;
         }
+        let levels = Levels { file: properties.clone(), ..Levels::default() };
+        let security = NodeSecurity::load(&levels, &config, &node).await?;
         let admission = Admission::new(settings::limits(&config));
         let mut registry = Registry::with_prefix("plimsoll");
+        registry.register_collector(Box::new(SecurityCollector(Arc::clone(&security))));
         let mut controller = None;
         if node.is_controller {
             let registry = registry.sub_registry_with_prefix("controller");
-            let started =
-                RunningController::start(&config, &node, &cluster_id, &properties, &admission, registry);
+            let started = RunningController::start(
+                &config,
+                &node,
+                &cluster_id,
+                &properties,
+                &admission,
+                &security,
+                registry,
+            );
             controller = Some(started.await?);
         }
         let mut addresses = controller.as_ref().map_or_else(Vec::new, |running| running.addresses().to_vec());
         let (mut broker, metrics_address) = (None, config.metrics_listener.clone());
         if node.is_broker {
             // A node's own controller is found even where its port was free to choose.
-            let own = addresses.iter().map(|(_, address)| address.to_string());
+            let is_plaintext = security.to_controllers().protocol() == SecurityProtocol::Plaintext;
+            let own = addresses.iter().filter_map(|(name, address)| {
+                // Certificates and Kerberos principals have the advertised name, and other listeners may differ.
+                let named = || wire::address::join(&advertised_address(&node, name).0, address.port());
+                let is_first = config
+                    .controller_listener_names
+                    .first()
+                    .is_some_and(|first| first.eq_ignore_ascii_case(name));
+                let is_listed = !is_plaintext && !node.voters.is_empty() && !node.controllers.is_empty();
+                (is_first && !is_listed).then(|| if is_plaintext { address.to_string() } else { named() })
+            });
             let controllers = node.controllers.iter().cloned().chain(own).collect();
-            let parts = Parts { config, node, cluster_id: cluster_id.clone(), properties, controllers };
+            let parts =
+                Parts { config, node, cluster_id: cluster_id.clone(), properties, controllers, security };
             let (listening, running) = RunningBroker::start(parts, admission, &mut registry).await?;
             addresses.splice(0..0, listening);
             broker = Some(running);
@@ -197,6 +220,7 @@ struct Parts {
     properties: Properties,
     /// `host:port` of controllers.
     controllers: Vec<String>,
+    security: Arc<NodeSecurity>,
 }
 
 impl RunningBroker {
@@ -205,7 +229,7 @@ impl RunningBroker {
         admission: Arc<Admission>,
         registry: &mut Registry,
     ) -> Result<(Vec<(String, SocketAddr)>, Self), StartError> {
-        let Parts { config, node, cluster_id, properties, controllers } = parts;
+        let Parts { config, node, cluster_id, properties, controllers, security } = parts;
         if let Some(unknown) = not_a_directory(&config, &config.cordoned_log_dirs.join(",")) {
             return Err(ConfigError::new(
                 "cordoned.log.dirs",
@@ -216,11 +240,7 @@ impl RunningBroker {
         }
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let defaults = settings::log_defaults(&config, &levels)?;
-        let mut listeners = Vec::with_capacity(node.listeners.len());
-        let sockets = settings::sockets(&config);
-        for endpoint in &node.listeners {
-            listeners.push(Listener::bind(&endpoint.listener, &endpoint.address(), sockets).await?);
-        }
+        let listeners = listeners::bind_all(&node.listeners, &config, &security, &levels).await?;
         let logs = LogManager::start(settings::storage(&config, &cluster_id, defaults.clone())).await?;
         known_directories::record(&directories(&config));
         logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
@@ -235,7 +255,15 @@ impl RunningBroker {
             heartbeat_interval: settings::duration(config.broker_heartbeat_interval_ms.into()),
             previous_epoch: logs.last_epoch(),
         };
-        let lifecycle = Lifecycle::start(lifecycle, Arc::clone(&logs), is_ready);
+        let lifecycle = Lifecycle::start_with(
+            lifecycle,
+            Arc::clone(&logs),
+            is_ready,
+            security.to_controllers(),
+            security.to_brokers(),
+        );
+        let metadata = lifecycle.metadata();
+        security.broker_credentials.follow(move || Arc::clone(&metadata.borrow().image));
         let replicas = ReplicaManager::start(
             settings::replica(&config, &node, defaults),
             Arc::clone(&logs),
@@ -273,6 +301,7 @@ impl RunningBroker {
             config,
             node,
             properties,
+            security,
             logs,
             replicas,
             coordinators,
@@ -345,7 +374,12 @@ fn cluster_id(config: &BrokerConfig) -> Result<Option<String>, MetaPropertiesErr
 fn advertised(node: &NodeConfig, listener: &Listener) -> AdvertisedListener {
     let (host, port) = advertised_address(node, listener.name());
     let port = if port == 0 { listener.address().port() } else { port };
-    AdvertisedListener { name: listener.name().to_owned(), host, port, security_protocol: 0 }
+    AdvertisedListener {
+        name: listener.name().to_owned(),
+        host,
+        port,
+        security_protocol: listener.protocol() as i16,
+    }
 }
 
 /// Where others are told to connect; the port is 0 where a free one will be taken.

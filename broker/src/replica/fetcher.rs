@@ -22,7 +22,7 @@ use super::partition::Partition;
 use super::role::Following;
 use super::throttle::Throttles;
 use crate::lifecycle::{BrokerStatus, Metadata};
-use crate::network::{Backoff, connector};
+use crate::network::{Backoff, Connector};
 
 /// The replica fetcher settings.
 #[derive(Clone, Debug)]
@@ -67,6 +67,7 @@ enum FetchError {
 pub(super) struct Fetchers {
     pub(super) me: BrokerId,
     pub(super) config: FetcherConfig,
+    pub(super) connector: Connector,
     pub(super) metadata: watch::Receiver<Metadata>,
     pub(super) broker_status: watch::Receiver<BrokerStatus>,
     pub(super) throttles: Arc<Throttles>,
@@ -84,6 +85,7 @@ impl Fetchers {
                 me: self.me,
                 source: leader,
                 config: self.config.clone(),
+                connector: self.connector.clone(),
                 metadata: self.metadata.clone(),
                 broker_status: self.broker_status.clone(),
                 throttles: Arc::clone(&self.throttles),
@@ -109,6 +111,7 @@ struct Fetcher {
     me: BrokerId,
     source: BrokerId,
     config: FetcherConfig,
+    connector: Connector,
     metadata: watch::Receiver<Metadata>,
     broker_status: watch::Receiver<BrokerStatus>,
     throttles: Arc<Throttles>,
@@ -284,7 +287,7 @@ impl Fetcher {
         };
         let address = address.ok_or(FetchError::NoListener)?;
         let client_id = format!("replica-fetcher-{}", self.me);
-        Ok(connector::connect(address, &client_id).await?)
+        Ok(self.connector.connect_to(address, &client_id).await?)
     }
 
     fn request(&mut self, wait: Duration) -> FetchRequest {

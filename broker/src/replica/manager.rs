@@ -93,6 +93,7 @@ impl ReplicaManager {
             fetchers: Fetchers {
                 me,
                 config: config.fetcher.clone(),
+                connector: lifecycle.to_brokers(),
                 metadata: lifecycle.metadata(),
                 broker_status,
                 throttles: Arc::clone(&throttles),
@@ -123,6 +124,11 @@ impl ReplicaManager {
         manager.spawn(Arc::clone(&manager).tick());
         manager.spawn(Arc::clone(&manager).follow_log_starts());
         manager
+    }
+
+    /// The connector for the inter-broker listener.
+    pub(crate) const fn connector(&self) -> &crate::network::Connector {
+        &self.fetchers.connector
     }
 
     /// This broker.

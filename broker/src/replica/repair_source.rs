@@ -11,7 +11,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use wire::client::Client;
 use wire::ids::{BrokerId, Offset, TopicIdPartition};
 
-use crate::network::connector;
+use crate::network::Connector;
 
 /// Kafka's replica id for a fetch that any replica serves, up to its log end.
 pub(crate) const DEBUGGING_REPLICA: i32 = -2;
@@ -31,6 +31,7 @@ pub(super) struct RepairSource {
     partition: TopicIdPartition,
     /// `None` once a request has failed.
     address: Option<(String, u16)>,
+    connector: Connector,
     client: Option<Client>,
 }
 
@@ -39,8 +40,9 @@ impl RepairSource {
         broker: BrokerId,
         partition: TopicIdPartition,
         address: Option<(String, u16)>,
+        connector: Connector,
     ) -> Self {
-        Self { broker, partition, address, client: None }
+        Self { broker, partition, address, connector, client: None }
     }
 
     /// The broker, if it could not say which records it has.
@@ -68,7 +70,7 @@ impl RepairSource {
     ) -> anyhow::Result<Option<Fetched>> {
         let client = match &self.client {
             Some(client) => client,
-            None => self.client.insert(connector::connect(address, "replica-repair").await?),
+            None => self.client.insert(self.connector.connect_to(address, "replica-repair").await?),
         };
         let partition = FetchPartition::default()
             .with_partition(self.partition.topic_partition.partition)

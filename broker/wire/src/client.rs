@@ -1,5 +1,7 @@
 //! A client's end of one connection: many requests may be in flight, their responses come in order.
 
+mod login;
+
 use std::collections::HashMap;
 use std::io;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -7,14 +9,15 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use bytes::Bytes;
 use kafka_protocol::messages::ApiVersionsRequest;
 use kafka_protocol::protocol::{Message, Request, StrBytes, VersionRange};
-use tokio::io::AsyncWriteExt;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, ToSocketAddrs};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::frame::FrameReader;
 use crate::request::{CodecError, RequestHeader, decode_response, encode};
+use login::Session;
+pub use login::{Login, LoginChannel};
 
 /// No response that a broker sends is longer.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
@@ -64,6 +67,8 @@ pub struct Client {
     client_id: Option<StrBytes>,
     correlation_id: AtomicI32,
     connection: JoinHandle<()>,
+    /// Present if the authentication expires. Locked while a request is queued, so that none interrupts a login.
+    session: Option<Mutex<Session>>,
 }
 
 impl Drop for Client {
@@ -81,6 +86,18 @@ impl Client {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let (reader, writer) = stream.into_split();
+        Self::over(reader, writer, client_id).await
+    }
+
+    /// Like [`connect`](Self::connect), over the halves of an open stream.
+    ///
+    /// # Errors
+    /// See [`ConnectError`].
+    pub async fn over(
+        reader: impl AsyncRead + Send + Unpin + 'static,
+        writer: impl AsyncWrite + Send + Unpin + 'static,
+        client_id: &str,
+    ) -> Result<Self, ConnectError> {
         let (outgoing, requests) = mpsc::channel(IN_FLIGHT_MAX);
         let connection = tokio::spawn(async move {
             let (awaited, answers) = mpsc::channel(IN_FLIGHT_MAX);
@@ -96,6 +113,7 @@ impl Client {
             client_id: Some(StrBytes::from_string(client_id.to_owned())),
             correlation_id: AtomicI32::new(0),
             connection,
+            session: None,
         };
         let request = ApiVersionsRequest::default()
             .with_client_software_name(StrBytes::from_static_str("plimsoll"))
@@ -136,11 +154,21 @@ impl Client {
     /// # Errors
     /// See [`CallError`].
     pub async fn call_at<R: Request>(&self, request: R, version: i16) -> Result<R::Response, CallError> {
+        let session = self.valid_session().await?;
+        let response = self.queue(request, version).await?;
+        drop(session);
+        receive::<R>(response, version).await
+    }
+
+    async fn queue<R: Request>(
+        &self,
+        request: R,
+        version: i16,
+    ) -> Result<oneshot::Receiver<Bytes>, CallError> {
         let (answer, response) = oneshot::channel();
         let frame = encode(&self.header(R::KEY, version), &request)?;
         self.outgoing.send(Outgoing { frame, answer: Some(answer) }).await.map_err(|_| CallError::Closed)?;
-        let response = response.await.map_err(|_| CallError::Closed)?;
-        Ok(decode_response::<R>(response, version)?)
+        Ok(response)
     }
 
     /// Sends a request that has no response: Produce with `acks=0`.
@@ -148,6 +176,7 @@ impl Client {
     /// # Errors
     /// See [`CallError`].
     pub async fn send<R: Request>(&self, request: R) -> Result<(), CallError> {
+        let _session = self.valid_session().await?;
         let frame = encode(&self.header(R::KEY, self.version::<R>()?), &request)?;
         self.outgoing.send(Outgoing { frame, answer: None }).await.map_err(|_| CallError::Closed)
     }
@@ -164,8 +193,15 @@ impl Client {
     }
 }
 
+async fn receive<R: Request>(
+    response: oneshot::Receiver<Bytes>,
+    version: i16,
+) -> Result<R::Response, CallError> {
+    Ok(decode_response::<R>(response.await.map_err(|_| CallError::Closed)?, version)?)
+}
+
 async fn write_requests(
-    mut writer: OwnedWriteHalf,
+    mut writer: impl AsyncWrite + Unpin,
     mut requests: mpsc::Receiver<Outgoing>,
     awaited: mpsc::Sender<oneshot::Sender<Bytes>>,
 ) {
@@ -175,7 +211,13 @@ async fn write_requests(
         {
             return;
         }
-        if let Err(error) = writer.write_all(&frame).await {
+        // TLS keeps what the socket did not take until it is flushed.
+        if let Err(error) = async {
+            writer.write_all(&frame).await?;
+            writer.flush().await
+        }
+        .await
+        {
             tracing::debug!(%error, "a connection was lost while sending");
             return;
         }
@@ -183,7 +225,7 @@ async fn write_requests(
 }
 
 /// Responses come in the order of the requests, so that no correlation id needs to be looked up.
-async fn read_responses(reader: OwnedReadHalf, mut awaited: mpsc::Receiver<oneshot::Sender<Bytes>>) {
+async fn read_responses(reader: impl AsyncRead + Unpin, mut awaited: mpsc::Receiver<oneshot::Sender<Bytes>>) {
     let mut frames = FrameReader::new(reader, RESPONSE_BYTES_MAX);
     loop {
         match frames.next().await {

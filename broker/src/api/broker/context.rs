@@ -10,6 +10,7 @@ use wire::ids::BrokerId;
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties};
 use crate::coordinators::Coordinators;
 use crate::lifecycle::{Controllers, Metadata};
+use crate::network::NodeSecurity;
 use crate::pressure::Pressure;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
@@ -32,6 +33,8 @@ pub struct Broker {
     pub metadata: watch::Receiver<Metadata>,
     /// The way to the active controller.
     pub controllers: Arc<Controllers>,
+    /// The TLS and SASL settings of the node's listeners.
+    pub(crate) security: Arc<NodeSecurity>,
     /// The log directories and the logs in them.
     pub logs: Arc<LogManager>,
     /// The partitions that this broker leads and follows.

@@ -39,10 +39,10 @@ use tokio_util::sync::CancellationToken;
 use wire::ids::BrokerId as NodeId;
 use wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, UnregisterControllerRequest};
 
-use crate::config::{BrokerConfig, Properties, metadata_dir};
+use crate::config::{BrokerConfig, Levels, Properties, metadata_dir};
 use crate::credentials::bootstrap;
 use crate::lifecycle::heartbeat::BrokerHeartbeat;
-use crate::network::{RequestContext, apis};
+use crate::network::{Connector, RequestContext, apis};
 pub(crate) use bootstrap_servers::other_controllers;
 use describe_quorum::Observer;
 pub(crate) use health::ControllerCollector;
@@ -100,6 +100,8 @@ pub struct ControllerNode {
     properties: Properties,
     has_dynamic_quorum: bool,
     replica_key: ReplicaKey,
+    /// For connections to the other controllers.
+    connector: Connector,
     member: Arc<Member>,
     controller: Controller,
     images: Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
@@ -129,13 +131,14 @@ impl ControllerNode {
     /// # Errors
     /// When its log cannot be used.
     pub async fn start(config: &BrokerConfig, settings: ControllerSettings) -> Result<Arc<Self>, StartError> {
-        Self::start_with(config, settings, StartOptions::default()).await
+        Self::start_with(config, settings, StartOptions::default(), Connector::default()).await
     }
 
     pub(crate) async fn start_with(
         config: &BrokerConfig,
         settings: ControllerSettings,
         mut options: StartOptions,
+        connector: Connector,
     ) -> Result<Arc<Self>, StartError> {
         let checkpoint = Checkpoint::beside(&settings.folder);
         options.applied_index = checkpoint.read();
@@ -151,7 +154,7 @@ impl ControllerNode {
             seed: rand::random(),
         };
         let replica_key = ReplicaKey::new(quorum.id, settings.own.clone().unwrap_or_default());
-        let network = Network::new(config.node_id, &settings.cluster_id);
+        let network = Network::new(config.node_id, &settings.cluster_id, connector.clone());
         let member = Member::start_with(quorum, settings.voters, network, options).await?;
         let balance = milliseconds(config.leader_imbalance_check_interval_seconds.saturating_mul(1000));
         let controller = ControllerConfig {
@@ -181,6 +184,7 @@ impl ControllerNode {
             properties: settings.properties,
             has_dynamic_quorum: settings.own.is_some(),
             replica_key,
+            connector,
             member,
             controller,
             images,
@@ -202,6 +206,12 @@ impl ControllerNode {
     pub(crate) fn images(&self) -> impl Fn() -> Arc<MetadataImage> + Send + Sync + use<> {
         let images = Arc::clone(&self.images);
         move || images()
+    }
+
+    /// This node's configs at each level, as far as they are committed.
+    pub(crate) fn levels(&self) -> Levels {
+        let image = self.member.log().committed().borrow().image.clone();
+        Levels::of(&self.properties, &image, Some(self.id))
     }
 
     /// Ends its part in the quorum. Requests that come later are refused.

@@ -12,7 +12,6 @@ use tokio::time::{sleep, timeout};
 use wire::ids::BrokerId;
 
 use super::ControllerNode;
-use crate::network::connector;
 
 /// Between two attempts.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -56,7 +55,7 @@ async fn ask(node: &ControllerNode, id: BrokerId, own: &Voter, address: &str) ->
         .with_listeners(vec![listener]);
     let client_id = format!("controller-{id}");
     let answer = timeout(RESPONSE_TIMEOUT, async {
-        let client = connector::connect(address, &client_id).await.ok()?;
+        let client = node.connector.connect(address, &client_id).await.ok()?;
         client.call(request).await.ok()
     });
     let leader = answer.await.ok()??.current_leader;

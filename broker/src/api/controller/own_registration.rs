@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::ControllerNode;
-use crate::network::{Backoff, connector};
+use crate::network::Backoff;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_MAX: Duration = Duration::from_secs(1);
@@ -43,7 +43,8 @@ fn request(
     let listener = Listener::default()
         .with_name(StrBytes::from_string(listener.to_owned()))
         .with_host(StrBytes::from_string(own.host))
-        .with_port(own.port);
+        .with_port(own.port)
+        .with_security_protocol(node.connector.protocol() as i16);
     let features = SUPPORTED_FEATURES.iter().map(|(name, levels)| {
         Feature::default()
             .with_name(StrBytes::from_static_str(name))
@@ -65,7 +66,7 @@ async fn send(node: &ControllerNode, request: ControllerRegistrationRequest) -> 
         return node.controller.decide(|draft| register_controller(draft, request)).await.is_ok();
     }
     let address = wire::address::join(&at.host, at.port);
-    let Ok(client) = connector::connect(address.as_str(), &format!("controller-{}", node.id)).await else {
+    let Ok(client) = node.connector.connect(&address, &format!("controller-{}", node.id)).await else {
         return false;
     };
     client.call(request).await.is_ok_and(|response| response.error_code == 0)

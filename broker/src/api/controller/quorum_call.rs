@@ -15,7 +15,7 @@ use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::ControllerNode;
-use crate::network::{Answer, RequestContext, connector, opaque_message};
+use crate::network::{Answer, Connector, RequestContext, opaque_message};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -139,14 +139,20 @@ type Connection = Arc<tokio::sync::Mutex<Option<Arc<Client>>>>;
 #[derive(Debug)]
 pub(super) struct Network {
     client_id: String,
+    connector: Connector,
     cluster_id: Bytes,
     connections: Mutex<HashMap<String, Connection>>,
 }
 
 impl Network {
-    pub(super) fn new(node_id: i32, cluster_id: &str) -> Self {
+    pub(super) fn new(node_id: i32, cluster_id: &str, connector: Connector) -> Self {
         let cluster_id = cluster_id.to_owned().into();
-        Self { client_id: format!("controller-{node_id}"), cluster_id, connections: Mutex::default() }
+        Self {
+            connector,
+            client_id: format!("controller-{node_id}"),
+            cluster_id,
+            connections: Mutex::default(),
+        }
     }
 
     async fn connected(&self, voter: &Voter) -> Result<Arc<Client>, CallError> {
@@ -156,12 +162,12 @@ impl Network {
         if let Some(client) = connection.as_ref().filter(|client| !client.is_closed()) {
             return Ok(Arc::clone(client));
         }
-        let client_id = self.client_id.clone();
-        // Connecting takes two round trips. It outlives a call that times out, or a slow link would never get
+        let (connector, client_id) = (self.connector.clone(), self.client_id.clone());
+        // Connecting takes several round trips. It outlives a call that times out, or a slow link would never get
         // connected.
         let connecting = tokio::spawn(async move {
             let client =
-                tokio::time::timeout(CONNECT_TIMEOUT, connector::connect(address, &client_id)).await?;
+                tokio::time::timeout(CONNECT_TIMEOUT, connector.connect(&address, &client_id)).await?;
             Ok(Arc::clone(connection.insert(Arc::new(client.map_err(io::Error::other)?))))
         });
         connecting.await.unwrap_or_else(|error| Err(error.into())).map_err(CallError::Unreachable)

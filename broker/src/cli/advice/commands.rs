@@ -34,8 +34,9 @@ pub(super) fn description(remedy: &Remedy) -> String {
     }
 }
 
+/// `address` is quoted, and may have options after it.
 pub(super) fn command(remedy: &Remedy, address: &str) -> String {
-    let (topic, address) = (remedy.topic.as_str(), quote(address));
+    let topic = remedy.topic.as_str();
     let configure = |configs: &str| {
         let (topic, configs) = (quote(topic), quote(configs));
         format!(

@@ -5,8 +5,8 @@ mod groups;
 mod output;
 mod snapshot;
 
+use super::connection::Connection;
 use metadata::pressure::Level;
-use wire::client::Client;
 
 use crate::api::broker::log_dirs::{Directory, LogDirsReportRequest};
 use crate::pressure::report::PressureReport;
@@ -16,7 +16,7 @@ use output::{BrokerAdvice, DirectoryAdvice};
 const SCARCE: u64 = 10;
 
 /// The advice for every directory of the broker that is short of space or will be soon.
-pub(super) async fn advise(client: &Client, address: &str, json: bool) -> anyhow::Result<String> {
+pub(super) async fn advise(client: &Connection, address: &str, json: bool) -> anyhow::Result<String> {
     let report = client.call(LogDirsReportRequest::default()).await?.read()?;
     let pressure = PressureReport::request(client).await?.unwrap_or_default();
     let short: Vec<_> =

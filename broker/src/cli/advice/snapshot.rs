@@ -14,8 +14,8 @@ use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
 
 use super::{SCARCE, groups};
 use crate::api::broker::log_dirs::{Directory, UsageQuery};
+use crate::cli::connection::Connection;
 use crate::coordinators::internal_topics::is_internal;
-use crate::network::connector;
 use crate::pressure::advice::usage::ReplicaUsage;
 use crate::pressure::advice::{Snapshot, Target};
 use crate::pressure::report::PressureReport;
@@ -25,14 +25,14 @@ const TOPICS_MAX: usize = 5;
 /// The timeout of each step with another broker. The advice does without a broker that does not respond.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn take(client: &Client, me: i32, short: &[&Directory]) -> anyhow::Result<Snapshot> {
+pub(super) async fn take(client: &Connection, me: i32, short: &[&Directory]) -> anyhow::Result<Snapshot> {
     let metadata = client.call(MetadataRequest::default().with_topics(None)).await?;
     let mut described = client.call(DescribeLogDirsRequest::default()).await?.results;
     described.retain(|result| short.iter().any(|directory| directory.path == Path::new(&result.log_dir)));
     let mut query = UsageQuery { topics: topics(&described, short), ..UsageQuery::default() };
     let mut snapshot = from_metadata(&metadata, BrokerId(me), &query.topics);
     let others = metadata.brokers.iter().filter(|broker| broker.node_id.0 != me).map(async |broker| {
-        let client = connector::connect((&*broker.host, broker.port as u16), "plimsoll-advice").await;
+        let client = client.connect_to(&broker.host, broker.port).await;
         Some((broker.node_id.0, client.ok()?))
     });
     let others = join_all(others).await;

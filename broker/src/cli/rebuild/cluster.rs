@@ -10,7 +10,7 @@ use wire::ids::TopicId;
 
 use crate::api::broker::log_dirs::LogDirsReportRequest;
 use crate::api::broker::strays::{StrayCommand, StrayLog};
-use crate::network::connector;
+use crate::cli::connection::Connection;
 
 /// The time that brokers get to recover the logs of one topic.
 const ADOPTION_TIMEOUT: Duration = Duration::from_secs(120);
@@ -19,13 +19,13 @@ pub(super) struct Brokers(BTreeMap<i32, Client>);
 
 impl Brokers {
     /// Connects to every registered broker. One that is left out could have the most complete log.
-    pub(super) async fn connect(bootstrap: &Client, allow_missing: bool) -> anyhow::Result<Self> {
+    pub(super) async fn connect(bootstrap: &Connection, allow_missing: bool) -> anyhow::Result<Self> {
         let cluster =
             bootstrap.call(DescribeClusterRequest::default().with_include_fenced_brokers(true)).await?;
         let mut clients = BTreeMap::new();
         for broker in cluster.brokers {
             let id = broker.broker_id.0;
-            match connect(&broker.host, broker.port, allow_missing).await {
+            match connect(bootstrap, &broker.host, broker.port, allow_missing).await {
                 Ok(client) => drop(clients.insert(id, client)),
                 Err(error) if allow_missing => eprintln!("skipping broker {id}: {error:#}"),
                 Err(error) => {
@@ -86,8 +86,13 @@ impl Brokers {
     }
 }
 
-async fn connect(host: &str, port: i32, allow_missing: bool) -> anyhow::Result<Client> {
-    let client = connector::connect((host, u16::try_from(port)?), "plimsoll-rebuild-topics").await?;
+async fn connect(
+    bootstrap: &Connection,
+    host: &str,
+    port: i32,
+    allow_missing: bool,
+) -> anyhow::Result<Client> {
+    let client = bootstrap.connect_to(host, port).await?;
     for directory in client.call(LogDirsReportRequest::default()).await?.read()?.directories {
         let is_readable = matches!(directory.state.as_str(), "online" | "saturated");
         ensure!(is_readable || allow_missing, "{} is {}", directory.path.display(), directory.state);

@@ -16,10 +16,10 @@ use wire::client::Client;
 use wire::ids::{LeaderEpoch, TopicId};
 
 use self::cluster::Brokers;
+use super::connection::{CommandConfig, Connection};
 use crate::api::broker::strays::StrayLog;
 use crate::api::broker::topic_creation::property;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
-use crate::network::connector;
 
 /// Registers topics again from the stray logs on all brokers. Start every broker first.
 #[derive(Debug, Args)]
@@ -27,6 +27,8 @@ pub(super) struct RebuildTopics {
     /// Any broker of the cluster.
     #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT")]
     broker: String,
+    #[command(flatten)]
+    config: CommandConfig,
     /// Print the plan and register nothing.
     #[arg(long)]
     dry_run: bool,
@@ -45,14 +47,13 @@ pub(super) struct Options {
 
 impl RebuildTopics {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let Self { broker, dry_run, allow_missing } = self;
-        let client = connector::connect(broker.as_str(), "plimsoll-rebuild-topics").await;
-        let client = client.with_context(|| format!("connecting to the broker at {broker}"))?;
+        let Self { broker, config, dry_run, allow_missing } = self;
+        let client = config.connect(&broker, "plimsoll-rebuild-topics").await?;
         run(&client, &Options { only: None, new_name: None, allow_missing, dry_run }).await
     }
 }
 
-pub(super) async fn run(client: &Client, options: &Options) -> anyhow::Result<()> {
+pub(super) async fn run(client: &Connection, options: &Options) -> anyhow::Result<()> {
     let brokers = Brokers::connect(client, options.allow_missing).await?;
     let is_selected = |stray: &StrayLog| {
         let is_same = |only: &StrayLog| {

@@ -19,7 +19,6 @@ use wire::ids::{BrokerId, DirectoryId};
 use super::Pressure;
 use super::publish::RETRY_PAUSE;
 use super::report::PressureReport;
-use crate::network::connector;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for another broker's report.
@@ -76,7 +75,11 @@ impl Pressure {
                 Some(client) => client,
                 None => {
                     let address = self.replicas.endpoint(broker, &self.listener)?;
-                    connector::connect(address, &format!("pressure-{}", self.node_id)).await.ok()?
+                    self.replicas
+                        .connector()
+                        .connect_to(address, &format!("pressure-{}", self.node_id))
+                        .await
+                        .ok()?
                 }
             };
             let report = PressureReport::request(&client).await.ok()?;

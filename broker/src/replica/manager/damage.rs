@@ -173,7 +173,12 @@ impl ReplicaManager {
         });
         let others = replicas.into_iter().flatten().filter(|replica| *replica != self.config.node_id);
         let source = |id| {
-            RepairSource::new(id, partition.id().clone(), self.endpoint(id, &self.config.fetcher.listener))
+            RepairSource::new(
+                id,
+                partition.id().clone(),
+                self.endpoint(id, &self.config.fetcher.listener),
+                self.connector().clone(),
+            )
         };
         Repairer {
             log: partition.log(),

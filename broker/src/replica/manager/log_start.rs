@@ -14,7 +14,6 @@ use uuid::Uuid;
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::ReplicaManager;
-use crate::network::connector;
 use crate::replica::partition::Partition;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -99,6 +98,6 @@ impl ReplicaManager {
         let request = ListOffsetsRequest::default()
             .with_replica_id(self.node_id().0.into())
             .with_topics(topics.collect());
-        Ok(connector::connect(address, "replica-log-start").await?.call(request).await?)
+        Ok(self.connector().connect_to(address, "replica-log-start").await?.call(request).await?)
     }
 }

@@ -468,6 +468,24 @@ impl Slice {
         sent.unwrap_or(Ok(Err(SendError::Truncated)))
     }
 
+    /// Reads up to `max_bytes` after the first `skipped_bytes`, regardless of batch boundaries.
+    pub(crate) fn read_part(
+        &self,
+        skipped_bytes: usize,
+        max_bytes: usize,
+    ) -> Result<Result<Bytes, SendError>, FileError> {
+        let Some(segment) = &self.segment else { return Ok(Err(SendError::Truncated)) };
+        let (file, length) =
+            (segment.log.get()?, max_bytes.min(self.size_bytes.saturating_sub(skipped_bytes)));
+        let read =
+            segment.unless_cut(self.cuts, || file.read_at(self.position + skipped_bytes as u64, length));
+        Ok(read
+            .transpose()?
+            .filter(|bytes| bytes.len() == length)
+            .map(Bytes::from)
+            .ok_or(SendError::Truncated))
+    }
+
     fn send_from(
         &self,
         file: &DiskFile,

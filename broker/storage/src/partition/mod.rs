@@ -1,6 +1,7 @@
 //! One partition's log, as the broker's async tasks use it.
 
 mod condition;
+mod copy;
 mod error;
 mod offsets;
 mod place;

@@ -58,7 +58,7 @@ const SLICES_MAX: usize = 1024;
 
 /// A response that is partly sent cannot skip a blocked directory. After this time it fails, so that the
 /// client reconnects and fetches the other directories' records.
-const SEND_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Transfer {
     /// Begins to send `pieces`.

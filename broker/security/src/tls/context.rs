@@ -1,0 +1,246 @@
+//! The loaded TLS settings of one listener or client, and rustls's configurations from them.
+
+use std::fmt;
+use std::sync::Arc;
+
+use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{ServerName, UnixTime};
+use rustls::server::NoServerSessionStorage;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
+
+use super::certificate::Certificate;
+use super::error::{Fault, TlsError, explain};
+use super::store::KeyEntry;
+use super::verify::{Trust, Verifier};
+use super::{Settings, protocols, setting, store};
+
+/// The values of `ssl.client.auth`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientAuth {
+    /// No certificate is requested.
+    None,
+    /// A client without a certificate is anonymous.
+    Requested,
+    /// A client without a certificate is refused.
+    Required,
+}
+
+impl ClientAuth {
+    /// Parses a value in any letter case.
+    ///
+    /// # Errors
+    /// When it is none of the three.
+    pub fn parse(value: &str) -> Result<Self, TlsError> {
+        match value.trim().to_ascii_lowercase().as_str() {
+            "" | "none" => Ok(Self::None),
+            "requested" => Ok(Self::Requested),
+            "required" => Ok(Self::Required),
+            _ => Err(Fault::new(format!("`{value}` is unknown"), "Use none, requested or required")
+                .at("ssl.client.auth")),
+        }
+    }
+}
+
+/// A usable key with its chain.
+struct Identity {
+    origin: String,
+    certificate: Certificate,
+    key: Arc<CertifiedKey>,
+}
+
+impl Identity {
+    fn new(entry: KeyEntry, provider: &CryptoProvider) -> Result<Self, TlsError> {
+        let KeyEntry { origin, key, chain } = entry;
+        let at = |fault: Fault| fault.at(&origin);
+        let certificate = chain.first().and_then(|own| Certificate::parse(own));
+        let certificate = certificate.ok_or_else(|| at(Fault::damaged("a malformed certificate")))?;
+        certificate.check_version().map_err(at)?;
+        certificate.check_validity(UnixTime::now().as_secs()).map_err(at)?;
+        let key = provider.key_provider.load_private_key(key).map_err(|_| {
+            let remedy =
+                "Use RSA with 2048 to 8192 bits, ECDSA or Ed25519; older keytools make DSA without `-keyalg`";
+            at(Fault::new("the private key's algorithm or size is not supported", remedy))
+        })?;
+        let key = CertifiedKey::new(chain, key);
+        key.keys_match().map_err(|error| match error {
+            rustls::Error::InconsistentKeys(_) => at(Fault::new(
+                format!("the private key does not match the certificate of {}", certificate.subject),
+                "Use the key that the certificate was requested with, and put that certificate first in the chain",
+            )),
+            error => at(Fault::new(format!("the certificate cannot be used: {error}"), "Issue a new one")),
+        })?;
+        Ok(Self { origin, certificate, key: Arc::new(key) })
+    }
+
+    fn resolver(&self) -> Arc<SingleCertAndKey> {
+        Arc::new(Arc::clone(&self.key).into())
+    }
+}
+
+/// The stores, versions and cipher suites of one listener or client.
+pub struct TlsContext {
+    identity: Option<Identity>,
+    trust: Arc<Trust>,
+    provider: Arc<CryptoProvider>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    checks_host: bool,
+    has_cipher_order: bool,
+}
+
+impl fmt::Debug for TlsContext {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TlsContext").field("certificate", &self.certificate()).finish_non_exhaustive()
+    }
+}
+
+impl TlsContext {
+    /// Reads the stores, which blocks. Of several keys in a store, the first usable one is taken.
+    ///
+    /// # Errors
+    /// When a setting, store, certificate or key is unusable.
+    pub fn load(settings: &Settings) -> Result<Self, TlsError> {
+        let provider = Arc::new(protocols::provider(settings)?);
+        let identities = store::keys(settings)?.into_iter().map(|entry| Identity::new(entry, &provider));
+        let identity = identities.min_by_key(Result::is_err).transpose()?;
+        let (origin, trusted) = store::trusted(settings)?;
+        Ok(Self {
+            identity,
+            trust: Arc::new(Trust::new(origin, trusted, &provider)),
+            provider,
+            versions: protocols::versions(settings)?,
+            checks_host: settings
+                .get("ssl.endpoint.identification.algorithm")
+                .is_none_or(|name| !name.trim().is_empty()),
+            has_cipher_order: setting(settings, "ssl.cipher.suites").is_some(),
+        })
+    }
+
+    /// The certificate of the key store.
+    #[must_use]
+    pub fn certificate(&self) -> Option<&Certificate> {
+        self.identity.as_ref().map(|identity| &identity.certificate)
+    }
+
+    /// The configuration of a listener. Sessions are not resumed, so every connection's certificate is
+    /// verified against the current time and trust store.
+    ///
+    /// # Errors
+    /// Without a key store, or when no cipher suite fits an enabled version.
+    pub fn server(&self, client_auth: ClientAuth) -> Result<Arc<ServerConfig>, TlsError> {
+        let identity = self.identity.as_ref().ok_or_else(|| {
+            let remedy = "Set it, or ssl.keystore.key and ssl.keystore.certificate.chain";
+            Fault::new("a TLS listener needs a key store", remedy).at("ssl.keystore.location")
+        })?;
+        let builder = ServerConfig::builder_with_provider(Arc::clone(&self.provider));
+        let builder = builder.with_protocol_versions(&self.versions).map_err(no_common_suite)?;
+        let builder = match client_auth {
+            ClientAuth::None => builder.with_no_client_auth(),
+            _ => builder.with_client_cert_verifier(self.verifier(client_auth)),
+        };
+        let mut config = builder.with_cert_resolver(identity.resolver());
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        config.ignore_client_order = self.has_cipher_order;
+        Ok(Arc::new(config))
+    }
+
+    /// The configuration of outgoing connections.
+    ///
+    /// # Errors
+    /// When no cipher suite fits an enabled version.
+    pub fn client(&self) -> Result<Arc<ClientConfig>, TlsError> {
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&self.provider));
+        let builder = builder.with_protocol_versions(&self.versions).map_err(no_common_suite)?;
+        let builder = builder.dangerous().with_custom_certificate_verifier(self.verifier(ClientAuth::None));
+        let mut config = match &self.identity {
+            Some(identity) => builder.with_client_cert_resolver(identity.resolver()),
+            None => builder.with_no_client_auth(),
+        };
+        config.resumption = Resumption::disabled();
+        Ok(Arc::new(config))
+    }
+
+    fn verifier(&self, client_auth: ClientAuth) -> Arc<Verifier> {
+        let requires_client = client_auth == ClientAuth::Required;
+        Arc::new(Verifier { trust: Arc::clone(&self.trust), checks_host: self.checks_host, requires_client })
+    }
+
+    /// Checks that a node with these settings accepts the certificate of a node with `peer`'s.
+    ///
+    /// # Errors
+    /// When it would not.
+    pub fn check_trusts(&self, peer: &Self, client_auth: ClientAuth) -> Result<(), TlsError> {
+        let Some(identity) = &peer.identity else { return Ok(()) };
+        let Some((own, issuers)) = identity.key.cert.split_first() else { return Ok(()) };
+        let mut checked = self.trust.check_server(own, issuers, UnixTime::now());
+        if client_auth != ClientAuth::None {
+            checked = checked.and_then(|()| self.trust.check_client(own, issuers, UnixTime::now()));
+        }
+        checked.map_err(|error| {
+            let cause = format!("nodes that trust {} would refuse this certificate", self.trust.origin);
+            Fault::new(cause, explain(&error)).at(&identity.origin)
+        })
+    }
+
+    /// Checks that clients which verify host names accept the certificate for `host`.
+    ///
+    /// # Errors
+    /// When they would not.
+    pub fn check_host(&self, host: &str) -> Result<(), TlsError> {
+        let (Some(identity), Ok(name)) = (&self.identity, ServerName::try_from(host)) else { return Ok(()) };
+        let Some((own, issuers)) = identity.key.cert.split_first().filter(|_| self.checks_host) else {
+            return Ok(());
+        };
+        self.trust.check_name(own, issuers, &name).map_err(|_| {
+            let kind = if matches!(name, ServerName::DnsName(_)) { "DNS" } else { "IP" };
+            Fault::new(
+                format!(
+                    "the certificate of {} has no subject alternative name (SAN) for {host}",
+                    identity.certificate.subject
+                ),
+                format!("Issue one with subjectAltName={kind}:{host}, or advertise a name that it has"),
+            )
+            .at(&identity.origin)
+        })
+    }
+
+    /// Applies Kafka's rules for a reloaded key store: the subject stays, and no alternative name is lost.
+    /// `settings` may waive either.
+    ///
+    /// # Errors
+    /// When `new` breaks one.
+    pub fn check_successor(&self, new: &Self, settings: &Settings) -> Result<(), TlsError> {
+        let (Some(old), Some(Identity { origin, certificate: new, .. })) =
+            (self.certificate(), &new.identity)
+        else {
+            return Ok(());
+        };
+        let refuse_unless = |key: &str, cause: String| match setting(settings, key) {
+            Some(value) if value.eq_ignore_ascii_case("true") => Ok(()),
+            _ => Err(Fault::new(
+                cause,
+                format!("Keep the names, or restart the node, or start it with {key}=true"),
+            )
+            .at(origin)),
+        };
+        if old.subject.to_lowercase() != new.subject.to_lowercase() {
+            refuse_unless(
+                "ssl.allow.dn.changes",
+                format!("the subject changes from {} to {}", old.subject, new.subject),
+            )?;
+        }
+        match old.alternative_names.difference(&new.alternative_names).next() {
+            Some(lost) => {
+                refuse_unless("ssl.allow.san.changes", format!("the new certificate lacks the name {lost}"))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+fn no_common_suite(_: rustls::Error) -> TlsError {
+    Fault::new("no suite belongs to a version in ssl.enabled.protocols", "Add one, or enable its version")
+        .at("ssl.cipher.suites")
+}

@@ -1,0 +1,86 @@
+//! Prints a distinguished name as Java's `X500Principal.getName()` does (RFC 2253). ACLs compare this text.
+
+use std::fmt::Write as _;
+
+use x509_parser::asn1_rs::Tag;
+use x509_parser::x509::{AttributeTypeAndValue, X509Name};
+
+const KEYWORDS: &[(&str, &str)] = &[
+    ("2.5.4.3", "CN"),
+    ("2.5.4.6", "C"),
+    ("2.5.4.7", "L"),
+    ("2.5.4.8", "ST"),
+    ("2.5.4.9", "STREET"),
+    ("2.5.4.10", "O"),
+    ("2.5.4.11", "OU"),
+    ("0.9.2342.19200300.100.1.1", "UID"),
+    ("0.9.2342.19200300.100.1.25", "DC"),
+];
+
+pub(super) fn rfc2253(name: &X509Name<'_>) -> String {
+    let parts = name.iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+"));
+    let mut parts: Vec<String> = parts.collect();
+    parts.reverse();
+    parts.join(",")
+}
+
+fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
+    let oid = attribute.attr_type().to_id_string();
+    let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);
+    let value = attribute.attr_value();
+    if let Some((keyword, text)) = keyword.zip(text(value.tag(), value.data)) {
+        return format!("{keyword}={}", escape(&text));
+    }
+    let identifier = value.tag().0 as u8 | if value.header.is_constructed() { 0x20 } else { 0 };
+    der(identifier, value.data).iter().fold(format!("{}=#", keyword.unwrap_or(&oid)), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+/// The value of a string type. Invalid text has none, so that two names never print alike.
+fn text(tag: Tag, bytes: &[u8]) -> Option<String> {
+    match tag {
+        Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::GeneralString => {
+            String::from_utf8(bytes.to_vec()).ok()
+        }
+        Tag::T61String => Some(bytes.iter().copied().map(char::from).collect()),
+        Tag::BmpString => {
+            let (units, rest) = bytes.as_chunks::<2>();
+            let units = units.iter().copied().map(u16::from_be_bytes);
+            char::decode_utf16(units).collect::<Result<_, _>>().ok().filter(|_| rest.is_empty())
+        }
+        _ => None,
+    }
+}
+
+fn escape(text: &str) -> String {
+    const BLANKS: [char; 2] = [' ', '\r'];
+    let inner = text.len() - text.trim_start_matches(BLANKS).len()..text.trim_end_matches(BLANKS).len();
+    let mut escaped = String::with_capacity(text.len());
+    for (position, character) in text.char_indices() {
+        if character == '\0' {
+            escaped.push_str("\\00");
+            continue;
+        }
+        if ",=+<>#;\"\\".contains(character) || !inner.contains(&position) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
+}
+
+/// Encodes one DER element.
+pub(super) fn der(identifier: u8, content: &[u8]) -> Vec<u8> {
+    let mut element = vec![identifier];
+    let length: Vec<u8> = content.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();
+    if content.len() < 0x80 {
+        element.push(content.len() as u8);
+    } else {
+        element.push(0x80 | length.len() as u8);
+        element.extend(length);
+    }
+    element.extend(content);
+    element
+}

@@ -1,0 +1,213 @@
+//! Loads key stores and trust stores. The content tells the format, whatever `ssl.*.type` says: `keytool`
+//! writes PKCS12 into files named `.jks`.
+
+use std::io::Read as _;
+use std::path::Path;
+
+use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use super::error::{Fault, TlsError};
+use super::{Settings, jks, pem, setting};
+
+const STORE_BYTES_MAX: u64 = 16 << 20;
+/// The system's certificate authorities stand in for Java's `cacerts`.
+const SYSTEM_BUNDLES: [&str; 3] =
+    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
+
+pub(super) type Chain = Vec<CertificateDer<'static>>;
+
+/// A private key and its chain, with the key and file that they came from.
+pub(super) struct KeyEntry {
+    pub(super) origin: String,
+    pub(super) key: PrivateKeyDer<'static>,
+    pub(super) chain: Chain,
+}
+
+enum Format {
+    Pem,
+    Jks,
+    Pkcs12,
+}
+
+/// The entries of the configured key store; none only if there is no store.
+pub(super) fn keys(settings: &Settings) -> Result<Vec<KeyEntry>, TlsError> {
+    let get = |key| setting(settings, key);
+    let key_password = get("ssl.key.password");
+    let (origin, found) = match (
+        get("ssl.keystore.location"),
+        get("ssl.keystore.key"),
+        get("ssl.keystore.certificate.chain"),
+    ) {
+        (None, None, None) => return Ok(Vec::new()),
+        (Some(path), None, None) => {
+            let found =
+                read(path).and_then(|bytes| keys_of(&bytes, get("ssl.keystore.password"), key_password));
+            (format!("ssl.keystore.location={path}"), found)
+        }
+        (None, Some(key), Some(chain)) => (
+            "ssl.keystore.key and ssl.keystore.certificate.chain".to_owned(),
+            pem_keys(key, chain, key_password),
+        ),
+        _ => {
+            let remedy = "Set either ssl.keystore.location, or both ssl.keystore.key and ssl.keystore.certificate.chain";
+            return Err(
+                Fault::new("the key store is given twice or only in part", remedy).at("ssl.keystore.key")
+            );
+        }
+    };
+    let mut found = found.map_err(|fault| fault.at(&origin))?;
+    found.retain(|(_, chain)| !chain.is_empty());
+    if found.is_empty() {
+        let remedy = "A key store needs both: check that this is not the trust store";
+        return Err(Fault::new("there is no private key with a certificate", remedy).at(&origin));
+    }
+    Ok(found.into_iter().map(|(key, chain)| KeyEntry { origin: origin.clone(), key, chain }).collect())
+}
+
+/// The origin and certificates of the configured trust store, or else of the system's.
+pub(super) fn trusted(settings: &Settings) -> Result<(String, Chain), TlsError> {
+    let get = |key| setting(settings, key);
+    let (origin, found) = match (get("ssl.truststore.location"), get("ssl.truststore.certificates")) {
+        (None, None) => return Ok(system_bundle()),
+        (Some(path), None) => {
+            let found = read(path).and_then(|bytes| trusted_of(&bytes, get("ssl.truststore.password")));
+            (format!("ssl.truststore.location={path}"), found)
+        }
+        (None, Some(text)) => ("ssl.truststore.certificates".to_owned(), pem::certificates(text)),
+        (Some(_), Some(_)) => {
+            let fault = Fault::new("ssl.truststore.location is set as well", "Remove one of them");
+            return Err(fault.at("ssl.truststore.certificates"));
+        }
+    };
+    let found = found.map_err(|fault| fault.at(&origin))?;
+    if found.is_empty() {
+        let remedy = "Add the certificate authority with `keytool -importcert`, or give its PEM file";
+        return Err(Fault::new("there is no trusted certificate", remedy).at(&origin));
+    }
+    Ok((origin, found))
+}
+
+fn system_bundle() -> (String, Chain) {
+    let found = SYSTEM_BUNDLES.iter().find_map(|path| trusted_of(&read(path).ok()?, None).ok());
+    ("the system's certificate authorities".to_owned(), found.unwrap_or_default())
+}
+
+fn read(path: &str) -> Result<Vec<u8>, Fault> {
+    let unreadable = |error| {
+        Fault::new(
+            format!("cannot read the file: {error}"),
+            "Check the path, and that this process may read it",
+        )
+    };
+    // Opening a FIFO would block, and a device may never end.
+    let metadata = Path::new(path).metadata().map_err(unreadable)?;
+    if !metadata.is_file() || metadata.len() > STORE_BYTES_MAX {
+        return Err(Fault::new("this is not a regular file of up to 16 MiB", "Check the path"));
+    }
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path).map_err(unreadable)?;
+    file.take(STORE_BYTES_MAX).read_to_end(&mut bytes).map_err(unreadable)?;
+    Ok(bytes)
+}
+
+fn format(bytes: &[u8]) -> Result<Format, Fault> {
+    if bytes.starts_with(jks::MAGIC) {
+        Ok(Format::Jks)
+    } else if bytes.starts_with(jks::JCEKS_MAGIC) {
+        Err(Fault::new(
+            "JCEKS is not supported",
+            "Convert it with `keytool -importkeystore -deststoretype PKCS12`",
+        ))
+    } else if String::from_utf8_lossy(bytes).contains(pem::BEGIN) {
+        Ok(Format::Pem)
+    } else if bytes.starts_with(b"\x30") {
+        Ok(Format::Pkcs12)
+    } else {
+        Err(Fault::new("the file is not in PEM, PKCS12 or JKS format", "Check the path, or convert the file"))
+    }
+}
+
+fn pem_keys(
+    key: &str,
+    chain: &str,
+    password: Option<&str>,
+) -> Result<Vec<(PrivateKeyDer<'static>, Chain)>, Fault> {
+    let chain = pem::certificates(chain)?;
+    Ok(pem::private_key(key, password)?.map(|key| (key, chain)).into_iter().collect())
+}
+
+fn keys_of(
+    bytes: &[u8],
+    password: Option<&str>,
+    key_password: Option<&str>,
+) -> Result<Vec<(PrivateKeyDer<'static>, Chain)>, Fault> {
+    const PASSWORD: &str = "ssl.keystore.password";
+    match format(bytes)? {
+        Format::Pem => {
+            let text = String::from_utf8_lossy(bytes);
+            pem_keys(&text, &text, key_password)
+        }
+        Format::Jks => {
+            let password = password.unwrap_or_default();
+            let entries = jks_entries(bytes, Some(password), PASSWORD)?.into_iter();
+            let keys = entries.filter_map(|entry| Some((entry.encrypted_key?, entry.chain)));
+            keys.map(|(key, chain)| Ok((jks::decrypt(key, key_password.unwrap_or(password))?, chain)))
+                .collect()
+        }
+        Format::Pkcs12 => {
+            let store = pkcs12(bytes, password, PASSWORD)?;
+            let keys = store.entries().filter_map(|(_, entry)| {
+                let KeyStoreEntry::PrivateKeyChain(entry) = entry else { return None };
+                let chain = entry.certs().iter().map(|certificate| certificate.as_der().to_vec().into());
+                Some((PrivateKeyDer::Pkcs8(entry.key().as_der().to_vec().into()), chain.collect()))
+            });
+            Ok(keys.collect())
+        }
+    }
+}
+
+/// As in Java, a key entry contributes its own certificate, but not its issuers.
+fn trusted_of(bytes: &[u8], password: Option<&str>) -> Result<Chain, Fault> {
+    const PASSWORD: &str = "ssl.truststore.password";
+    match format(bytes)? {
+        Format::Pem => pem::certificates(&String::from_utf8_lossy(bytes)),
+        Format::Jks => {
+            let entries = jks_entries(bytes, password, PASSWORD)?;
+            Ok(entries.into_iter().filter_map(|entry| entry.chain.into_iter().next()).collect())
+        }
+        Format::Pkcs12 => {
+            let store = pkcs12(bytes, password, PASSWORD)?;
+            let certificates = store.entries().filter_map(|(_, entry)| match entry {
+                KeyStoreEntry::Certificate(certificate) => Some(certificate),
+                KeyStoreEntry::PrivateKeyChain(entry) => entry.certs().first(),
+                KeyStoreEntry::Secret(_) => None,
+            });
+            Ok(certificates.map(|certificate| certificate.as_der().to_vec().into()).collect())
+        }
+    }
+}
+
+fn jks_entries<'a>(bytes: &'a [u8], password: Option<&str>, key: &str) -> Result<Vec<jks::Entry<'a>>, Fault> {
+    if password.is_some_and(|password| !jks::is_intact(bytes, password)) {
+        return Err(Fault::password(key));
+    }
+    jks::entries(bytes).ok_or_else(|| Fault::damaged("an incomplete JKS entry"))
+}
+
+fn pkcs12(bytes: &[u8], password: Option<&str>, key: &str) -> Result<KeyStore, Fault> {
+    use p12_keystore::error::Error;
+    KeyStore::from_pkcs12(bytes, password.unwrap_or_default(), Pkcs12ImportPolicy::Strict).map_err(|error| {
+        match error {
+            Error::MacError(_) => Fault::password(key),
+            Error::Pkcs5Error(_) | Error::UnpadError => Fault::new(
+                "an entry cannot be decrypted with the store's password",
+                format!("Check {key}; a PKCS12 store and its key need the same password"),
+            ),
+            error => Fault::new(
+                format!("cannot read it as PKCS12 ({error})"),
+                "Write it again with `keytool -importkeystore -deststoretype PKCS12`, or use PEM",
+            ),
+        }
+    })
+}

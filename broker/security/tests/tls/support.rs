@@ -1,0 +1,52 @@
+//! A directory with a certificate authority.
+
+use std::process::Command;
+
+use security::tls::{Settings, TlsContext, TlsError};
+use tempfile::TempDir;
+
+pub(crate) const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
+
+pub(crate) struct Files(TempDir);
+
+impl Files {
+    /// Has `ca.pem`, and `node.pem` with `node.key` for `localhost`.
+    pub(crate) fn new() -> Self {
+        let files = Self(tempfile::tempdir().unwrap());
+        files.run(&format!("openssl req -x509 {NEW_KEY} -subj /CN=ca -keyout ca.key -out ca.pem"));
+        files.issue("node", "/CN=node", "subjectAltName=DNS:localhost,IP:127.0.0.1");
+        files
+    }
+
+    pub(crate) fn run(&self, script: &str) {
+        let output = Command::new("bash").args(["-ec", script]).current_dir(&self.0).output().unwrap();
+        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Writes `NAME.key`, `NAME.pem`, and both in `NAME.store`.
+    pub(crate) fn issue(&self, name: &str, subject: &str, extension: &str) {
+        self.run(&format!(
+            "openssl req {NEW_KEY} -utf8 -subj '{subject}' -keyout {name}.key -out {name}.csr
+             openssl x509 -req -in {name}.csr -CA ca.pem -CAkey ca.key -extfile <(echo {extension}) -out {name}.pem
+             cat {name}.key {name}.pem >{name}.store"
+        ));
+    }
+
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.0.path().join(name).display().to_string()
+    }
+
+    pub(crate) fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    /// Loads a key store that trusts `ca.pem`. A location in `more` is a file of this directory.
+    pub(crate) fn load(&self, store: &str, more: &[(&str, &str)]) -> Result<TlsContext, TlsError> {
+        let common = [("ssl.keystore.location", store), ("ssl.truststore.location", "ca.pem")];
+        let settings = common.iter().chain(more).map(|(key, value)| {
+            let is_file = key.ends_with("location") && !value.is_empty();
+            ((*key).to_owned(), if is_file { self.path(value) } else { (*value).to_owned() })
+        });
+        TlsContext::load(&settings.collect::<Settings>())
+    }
+}

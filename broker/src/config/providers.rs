@@ -1,0 +1,70 @@
+//! Resolves `${provider:path:key}` in property values, as Kafka's file, directory and environment providers do.
+
+use std::path::{Component, Path};
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::key::{Properties, items};
+
+const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
+
+#[expect(clippy::expect_used, reason = "the pattern is constant")]
+static VARIABLE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}").expect("a valid pattern"));
+
+/// Replaces every variable of a provider in `config.providers`. An unresolved one is an error, because its
+/// text would otherwise serve as a password.
+pub(super) fn resolve(properties: &Properties) -> Result<Properties, String> {
+    let names: Vec<&str> =
+        properties.get("config.providers").map(|names| items(names).collect()).unwrap_or_default();
+    let mut resolved = properties.clone();
+    for (key, value) in properties {
+        let (mut text, mut copied) = (String::new(), 0);
+        for found in VARIABLE.captures_iter(value) {
+            let part = |group| found.get(group).map_or("", |part| part.as_str());
+            let Some(whole) = found.get(0).filter(|_| names.contains(&part(1))) else { continue };
+            let replacement = look_up(properties, part(1), part(2), part(3));
+            text.push_str(value.get(copied..whole.start()).unwrap_or_default());
+            text.push_str(
+                &replacement
+                    .map_err(|cause| format!("cannot resolve {} in {key}: {cause}", whole.as_str()))?,
+            );
+            copied = whole.end();
+        }
+        resolved.insert(key.clone(), text + value.get(copied..).unwrap_or_default());
+    }
+    Ok(resolved)
+}
+
+fn look_up(properties: &Properties, provider: &str, path: &str, key: &str) -> Result<String, String> {
+    let setting =
+        |name: &str| properties.get(&format!("config.providers.{provider}.{name}")).map(|value| value.trim());
+    let read = |file: &Path| {
+        let escapes = file.components().any(|part| part == Component::ParentDir);
+        if setting("param.allowed.paths")
+            .is_some_and(|paths| escapes || !items(paths).any(|path| file.starts_with(path)))
+        {
+            return Err("the path is not in allowed.paths".to_owned());
+        }
+        std::fs::read(file).map_err(|error| error.to_string())
+    };
+    match setting("class").and_then(|class| class.strip_prefix(PACKAGE)) {
+        Some("FileConfigProvider") => wire::properties::parse(&read(Path::new(path))?)
+            .remove(key)
+            .ok_or_else(|| "the file has no such key".to_owned()),
+        Some("DirectoryConfigProvider") => {
+            Ok(String::from_utf8_lossy(&read(&Path::new(path).join(key))?).into_owned())
+        }
+        Some("EnvVarConfigProvider") => {
+            let allowed =
+                Regex::new(&format!("^(?:{})$", setting("param.allowlist.pattern").unwrap_or(".*")));
+            let is_allowed = allowed.map_err(|error| error.to_string())?.is_match(key);
+            let value = std::env::var(key).ok().filter(|_| is_allowed);
+            value.ok_or_else(|| "the variable is not set, or not in allowlist.pattern".to_owned())
+        }
+        _ => Err(format!(
+            "config.providers.{provider}.class must be Kafka's file, directory or environment provider"
+        )),
+    }
+}

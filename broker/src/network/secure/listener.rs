@@ -1,0 +1,114 @@
+//! The current security settings of one listener name. A connection keeps those that it began with.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use parking_lot::RwLock;
+
+use super::sasl::Sasl;
+use super::tls::{Source, Tls};
+use super::{SecurityError, Usage, number};
+use crate::config::{ConfigError, Properties, SecurityProtocol, check_enforced, listener_properties};
+use crate::credentials::CredentialStore;
+
+/// Each part is present exactly if the protocol has it.
+#[derive(Clone, Debug, Default)]
+pub(in crate::network) struct Loaded {
+    pub(in crate::network) tls: Option<Arc<Tls>>,
+    pub(in crate::network) sasl: Option<Arc<Sasl>>,
+}
+
+/// The settings of a listener, and of connections to that listener on other nodes. The default is PLAINTEXT.
+#[derive(Debug, Default)]
+pub(crate) struct ListenerSecurity {
+    pub(super) usage: Usage,
+    loaded: RwLock<Loaded>,
+    /// `connection.failed.authentication.delay.ms`.
+    pub(in crate::network) failure_delay: Duration,
+    /// The count of failed TLS handshakes and SASL exchanges of clients.
+    pub(in crate::network) failures: AtomicU64,
+}
+
+impl ListenerSecurity {
+    pub(super) async fn load(
+        usage: Usage,
+        properties: &Properties,
+        store: &Arc<CredentialStore>,
+    ) -> Result<Self, SecurityError> {
+        let own = listener_properties(properties, &usage.name, usage.protocol);
+        let failure_delay = Duration::from_millis(number(&own, "connection.failed.authentication.delay.ms")?);
+        let security = Self { usage, failure_delay, ..Self::default() };
+        let loaded = security.prepare(properties, store).await?;
+        *security.loaded.write() = loaded;
+        Ok(security)
+    }
+
+    /// Loads a Kafka client's properties, which blocks.
+    pub(crate) fn for_command(properties: &Properties) -> Result<Self, SecurityError> {
+        const KEY: &str = "security.protocol";
+        check_enforced(properties)?;
+        let name = properties.get(KEY).map_or("PLAINTEXT", String::as_str);
+        let protocol = SecurityProtocol::parse(name)
+            .ok_or_else(|| ConfigError::new(KEY, name, SecurityProtocol::EXPECTED))?;
+        let usage = Usage { protocol, ..Usage::default() };
+        let tls = protocol
+            .has_tls()
+            .then(|| Tls::load(Source::read(properties.clone()), &usage, None))
+            .transpose()?;
+        let sasl = protocol.has_sasl().then(|| Sasl::for_command(properties)).transpose()?;
+        let loaded = RwLock::new(Loaded { tls: tls.map(Arc::new), sasl: sasl.map(Arc::new) });
+        Ok(Self { usage, loaded, ..Self::default() })
+    }
+
+    pub(crate) const fn protocol(&self) -> SecurityProtocol {
+        self.usage.protocol
+    }
+
+    pub(in crate::network) fn current(&self) -> Loaded {
+        self.loaded.read().clone()
+    }
+
+    /// The inputs of [`prepare`](Self::prepare), to tell whether it is worth another attempt.
+    pub(super) async fn sources(
+        &self,
+        properties: &Properties,
+    ) -> Result<(Source, Properties), SecurityError> {
+        let own = listener_properties(properties, &self.usage.name, self.usage.protocol);
+        Ok((tokio::task::spawn_blocking(|| Source::read(own)).await?, Sasl::source(properties, &self.usage)))
+    }
+
+    /// Loads the parts whose settings or files have changed, without putting them into use.
+    pub(super) async fn prepare(
+        &self,
+        properties: &Properties,
+        store: &Arc<CredentialStore>,
+    ) -> Result<Loaded, SecurityError> {
+        let (mut loaded, usage) = (self.current(), self.usage.clone());
+        if usage.protocol == SecurityProtocol::Plaintext {
+            return Ok(loaded);
+        }
+        let (tls, sasl) = self.sources(properties).await?;
+        if usage.protocol.has_sasl() && loaded.sasl.as_ref().is_none_or(|current| current.source != sasl) {
+            loaded.sasl = Some(Arc::new(Sasl::load(properties, &usage, store).await?));
+        }
+        if usage.protocol.has_tls() && loaded.tls.as_ref().is_none_or(|current| current.source != tls) {
+            let previous = loaded.tls.take();
+            let load = move || Tls::load(tls, &usage, previous.as_deref());
+            loaded.tls = Some(Arc::new(tokio::task::spawn_blocking(load).await??));
+        }
+        Ok(loaded)
+    }
+
+    /// Puts prepared settings into use for new connections.
+    pub(super) fn replace(&self, new: Loaded) {
+        let old = std::mem::replace(&mut *self.loaded.write(), new.clone());
+        let listener = &self.usage.name;
+        if old.tls.zip(new.tls).is_some_and(|(old, new)| !Arc::ptr_eq(&old, &new)) {
+            tracing::info!(listener, "reloaded the TLS settings");
+        }
+        if old.sasl.zip(new.sasl).is_some_and(|(old, new)| !Arc::ptr_eq(&old, &new)) {
+            tracing::info!(listener, "reloaded the SASL settings");
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The loaded TLS settings of one listener name.
+
+use std::fmt;
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::Arc;
+
+use rustls::{ClientConfig, ServerConfig};
+use security::tls::{ClientAuth, MappingRules, STORE_LOCATIONS, Settings, TlsContext, TlsError};
+
+use super::Usage;
+use crate::config::Properties;
+
+/// The `ssl.*` keys and the state of the files that they name. A change of either calls for a reload.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Source {
+    settings: Settings,
+    /// Inode, size and change time.
+    files: Vec<Option<(u64, u64, i64, i64)>>,
+}
+
+impl Source {
+    /// Blocks on the files.
+    pub(super) fn read(mut settings: Properties) -> Self {
+        settings.retain(|key, _| key.starts_with("ssl."));
+        let stamp = |key: &&str| {
+            let file = std::fs::metadata(settings.get(*key)?.trim()).ok()?;
+            Some((file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
+        };
+        Self { files: STORE_LOCATIONS.iter().map(stamp).collect(), settings }
+    }
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Source").finish_non_exhaustive()
+    }
+}
+
+pub(in crate::network) struct Tls {
+    pub(super) source: Source,
+    pub(super) context: TlsContext,
+    client_auth: ClientAuth,
+    /// Absent if the node does not serve the listener.
+    pub(in crate::network) server: Option<Arc<ServerConfig>>,
+    pub(in crate::network) client: Arc<ClientConfig>,
+    pub(in crate::network) rules: MappingRules,
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.context.fmt(f)
+    }
+}
+
+impl Tls {
+    /// Blocks on the files. `previous` is the state that this one is to replace.
+    pub(super) fn load(source: Source, usage: &Usage, previous: Option<&Self>) -> Result<Self, TlsError> {
+        let setting = |key| source.settings.get(key).map(String::as_str);
+        let context = TlsContext::load(&source.settings)?;
+        let client_auth = ClientAuth::parse(setting("ssl.client.auth").unwrap_or_default())?;
+        let tls = Self {
+            server: usage.is_served.then(|| context.server(client_auth)).transpose()?,
+            client: context.client()?,
+            rules: MappingRules::parse(setting("ssl.principal.mapping.rules").unwrap_or("DEFAULT"))?,
+            client_auth,
+            context,
+            source,
+        };
+        if let Some(previous) = previous {
+            previous.context.check_successor(&tls.context, &tls.source.settings)?;
+        }
+        if usage.is_served {
+            tls.check_reachable(usage, previous)?;
+        }
+        Ok(tls)
+    }
+
+    /// Checks that other nodes with the same trust store, before and after a change, can connect.
+    fn check_reachable(&self, usage: &Usage, previous: Option<&Self>) -> Result<(), TlsError> {
+        // Clients may have host name verification turned off, so this is no reason to refuse.
+        if let Some(Err(error)) = usage.host.as_ref().map(|host| self.context.check_host(host)) {
+            tracing::warn!(listener = usage.name, %error, "clients that verify host names cannot connect");
+        }
+        if usage.mechanism_key.is_none() {
+            return Ok(());
+        }
+        let trusts_itself = |tls: &Self| tls.context.check_trusts(&tls.context, tls.client_auth);
+        let previous =
+            previous.filter(|previous| usage.connects_to_itself || trusts_itself(previous).is_ok());
+        match trusts_itself(self) {
+            // A single controller needs no trust store.
+            Err(error) if !usage.connects_to_itself && previous.is_none() => {
+                tracing::warn!(listener = usage.name, %error, "other controllers may be unable to connect");
+            }
+            checked => checked?,
+        }
+        previous.map_or(Ok(()), |previous| previous.context.check_trusts(&self.context, previous.client_auth))
+    }
+}

@@ -1,0 +1,92 @@
+//! An accepted connection's bytes: directly on the socket, or through TLS. Only the plaintext variant gives
+//! access to the socket, so nothing can write past TLS.
+
+use std::io;
+use std::time::Duration;
+
+use security::tls::{Certificate, explain};
+use tokio::io::{AsyncRead, AsyncWriteExt as _, BufReader};
+use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedWriteHalf;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+use super::secure::Tls;
+use super::service::Principal;
+
+/// rustls reads 4 KiB per system call; this buffer makes it two TLS records.
+pub(super) const TLS_READ_BYTES: usize = 32 << 10;
+
+pub(super) type Reader = Box<dyn AsyncRead + Send + Unpin>;
+pub(super) type TlsWriter = tokio::io::WriteHalf<TlsStream<BufReader<TcpStream>>>;
+
+pub(super) enum Writer {
+    Plaintext(OwnedWriteHalf),
+    Tls(TlsWriter),
+}
+
+pub(super) struct Transport {
+    pub(super) reader: Reader,
+    pub(super) writer: Writer,
+    /// The principal of the client's certificate.
+    pub(super) principal: Option<Principal>,
+}
+
+/// The reason why a TLS handshake gave no transport.
+pub(super) enum HandshakeError {
+    /// The client left, as a TCP health check does.
+    Lost(io::Error),
+    Failed(String),
+}
+
+impl Transport {
+    pub(super) fn plaintext(stream: TcpStream) -> Self {
+        let (reader, writer) = stream.into_split();
+        Self { reader: Box::new(reader), writer: Writer::Plaintext(writer), principal: None }
+    }
+
+    /// Runs the TLS handshake. The certificate gives a principal only if `maps_principal`.
+    pub(super) async fn accept(
+        stream: TcpStream,
+        tls: &Tls,
+        maps_principal: bool,
+        failure_delay: Duration,
+    ) -> Result<Self, HandshakeError> {
+        let config =
+            tls.server.clone().ok_or_else(|| HandshakeError::Failed("there is no key store".to_owned()))?;
+        let accepting = TlsAcceptor::from(config).accept(BufReader::with_capacity(TLS_READ_BYTES, stream));
+        let stream = match accepting.into_fallible().await {
+            Ok(stream) => stream,
+            Err((error, mut stream)) => {
+                let Some(reason) = tls_failure(&error) else { return Err(HandshakeError::Lost(error)) };
+                // Closing with unread bytes resets the connection, and the client would not see the alert.
+                tokio::time::sleep(failure_delay).await;
+                let _ = stream.shutdown().await;
+                let _ =
+                    tokio::time::timeout(failure_delay, tokio::io::copy(&mut stream, &mut tokio::io::sink()))
+                        .await;
+                return Err(HandshakeError::Failed(reason));
+            }
+        };
+        let presented =
+            stream.get_ref().1.peer_certificates().and_then(<[_]>::first).filter(|_| maps_principal);
+        let principal =
+            presented.map(|der| principal(der, tls)).transpose().map_err(HandshakeError::Failed)?;
+        let (reader, writer) = tokio::io::split(stream);
+        Ok(Self { reader: Box::new(reader), writer: Writer::Tls(writer), principal })
+    }
+}
+
+fn principal(der: &[u8], tls: &Tls) -> Result<Principal, String> {
+    let subject = Certificate::parse(der).ok_or("the client's certificate is malformed")?.subject;
+    let name = tls
+        .rules
+        .apply(&subject)
+        .ok_or_else(|| format!("no rule of ssl.principal.mapping.rules matches {subject:?}"))?;
+    Ok(Principal { kind: "User".into(), name: name.into() })
+}
+
+/// The cause and remedy, if TLS itself failed and not the network.
+pub(super) fn tls_failure(error: &io::Error) -> Option<String> {
+    error.get_ref()?.downcast_ref().map(explain)
+}

@@ -1,0 +1,30 @@
+//! Reads stored records in parts, for connections that cannot use `sendfile`.
+
+use bytes::Bytes;
+
+use super::transfer::SEND_TIMEOUT;
+use super::{PartitionError, PartitionLog};
+use crate::DirectoryUnavailable;
+use crate::log::{SendError, Slice};
+
+impl PartitionLog {
+    /// Reads up to `max_bytes` of a slice of this log, after its first `skipped_bytes`.
+    ///
+    /// # Errors
+    /// When the file cannot be read; inside, when the log has become shorter.
+    pub async fn read_part(
+        &self,
+        slice: &Slice,
+        skipped_bytes: usize,
+        max_bytes: usize,
+    ) -> Result<Result<Bytes, SendError>, PartitionError> {
+        let slice = slice.clone();
+        tokio::select! {
+            biased;
+            read = self.read_with(move |_| Ok(slice.read_part(skipped_bytes, max_bytes)?)) => read,
+            true = self.reads_blocked_for(SEND_TIMEOUT) => {
+                Err(DirectoryUnavailable::stalled(&self.place().directory.path).into())
+            }
+        }
+    }
+}

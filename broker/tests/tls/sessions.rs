@@ -1,0 +1,135 @@
+//! The SASL phase of a connection.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::ResponseError::{IllegalSaslState, SaslAuthenticationFailed, UnsupportedSaslMechanism};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, MetadataRequest, SaslAuthenticateRequest, SaslAuthenticateResponse,
+    SaslHandshakeRequest,
+};
+use kafka_protocol::protocol::Request;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep};
+use wire::client::Client;
+use wire::frame::FrameReader;
+use wire::request::{RequestHeader, decode_response, encode};
+
+use crate::authority::Authority;
+use crate::server::{PLAIN, Server};
+
+const ALICE: &str = "\0alice\0alice-secret";
+
+async fn start(properties: &str) -> (Server, String) {
+    let map = "listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";
+    let server = Server::started(&Authority::new("ca"), &format!("{PLAIN}{map}\n{properties}")).await;
+    let address = server.address("CLIENTS").await;
+    (server, address)
+}
+
+fn handshake(mechanism: &'static str) -> SaslHandshakeRequest {
+    SaslHandshakeRequest::default().with_mechanism(mechanism.into())
+}
+
+fn token(token: &'static str) -> SaslAuthenticateRequest {
+    SaslAuthenticateRequest::default().with_auth_bytes(token.into())
+}
+
+async fn log_in(client: &Client, credentials: &'static str, version: i16) -> SaslAuthenticateResponse {
+    assert_eq!(client.call(handshake("PLAIN")).await.unwrap().error_code, 0);
+    client.call_at(token(credentials), version).await.unwrap()
+}
+
+async fn is_served(client: &Client) -> bool {
+    client.call(MetadataRequest::default()).await.is_ok()
+}
+
+fn frame<R: Request>(request: &R, api_version: i16) -> Bytes {
+    encode(&RequestHeader { api_key: R::KEY, api_version, correlation_id: 1, client_id: None }, request)
+        .unwrap()
+}
+
+#[tokio::test]
+async fn nothing_but_api_versions_is_served_before_authentication() {
+    let (server, address) = start("connection.failed.authentication.delay.ms=300").await;
+    let connect = async || Client::connect(&address, "test").await.unwrap();
+    assert!(!is_served(&connect().await).await);
+    assert!(connect().await.call(token(ALICE)).await.is_err());
+
+    let client = connect().await;
+    client.call(handshake("PLAIN")).await.unwrap();
+    assert!(!is_served(&client).await);
+
+    let client = connect().await;
+    let response = client.call(handshake("SCRAM-SHA-256")).await.unwrap();
+    assert_eq!(
+        (response.error_code, response.mechanisms),
+        (UnsupportedSaslMechanism.code(), vec!["PLAIN".into()])
+    );
+    assert!(client.call(handshake("PLAIN")).await.is_err());
+
+    let (client, begun) = (connect().await, Instant::now());
+    assert_eq!(log_in(&client, "\0alice\0wrong-secret", 2).await.error_code, SaslAuthenticationFailed.code());
+    assert!(begun.elapsed() >= Duration::from_millis(300));
+    assert!(client.call(ApiVersionsRequest::default()).await.is_err());
+
+    for version in 0..=2 {
+        let client = connect().await;
+        let response = log_in(&client, ALICE, version).await;
+        assert_eq!((response.error_code, response.session_lifetime_ms), (0, 0));
+        assert_eq!(client.call(handshake("PLAIN")).await.unwrap().error_code, IllegalSaslState.code());
+        assert!(is_served(&client).await);
+    }
+    let without_sasl = Client::connect(server.address("CONTROLLER").await, "test").await.unwrap();
+    assert_eq!(without_sasl.call(token(ALICE)).await.unwrap().error_code, IllegalSaslState.code());
+}
+
+#[tokio::test]
+async fn bare_tokens_follow_a_handshake_of_version_0() {
+    let (_server, address) = start("").await;
+    for (credentials, is_right) in [(ALICE, true), ("\0alice\0wrong-secret", false)] {
+        let bare = [&(credentials.len() as u32).to_be_bytes(), credentials.as_bytes()].concat().into();
+        let mut stream = TcpStream::connect(&address).await.unwrap();
+        let requests = [frame(&handshake("PLAIN"), 0), bare, frame(&MetadataRequest::default(), 1)];
+        stream.write_all(&requests.concat()).await.unwrap();
+        let mut responses = FrameReader::new(stream, 1 << 20);
+        let mut next = async || responses.next().await.ok().flatten();
+        assert_eq!(decode_response::<SaslHandshakeRequest>(next().await.unwrap(), 0).unwrap().error_code, 0);
+        assert_eq!(next().await, is_right.then(Bytes::new));
+        assert_eq!(next().await.is_some(), is_right);
+    }
+}
+
+#[tokio::test]
+async fn an_unauthenticated_connection_is_limited_in_size_and_time() {
+    let (server, address) = start("connections.max.idle.ms=2000").await;
+    let mut stream = TcpStream::connect(&address).await.unwrap();
+    stream.write_u32(524_289).await.unwrap();
+    assert!(stream.read_u8().await.is_err());
+    server.logged("524289 bytes before authentication").await;
+    // Requests do not extend the time.
+    let client = Client::connect(&address, "test").await.unwrap();
+    crate::server::until("the connection is closed", async || {
+        client.call_at(ApiVersionsRequest::default(), 0).await.err()
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_session_ends_unless_the_same_user_authenticates_again() {
+    const LIFETIME: Duration = Duration::from_secs(3);
+    let (_server, address) = start("listener.name.clients.plain.connections.max.reauth.ms=3000").await;
+    let connect = async || {
+        let client = Client::connect(&address, "test").await.unwrap();
+        assert_eq!(log_in(&client, ALICE, 1).await.session_lifetime_ms, 3000);
+        client
+    };
+    let (renewed, expired, changed) = (connect().await, connect().await, connect().await);
+    sleep(LIFETIME).await;
+    assert_eq!(log_in(&renewed, ALICE, 2).await.error_code, 0);
+    assert!(is_served(&renewed).await);
+    assert!(!is_served(&expired).await);
+    assert_eq!(log_in(&changed, "\0bob\0bob-secret", 2).await.error_code, SaslAuthenticationFailed.code());
+    assert!(!is_served(&changed).await);
+}
