@@ -12,6 +12,8 @@ keys! {
     /// The definitions of those keys.
     GROUPS,
     []
+    /// Time for which an offset commit waits for the replicas of its partition of __consumer_offsets.
+    offsets_commit_timeout_ms: i32 = "offsets.commit.timeout.ms", Int(1), Some("5000"), ReadOnly;
     /// Minimum time between two assignments of a consumer group.
     consumer_assignment_interval_ms: i32 = "group.consumer.assignment.interval.ms", Int(0), Some("1000"), ClusterWide;
     /// Lowest consumer.assignment.interval.ms that a group can set.

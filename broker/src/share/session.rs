@@ -1,6 +1,6 @@
 //! Share sessions: a member says once which partitions it reads from this broker, then only what has changed.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -124,11 +124,9 @@ impl ShareSessions {
 
 impl Session {
     fn update(&mut self, added: impl Iterator<Item = Shared>, forgotten: &[Shared]) {
-        for partition in added {
-            if !self.partitions.contains(&partition) {
-                self.partitions.push(partition);
-            }
-        }
+        let mut known: HashSet<Shared> = self.partitions.iter().copied().collect();
+        self.partitions.extend(added.filter(|partition| known.insert(*partition)));
+        let forgotten: HashSet<_> = forgotten.iter().collect();
         self.partitions.retain(|partition| !forgotten.contains(partition));
     }
 }

@@ -63,12 +63,12 @@ async fn offsets_committed_by_topic_id_are_fetched_with_version_1() {
                 topics: None,
                 ..Default::default()
             };
-            3
+            100
         ],
         ..OffsetFetchRequest::default()
     };
     let fetched = ask(&client, all, |response| i16::from(response.groups[0].topics.is_empty())).await;
-    assert_eq!(fetched.groups.len(), 1, "a repeated group is answered once");
+    assert_eq!(fetched.groups.len(), 17, "repeats are limited");
     assert_eq!(partition(client.call_at(fetch.clone(), 1).await.unwrap()), (0, 7));
 
     let delete = DeleteGroupsRequest { groups_names: vec![text(GROUP), text(GROUP)] };

@@ -130,7 +130,7 @@ impl Deliveries {
     /// Continues from what was written, or from `start` where the group is new to the partition.
     #[must_use]
     pub fn new(limits: DeliveryLimits, start: Offset, is_new: bool, written: &[StateBatch]) -> Self {
-        let end = written.iter().map(|batch| batch.last_offset.0 + 1).fold(start.0, i64::max);
+        let end = written.iter().map(|batch| batch.last_offset.0.saturating_add(1)).fold(start.0, i64::max);
         let mut records = Ranges::default();
         let delivery = |state, count| Delivery { state, count, is_dirty: false };
         records.set(start.0, end - 1, delivery(RecordState::Waiting, 0));
@@ -278,6 +278,9 @@ impl Deliveries {
         reply: Answer,
         now: Millis,
     ) {
+        if self.start < self.end && acknowledgements.iter().any(|given| given.last.0 >= self.end) {
+            return reply.send(Err(ResponseError::InvalidRequest));
+        }
         if !acknowledgements.iter().all(|given| self.is_with(member, given.first.0, given.last.0)) {
             return reply.send(Err(ResponseError::InvalidRecordState));
         }

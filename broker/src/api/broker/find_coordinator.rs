@@ -21,6 +21,8 @@ const SHARE_PARTITION: i8 = 2;
 
 /// Since this version one request can ask for many.
 const BATCHED: i16 = 4;
+/// Since this version the key can be a share partition.
+const WITH_SHARE_PARTITIONS: i16 = 6;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
@@ -45,8 +47,7 @@ async fn find(broker: &Broker, context: &RequestContext, kind: i8, key: StrBytes
     let located = match kind {
         GROUP => locate(broker, context, OFFSETS_TOPIC, &key).await,
         TRANSACTION => locate(broker, context, TRANSACTIONS_TOPIC, &key).await,
-        // group:topic-id:partition
-        SHARE_PARTITION if key.split(':').count() >= 3 => {
+        SHARE_PARTITION if context.api_version >= WITH_SHARE_PARTITIONS && is_share_partition(&key) => {
             locate(broker, context, SHARE_STATE_TOPIC, &key).await
         }
         _ => Err(ResponseError::InvalidRequest),
@@ -60,6 +61,14 @@ async fn find(broker: &Broker, context: &RequestContext, kind: i8, key: StrBytes
             .with_node_id((-1).into())
             .with_port(-1),
     }
+}
+
+/// Whether the key is `group:topic-id:partition`. The group id can have colons itself.
+fn is_share_partition(key: &str) -> bool {
+    let mut parts = key.rsplitn(3, ':');
+    parts.next().is_some_and(|partition| partition.parse::<i32>().is_ok())
+        && parts.next().is_some_and(|topic_id| wire::ids::uuid_from_str(topic_id).is_ok())
+        && parts.next().is_some_and(|group_id| !group_id.trim().is_empty())
 }
 
 /// Finds the leader of the key's partition. Internal topics are created on first use.

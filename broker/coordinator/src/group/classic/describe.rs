@@ -98,7 +98,7 @@ impl ClassicGroup {
                 } else {
                     Bytes::new()
                 })
-                .with_member_assignment(if stable { member.assignment.clone() } else { Bytes::new() })
+                .with_member_assignment(member.assignment.clone())
         };
         DescribedGroup::default()
             .with_group_id(self.id.clone().into())

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kafka_protocol::ResponseError;
 use wire::ids::{Offset, TopicId};
 
-use crate::group::Context;
+use crate::group::{Context, FIRST_EPOCH};
 
 use super::{Answer, PersisterOperation, ShareGroup};
 
@@ -70,7 +70,10 @@ impl ShareGroup {
                 self.write(next, Vec::new(), Some(reply), context);
             }
             AdminOperation::Reset(partitions) => {
-                let kind = PersisterOperation::Initialize { state_epoch: self.state.epoch + 1, partitions };
+                let kind = PersisterOperation::Initialize {
+                    state_epoch: self.state.epoch.max(FIRST_EPOCH) + 1,
+                    partitions,
+                };
                 self.ask(kind, Some(reply), context);
             }
         }

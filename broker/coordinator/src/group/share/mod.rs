@@ -20,7 +20,7 @@ use wire::ids::{Offset, TopicId, TopicPartition};
 use crate::group::classic::Client;
 use crate::group::consumer::{ApiError, Topics, by_topic};
 use crate::group::settings::may_assign;
-use crate::group::{Context, Step};
+use crate::group::{Context, FIRST_EPOCH, Step};
 use crate::journal::{Appended, Millis, Reply};
 
 pub use persister_request::{PersisterOperation, PersisterRequest};
@@ -208,7 +208,7 @@ impl ShareGroup {
             let new = self.new_partitions(context.topics);
             if !new.is_empty() && may_ask {
                 let partitions = new.into_iter().map(|(topic, partition)| (topic, partition, UNDECIDED));
-                let state_epoch = self.state.epoch + 1;
+                let state_epoch = self.state.epoch.max(FIRST_EPOCH) + 1;
                 let kind = PersisterOperation::Initialize { state_epoch, partitions: partitions.collect() };
                 return self.ask(kind, None, context);
             }
@@ -225,7 +225,6 @@ impl ShareGroup {
             next.remove(member_id);
         }
         let (epoch, fresh) = std::mem::take(&mut self.fresh);
-        next.keep(epoch, &fresh, context.topics);
         self.topics_version = context.topics.version();
         let mut result = Vec::new();
         for heartbeat in std::mem::take(&mut self.waiting) {
@@ -234,7 +233,10 @@ impl ShareGroup {
                 Err(refusal) => heartbeat.refuse(&refusal),
             }
         }
-        let spec = next.update_subscriptions(self.state.epoch, context.topics);
+        next.keep(epoch, &fresh, context.topics);
+        // Newly initialized partitions get an epoch of their own, as in Kafka.
+        let epoch = if fresh.is_empty() { self.state.epoch } else { next.epoch };
+        let spec = next.update_subscriptions(epoch, context.topics);
         let interval_ms = context.topics.protocol_settings(&self.id).share_assignment_interval_ms;
         // A member that joins does not wait for the interval: that would leave it idle for a whole heartbeat.
         let is_due = may_assign(next.target_at, interval_ms, context.now);
@@ -358,8 +360,9 @@ impl ShareGroup {
         let data = self.waiting.iter().filter_map(|waiting| waiting.request.subscribed_topic_names.as_ref());
         let names: BTreeSet<&str> =
             known.map(|name| name.as_str()).chain(data.flatten().map(|name| name.0.as_str())).collect();
+        let fresh: BTreeSet<_> = self.fresh.1.iter().collect();
         let is_kept = |topic: TopicId, partition: i32| {
-            self.fresh.1.contains(&(topic, partition))
+            fresh.contains(&(topic, partition))
                 || self.state.kept.get(&topic).is_some_and(|kept| kept.partitions.contains(&partition))
         };
         let known = names.into_iter().filter_map(|name| topics.by_name(name));

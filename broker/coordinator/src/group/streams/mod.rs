@@ -8,6 +8,8 @@ mod configure;
 mod describe;
 mod description;
 mod heartbeat;
+mod member;
+mod membership;
 mod offsets;
 mod reconcile;
 mod record;

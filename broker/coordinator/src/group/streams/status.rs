@@ -3,6 +3,8 @@
 use kafka_protocol::ResponseError;
 use wire::messages::streams::{Status, StreamsGroupHeartbeatResponse};
 
+pub(super) type Outcome<T> = Result<T, StreamsError>;
+
 /// The error code and message of a refused request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]

@@ -6,7 +6,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
-use super::{authorized_operations, distinct, require_group_id};
+use super::{authorized_operations, limit_repeats, require_group_id};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -29,5 +29,6 @@ pub(in crate::api::broker) async fn handle(
             Err(error) => nothing.with_error_code(error.code()),
         }
     };
-    ConsumerGroupDescribeResponse::default().with_groups(distinct(request.group_ids).map(describe).collect())
+    ConsumerGroupDescribeResponse::default()
+        .with_groups(request.group_ids.into_iter().filter(limit_repeats()).map(describe).collect())
 }

@@ -1,12 +1,13 @@
 //! DeleteGroups: groups without members, with all that they have committed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::join_all;
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 
-use super::{distinct, error_code};
+use super::error_code;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -22,6 +23,8 @@ pub(in crate::api::broker) async fn handle(
             .await;
         DeletableGroupResult { group_id, error_code: error_code(deleted.flatten()), error_message: None }
     };
-    let results = join_all(distinct(request.groups_names).map(delete)).await;
+    let mut seen = BTreeSet::new();
+    let distinct = request.groups_names.into_iter().filter(|id| seen.insert(id.clone()));
+    let results = join_all(distinct.map(delete)).await;
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
 }

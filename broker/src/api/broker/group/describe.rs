@@ -6,7 +6,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_groups_response::DescribedGroup;
 use kafka_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 
-use super::{authorized_operations, distinct};
+use super::{authorized_operations, limit_repeats};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -34,5 +34,6 @@ pub(in crate::api::broker) async fn handle(
             Err(error) => nothing.with_error_code(error.code()),
         }
     };
-    DescribeGroupsResponse::default().with_groups(distinct(request.groups).map(describe).collect())
+    DescribeGroupsResponse::default()
+        .with_groups(request.groups.into_iter().filter(limit_repeats()).map(describe).collect())
 }

@@ -33,6 +33,8 @@ fn finish(mut answer: JoinGroupResponse, context: &RequestContext) -> JoinGroupR
     if context.api_version < 7 {
         // It could not be null yet.
         answer.protocol_name.get_or_insert_default();
+    } else {
+        answer.protocol_name.take_if(|name| name.is_empty());
     }
     answer
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
@@ -13,6 +14,9 @@ use crate::network::RequestContext;
 /// Since this version several members can leave at once (KIP-345).
 const BATCHED: i16 = 3;
 
+/// The limit of members in one request. Each costs time in proportion to the size of the group.
+const MEMBERS_MAX: usize = 10_000;
+
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
     context: &RequestContext,
@@ -21,7 +25,8 @@ pub(in crate::api::broker) async fn handle(
     let alone = MemberIdentity::default().with_member_id(request.member_id);
     let members = if context.api_version < BATCHED { vec![alone] } else { request.members };
     let group_id = &request.group_id;
-    if let Err(error) = require_group_id(group_id) {
+    let checked = if members.len() > MEMBERS_MAX { Err(ResponseError::InvalidRequest) } else { Ok(()) };
+    if let Err(error) = require_group_id(group_id).and(checked) {
         return LeaveGroupResponse::default().with_error_code(error.code());
     }
     let left = broker.coordinators.with_groups(group_id, |groups, now| {

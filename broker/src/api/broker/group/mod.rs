@@ -17,6 +17,7 @@ pub(super) mod streams_heartbeat;
 pub(super) mod sync;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use coordinator::group::{Client, CommittedOffset, StreamsError};
 use coordinator::journal::{Millis, owned_text};
@@ -48,10 +49,26 @@ pub(super) fn authorized_operations(is_requested: bool) -> i32 {
     if is_requested { 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11 } else { i32::MIN }
 }
 
-/// The first of each id, in order. A repeated id would repeat a whole group in the response.
-pub(super) fn distinct<T: Ord + Clone>(ids: Vec<T>) -> impl Iterator<Item = T> {
-    let mut seen = BTreeSet::new();
-    ids.into_iter().filter(move |id| seen.insert(id.clone()))
+/// The number of repeated ids that one request gets a result for, where a result can be large.
+const REPEATS_MAX: usize = 16;
+
+/// A filter that passes the first of each id, and a few repeats.
+pub(super) fn limit_repeats<T: Ord + Clone>() -> impl FnMut(&T) -> bool {
+    let (mut seen, mut repeats) = (BTreeSet::new(), 0);
+    move |id| {
+        let is_new = seen.insert(id.clone());
+        repeats += usize::from(!is_new);
+        is_new || repeats <= REPEATS_MAX
+    }
+}
+
+/// Waits for a commit for at most `offsets.commit.timeout.ms`. It can still take effect later, as in Kafka.
+pub(super) async fn await_commit(
+    broker: &Broker,
+    commit: impl Future<Output = Result<Result<(), ResponseError>, ResponseError>>,
+) -> Result<(), ResponseError> {
+    let timeout = Duration::from_millis(broker.config.groups.offsets_commit_timeout_ms.unsigned_abs().into());
+    tokio::time::timeout(timeout, commit).await.map_err(|_| ResponseError::CoordinatorNotAvailable)??
 }
 
 /// Refuses the requests of streams groups until the cluster has enabled them.
@@ -109,8 +126,10 @@ impl<'a, T> Committing<'a, T> {
             let name = name.ok_or(ResponseError::UnknownTopicId);
             (given.partition, name.and_then(|name| self.check(name, &given)))
         };
-        let added = offsets.map(check).collect();
-        self.topics.push((topic, added));
+        let added: Vec<_> = offsets.map(check).collect();
+        if !added.is_empty() {
+            self.topics.push((topic, added));
+        }
     }
 
     /// Takes an offset, unless the partition does not exist or the client's note is too long.

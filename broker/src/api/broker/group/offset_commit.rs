@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coordinator::group::Commit;
+use coordinator::group::{Commit, Groups};
 use kafka_protocol::messages::OffsetCommitResponse;
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -10,7 +10,7 @@ use kafka_protocol::messages::offset_commit_response::{
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::{OffsetCommitRequest, OffsetCommitRequestPartition};
 
-use super::{Committing, GivenOffset, topic_name};
+use super::{Committing, GivenOffset, await_commit, topic_name};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -47,13 +47,9 @@ pub(in crate::api::broker) async fn handle(
         offsets: committing.take_offsets(),
     };
     let group_id = commit.group_id.clone();
-    let committed = broker
-        .coordinators
-        .ask_groups(&group_id, |groups, reply, now| {
-            groups.commit_with_version(commit, context.api_version, reply, now)
-        })
-        .await
-        .flatten();
+    let step =
+        |groups: &mut Groups, reply, now| groups.commit_with_version(commit, context.api_version, reply, now);
+    let committed = await_commit(broker, broker.coordinators.ask_groups(&group_id, step)).await;
     let topics = committing.responses(committed).map(|((name, id), partitions)| {
         let partitions = partitions.into_iter().map(|(index, error_code)| {
             OffsetCommitResponsePartition::default().with_partition_index(index).with_error_code(error_code)

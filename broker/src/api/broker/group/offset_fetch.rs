@@ -1,6 +1,6 @@
 //! OffsetFetch: how far groups have read.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use coordinator::group::Groups;
@@ -16,7 +16,7 @@ use wire::messages::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 
-use super::topic_name;
+use super::{limit_repeats, topic_name};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -32,14 +32,16 @@ pub(in crate::api::broker) async fn handle(
     context: &RequestContext,
     request: OffsetFetchRequest,
 ) -> OffsetFetchResponse {
-    let fetcher = Fetcher { broker, by_id: context.api_version >= BY_ID, stable: request.require_stable };
+    let mut fetcher = Fetcher {
+        passes: Box::new(limit_repeats()),
+        broker,
+        by_id: context.api_version >= BY_ID,
+        stable: request.require_stable,
+    };
     if context.api_version >= BATCHED {
-        // A repeated id would repeat all of a group's offsets in the response.
-        let mut in_full = BTreeSet::new();
-        let groups = request
-            .groups
-            .into_iter()
-            .filter(|group| group.topics.is_some() || in_full.insert(group.group_id.clone()));
+        let mut passes = limit_repeats();
+        let groups =
+            request.groups.into_iter().filter(|group| group.topics.is_some() || passes(&group.group_id));
         let groups = groups.map(|group| fetcher.fetch(group)).collect();
         return OffsetFetchResponse::default().with_groups(groups);
     }
@@ -92,16 +94,21 @@ fn alone(topic: OffsetFetchResponseTopics) -> OffsetFetchResponseTopic {
     OffsetFetchResponseTopic::default().with_name(topic.name).with_partitions(partitions)
 }
 
+/// A group id and a partition.
+type OffsetKey = (StrBytes, TopicPartition);
+
 /// The options of an OffsetFetch request.
 struct Fetcher<'a> {
     broker: &'a Broker,
     by_id: bool,
     /// Whether to refuse what an open transaction may change.
     stable: bool,
+    /// Limits the repeats of offsets with metadata, which is far larger than the request for it.
+    passes: Box<dyn FnMut(&OffsetKey) -> bool + Send>,
 }
 
 impl Fetcher<'_> {
-    fn fetch(&self, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
+    fn fetch(&mut self, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
         let group_id = group.group_id;
         let response = OffsetFetchResponseGroup::default().with_group_id(group_id.clone().into());
         let fetched = self.broker.coordinators.with_groups(&group_id, |groups, _| {
@@ -134,30 +141,37 @@ impl Fetcher<'_> {
     }
 
     fn fetch_topic(
-        &self,
+        &mut self,
         groups: &Groups,
         group_id: &StrBytes,
         topic: OffsetFetchRequestTopics,
     ) -> OffsetFetchResponseTopics {
         let name = self.name(topic.name, topic.topic_id);
         let partition = |index: i32| {
+            let partition = name.clone().map(|topic| TopicPartition { topic, partition: index });
             let nothing = OffsetFetchResponsePartitions::default()
                 .with_partition_index(index)
                 .with_committed_offset(-1)
                 .with_metadata(Some(StrBytes::default()));
-            let committed = name.clone().ok_or(ResponseError::UnknownTopicId).and_then(|topic| {
-                groups.committed_offset(group_id, &TopicPartition { topic, partition: index }, self.stable)
-            });
-            match committed {
+            let committed = partition
+                .as_ref()
+                .ok_or(ResponseError::UnknownTopicId)
+                .and_then(|partition| groups.committed_offset(group_id, partition, self.stable));
+            if matches!(committed, Ok(Some(committed)) if !committed.metadata.is_empty())
+                && !(self.passes)(&(group_id.clone(), partition?))
+            {
+                return None;
+            }
+            Some(match committed {
                 Ok(Some(committed)) => nothing
                     .with_committed_offset(committed.offset.0)
                     .with_committed_leader_epoch(committed.leader_epoch.0)
                     .with_metadata(Some(committed.metadata.clone())),
                 Ok(None) => nothing,
                 Err(error) => nothing.with_error_code(error.code()),
-            }
+            })
         };
-        let partitions = topic.partition_indexes.into_iter().map(partition).collect();
+        let partitions = topic.partition_indexes.into_iter().filter_map(partition).collect();
         let name = StrBytes::from_string(name.map(|name| name.to_string()).unwrap_or_default());
         OffsetFetchResponseTopics::default()
             .with_name(name.into())

@@ -7,7 +7,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::streams::{DescribedGroup, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
-use super::{authorized_operations, distinct, require_group_id, require_streams_groups};
+use super::{authorized_operations, limit_repeats, require_group_id, require_streams_groups};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -28,7 +28,7 @@ pub(in crate::api::broker) async fn handle(
             },
         };
     StreamsGroupDescribeResponse {
-        groups: distinct(request.group_ids).map(describe).collect(),
+        groups: request.group_ids.into_iter().filter(limit_repeats()).map(describe).collect(),
         throttle_time_ms: 0,
     }
 }

@@ -2,18 +2,26 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 
 use super::require_group_id;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
+/// Since this version a member must name the protocol (KIP-559).
+const WITH_PROTOCOL: i16 = 5;
+
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
-    _context: &RequestContext,
+    context: &RequestContext,
     request: SyncGroupRequest,
 ) -> SyncGroupResponse {
     let group_id = request.group_id.clone();
+    let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
+    if context.api_version >= WITH_PROTOCOL && !names_protocol {
+        return SyncGroupResponse::default().with_error_code(ResponseError::InconsistentGroupProtocol.code());
+    }
     if let Err(error) = require_group_id(&group_id) {
         return SyncGroupResponse::default().with_error_code(error.code());
     }

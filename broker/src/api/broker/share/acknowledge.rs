@@ -11,7 +11,7 @@ use wire::messages::{
     ShareAcknowledgeTopicResponse,
 };
 
-use super::{Asked, abandon, by_topic, given, member};
+use super::{Asked, abandon, by_topic, current_leader, given, member};
 use crate::api::broker::Broker;
 use crate::api::broker::group::error_code;
 use crate::network::{Answer, RequestContext};
@@ -46,6 +46,7 @@ async fn acknowledge(
         epoch: request.share_session_epoch,
         given: given(request.topics),
         forgotten: Vec::new(),
+        can_renew: request.is_renew_ack,
     };
     if asked.epoch == 0 {
         return Err(ResponseError::InvalidShareSessionEpoch);
@@ -57,11 +58,15 @@ async fn acknowledge(
     }
     let topic = |topic_id| ShareAcknowledgeTopicResponse { topic_id, partitions: Vec::new() };
     Ok(by_topic(outcomes, topic, |topic, partition_index, outcome| {
+        let leader = current_leader(error_code(outcome));
         topic.partitions.push(ShareAcknowledgePartitionResponse {
             partition_index,
             error_code: error_code(outcome),
             error_message: None,
-            current_leader: LeaderIdAndEpoch { leader_id: BrokerId::NONE, leader_epoch: LeaderEpoch::NONE },
+            current_leader: LeaderIdAndEpoch {
+                leader_id: BrokerId(leader),
+                leader_epoch: LeaderEpoch(leader),
+            },
         });
     }))
 }

@@ -11,6 +11,7 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, TopicId};
 
 use crate::api::broker::Broker;
+use crate::api::broker::group::require_group_id;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(
@@ -52,6 +53,7 @@ async fn alter(
     group_id: &StrBytes,
     offsets: Vec<(TopicId, i32, Offset)>,
 ) -> Result<(), ResponseError> {
+    require_group_id(group_id)?;
     let step = |groups: &mut coordinator::group::Groups, reply, now| {
         groups.reset_shared(group_id, offsets, reply, now);
     };

@@ -7,7 +7,7 @@ use kafka_protocol::messages::share_group_describe_response::DescribedGroup;
 use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
 use crate::api::broker::Broker;
-use crate::api::broker::group::{authorized_operations, distinct, require_group_id};
+use crate::api::broker::group::{authorized_operations, limit_repeats, require_group_id};
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(
@@ -29,5 +29,6 @@ pub(in crate::api::broker) async fn handle(
             Err(error) => nothing.with_error_code(error.code()),
         }
     };
-    ShareGroupDescribeResponse::default().with_groups(distinct(request.group_ids).map(describe).collect())
+    ShareGroupDescribeResponse::default()
+        .with_groups(request.group_ids.into_iter().filter(limit_repeats()).map(describe).collect())
 }

@@ -14,6 +14,7 @@ use wire::messages::{
 use wire::records::share_state::SharePartitionKey;
 
 use crate::api::broker::Broker;
+use crate::api::broker::group::limit_repeats;
 use crate::network::RequestContext;
 
 /// The number of partitions whose coordinators and leaders are asked at the same time.
@@ -29,10 +30,9 @@ pub(in crate::api::broker) async fn handle(
     context: &RequestContext,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
-    let (mut groups, mut in_full) = (Vec::new(), BTreeSet::new());
+    let (mut groups, mut passes) = (Vec::new(), limit_repeats());
     for ShareOffsetsRequestGroup { group_id, topics } in request.groups {
-        // A repeated id would repeat a whole group in the response.
-        if topics.is_none() && !in_full.insert(group_id.clone()) {
+        if topics.is_none() && !passes(&group_id) {
             continue;
         }
         let named = topics.map(|topics| {

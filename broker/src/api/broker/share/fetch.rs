@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use wire::ids::TopicId;
 use wire::messages::{ShareFetchRequest, ShareFetchResponse};
 
-use super::{Asked, abandon, by_topic, given, member};
+use super::{Asked, abandon, by_topic, current_leader, given, member};
 use crate::api::broker::Broker;
 use crate::network::{Answer, RequestContext};
 use crate::share::{AcquiredBatches, SessionAction, Shared, Wanted};
@@ -28,13 +28,16 @@ const RECORDS_MAX: i32 = 500;
 /// The acquire mode in which not even a batch may exceed the limit of records.
 const RECORD_LIMIT: i8 = 1;
 
+/// Since this version locks can be renewed.
+const WITH_RENEWAL: i16 = 2;
+
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
     context: &RequestContext,
     request: ShareFetchRequest,
 ) -> Answer<ShareFetchResponse> {
-    let (broker, peer) = (Arc::clone(broker), context.peer);
-    Answer::Later(async move { ShareFetchResponse(fetch(&broker, peer, request).await) }.boxed())
+    let (broker, peer, version) = (Arc::clone(broker), context.peer, context.api_version);
+    Answer::Later(async move { ShareFetchResponse(fetch(&broker, peer, version, request).await) }.boxed())
 }
 
 /// The result for one partition.
@@ -44,7 +47,15 @@ struct Outcome {
     fetched: Option<Result<AcquiredBatches, ResponseError>>,
 }
 
-async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) -> Response {
+async fn fetch(broker: &Broker, peer: SocketAddr, version: i16, request: ShareFetchRequest) -> Response {
+    let limits = [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms];
+    if request.is_renew_ack && limits != [0; 4] {
+        let message =
+            "A request that renews locks must have 0 for MaxBytes, MinBytes, MaxRecords and MaxWaitMs.";
+        return Response::default()
+            .with_error_code(ResponseError::InvalidRequest.code())
+            .with_error_message(Some(message.into()));
+    }
     let now = Instant::now();
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or_default());
     let wanted = Wanted {
@@ -53,7 +64,7 @@ async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) ->
         is_limit_strict: request.share_acquire_mode == RECORD_LIMIT,
         portion: request.batch_size.max(1).into(),
     };
-    let asked = asked(peer, request);
+    let asked = asked(peer, version, request);
     let turn = match asked.begin(broker, true).await {
         Ok(turn) => turn,
         Err(error) => return Response::default().with_error_code(error.code()),
@@ -82,7 +93,7 @@ async fn fetch(broker: &Broker, peer: SocketAddr, request: ShareFetchRequest) ->
         .with_responses(topics)
 }
 
-fn asked(peer: SocketAddr, request: ShareFetchRequest) -> Asked {
+fn asked(peer: SocketAddr, version: i16, request: ShareFetchRequest) -> Asked {
     let forgotten = request
         .forgotten_topics_data
         .into_iter()
@@ -93,6 +104,7 @@ fn asked(peer: SocketAddr, request: ShareFetchRequest) -> Asked {
         epoch: request.share_session_epoch,
         given: given(request.topics),
         forgotten: forgotten.collect(),
+        can_renew: version >= WITH_RENEWAL,
     }
 }
 
@@ -170,10 +182,14 @@ async fn next_open<T>(
 
 fn answer(index: i32, Outcome { acknowledged, fetched }: Outcome) -> PartitionData {
     let code = |outcome: Option<ResponseError>| outcome.map_or(0, |error| error.code());
-    let nobody = LeaderIdAndEpoch::default().with_leader_id(-1).with_leader_epoch(-1);
+    let errors = [
+        acknowledged.and_then(Result::err),
+        fetched.as_ref().and_then(|fetched| fetched.as_ref().err().copied()),
+    ];
+    let leader = errors.map(|error| current_leader(code(error))).into_iter().min().unwrap_or(0);
     let answer = PartitionData::default()
         .with_partition_index(index)
-        .with_current_leader(nobody)
+        .with_current_leader(LeaderIdAndEpoch::default().with_leader_id(leader).with_leader_epoch(leader))
         .with_acknowledge_error_code(code(acknowledged.and_then(Result::err)))
         .with_records(Some(bytes::Bytes::new()));
     match fetched {

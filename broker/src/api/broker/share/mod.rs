@@ -25,6 +25,9 @@ use crate::share::{Member, SessionAction, Shared};
 
 use acknowledgements::{GivenBatch, acknowledgements};
 
+/// The length of a UUID as text.
+const MEMBER_ID_LENGTH_MAX: usize = 36;
+
 /// A member's acknowledgements for one partition.
 struct Given {
     partition: Shared,
@@ -38,13 +41,17 @@ struct Asked {
     epoch: i32,
     given: Vec<Given>,
     forgotten: Vec<Shared>,
+    /// Whether the request can renew locks.
+    can_renew: bool,
 }
 
 impl Asked {
     /// Takes the request for the next of its session, which begins to read what the request names where
     /// `reads` is true.
     async fn begin(&self, broker: &Broker, reads: bool) -> Result<SessionAction, ResponseError> {
-        if self.member.group_id.is_empty() || self.member.member_id.is_empty() {
+        if self.member.group_id.is_empty()
+            || !(1..=MEMBER_ID_LENGTH_MAX).contains(&self.member.member_id.len())
+        {
             return Err(ResponseError::InvalidRequest);
         }
         // Nobody can have records before the session.
@@ -66,6 +73,9 @@ impl Asked {
             let outcome = async {
                 let acknowledgements = acknowledgements(batches)?;
                 let renews = acknowledgements.iter().any(|given| given.verdict == AcknowledgeType::Renew);
+                if renews && !self.can_renew {
+                    return Err(ResponseError::InvalidRequest);
+                }
                 if renews && !broker.shares.may_renew(&self.member.group_id) {
                     return Err(ResponseError::InvalidRecordState);
                 }
@@ -98,6 +108,13 @@ async fn abandon(broker: &Broker, member: &Member, partitions: &[Shared]) {
             open.abandon(&member.member_id);
         }
     }
+}
+
+/// The leader id and epoch in a partition's result. After an error that makes clients read them, -1 sends the
+/// client to Metadata.
+fn current_leader(error_code: i16) -> i32 {
+    let has_moved = [ResponseError::NotLeaderOrFollower, ResponseError::FencedLeaderEpoch];
+    if has_moved.iter().any(|error| error.code() == error_code) { -1 } else { 0 }
 }
 
 fn given(topics: Vec<ShareTopic>) -> Vec<Given> {

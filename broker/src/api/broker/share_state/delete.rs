@@ -6,7 +6,7 @@ use futures::future::join_all;
 use kafka_protocol::messages::delete_share_group_state_response::{DeleteStateResult, PartitionResult};
 use kafka_protocol::messages::{DeleteShareGroupStateRequest, DeleteShareGroupStateResponse};
 
-use super::key;
+use super::{check_partition, is_empty, key};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -16,12 +16,21 @@ pub(in crate::api::broker) async fn handle(
     request: DeleteShareGroupStateRequest,
 ) -> DeleteShareGroupStateResponse {
     let group_id = &request.group_id;
+    if is_empty(group_id, request.topics.iter().map(|topic| topic.partitions.len())) {
+        return DeleteShareGroupStateResponse::default();
+    }
     let topics = request.topics.iter().map(async |topic| {
         let partitions = topic.partitions.iter().map(async |asked| {
             let key = key(group_id, topic.topic_id, asked.partition);
-            let done = broker.coordinators.ask_share_states(&key, |states, reply, now| {
-                states.delete(key.clone(), reply, now);
-            });
+            let done = async {
+                check_partition(broker, &key)?;
+                broker
+                    .coordinators
+                    .ask_share_states(&key, |states, reply, now| {
+                        states.delete(key.clone(), reply, now);
+                    })
+                    .await
+            };
             let error_code = done.await.flatten().map_or_else(|error| error.code(), |()| 0);
             PartitionResult::default().with_partition(asked.partition).with_error_code(error_code)
         });

@@ -9,7 +9,7 @@ use kafka_protocol::messages::initialize_share_group_state_response::{
 use kafka_protocol::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
 use wire::ids::Offset;
 
-use super::key;
+use super::{check_numbers, check_partition, is_empty, key};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -19,13 +19,23 @@ pub(in crate::api::broker) async fn handle(
     request: InitializeShareGroupStateRequest,
 ) -> InitializeShareGroupStateResponse {
     let group_id = &request.group_id;
+    if is_empty(group_id, request.topics.iter().map(|topic| topic.partitions.len())) {
+        return InitializeShareGroupStateResponse::default();
+    }
     let topics = request.topics.iter().map(async |topic| {
         let partitions = topic.partitions.iter().map(async |asked| {
             let key = key(group_id, topic.topic_id, asked.partition);
             let (state_epoch, start) = (asked.state_epoch, Offset(asked.start_offset));
-            let done = broker.coordinators.ask_share_states(&key, |states, reply, now| {
-                states.initialize(key.clone(), state_epoch, start, reply, now);
-            });
+            let done = async {
+                check_numbers(&[state_epoch])?;
+                check_partition(broker, &key)?;
+                broker
+                    .coordinators
+                    .ask_share_states(&key, |states, reply, now| {
+                        states.initialize(key.clone(), state_epoch, start, reply, now);
+                    })
+                    .await
+            };
             let error_code = done.await.flatten().map_or_else(|error| error.code(), |()| 0);
             PartitionResult::default().with_partition(asked.partition).with_error_code(error_code)
         });

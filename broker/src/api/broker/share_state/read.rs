@@ -10,27 +10,41 @@ use kafka_protocol::messages::read_share_group_state_response::{
 use kafka_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupStateResponse};
 use wire::ids::LeaderEpoch;
 
-use super::key;
+use super::{check_numbers, is_empty, key};
 use crate::api::broker::Broker;
+use crate::api::broker::group::limit_repeats;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
     _context: &RequestContext,
-    request: ReadShareGroupStateRequest,
+    mut request: ReadShareGroupStateRequest,
 ) -> ReadShareGroupStateResponse {
     let group_id = &request.group_id;
+    if is_empty(group_id, request.topics.iter().map(|topic| topic.partitions.len())) {
+        return ReadShareGroupStateResponse::default();
+    }
+    let mut passes = limit_repeats();
+    for topic in &mut request.topics {
+        topic.partitions.retain(|asked| passes(&(topic.topic_id, asked.partition)));
+    }
     let topics = request.topics.iter().map(async |topic| {
         let partitions = topic.partitions.iter().map(async |asked| {
             let key = key(group_id, topic.topic_id, asked.partition);
             let leader_epoch = LeaderEpoch(asked.leader_epoch);
-            let read = broker.coordinators.ask_share_states(&key, |states, reply, now| {
-                states.read(key.clone(), leader_epoch, reply, now);
-            });
+            let read = async {
+                check_numbers(&[asked.leader_epoch])?;
+                broker
+                    .coordinators
+                    .ask_share_states(&key, |states, reply, now| {
+                        states.read(key.clone(), leader_epoch, reply, now);
+                    })
+                    .await
+            };
             let result = PartitionResult::default().with_partition(asked.partition);
             match read.await.flatten() {
                 Ok(state) => with_state(result, &state),
-                Err(error) => result.with_start_offset(-1).with_error_code(error.code()),
+                Err(error) => result.with_error_code(error.code()),
             }
         });
         let partitions = join_all(partitions).await;

@@ -8,7 +8,7 @@ use wire::messages::{
     ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse, StateSummary, StateSummaryTopic,
 };
 
-use super::key;
+use super::{check_partition, is_empty, key};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -17,13 +17,17 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     ReadShareGroupStateSummaryRequest(request): ReadShareGroupStateSummaryRequest,
 ) -> ReadShareGroupStateSummaryResponse {
+    if is_empty(&request.group_id, request.topics.iter().map(|topic| topic.partitions.len())) {
+        return ReadShareGroupStateSummaryResponse::default();
+    }
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|asked| {
             let key = key(&request.group_id, topic.topic_id, asked.partition);
             let found = broker
                 .coordinators
                 .with_share_states(&key, |states| states.get(&key).map(summary).unwrap_or_default());
-            let found = found
+            let found = check_partition(broker, &key)
+                .and(found)
                 .unwrap_or_else(|error| StateSummary { error_code: error.code(), ..StateSummary::default() });
             StateSummary { partition: asked.partition, ..found }
         });

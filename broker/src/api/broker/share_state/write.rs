@@ -8,7 +8,7 @@ use kafka_protocol::messages;
 use kafka_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use wire::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse, WriteStateTopic};
 
-use super::key;
+use super::{check_numbers, is_empty, key};
 use crate::api::broker::Broker;
 use crate::api::broker::group::error_code;
 use crate::network::RequestContext;
@@ -19,6 +19,9 @@ pub(in crate::api::broker) async fn handle(
     request: WriteShareGroupStateRequest,
 ) -> WriteShareGroupStateResponse {
     let group_id = &request.group_id;
+    if is_empty(group_id, request.topics.iter().map(|topic| topic.partitions.len())) {
+        return WriteShareGroupStateResponse::default();
+    }
     let topics = request.topics.into_iter().map(async |WriteStateTopic { topic_id, partitions }| {
         let partitions = partitions.into_iter().map(async |asked| {
             let key = key(group_id, topic_id.0, asked.partition);
@@ -28,9 +31,21 @@ pub(in crate::api::broker) async fn handle(
                 start: asked.start_offset,
                 batches: asked.state_batches,
             };
-            let written = broker.coordinators.ask_share_states(&key, |states, reply, now| {
-                states.write_with_count(key.clone(), write, asked.delivery_complete_count, reply, now);
-            });
+            let written = async {
+                check_numbers(&[write.state_epoch, write.leader_epoch.0])?;
+                broker
+                    .coordinators
+                    .ask_share_states(&key, |states, reply, now| {
+                        states.write_with_count(
+                            key.clone(),
+                            write,
+                            asked.delivery_complete_count,
+                            reply,
+                            now,
+                        );
+                    })
+                    .await
+            };
             PartitionResult::default()
                 .with_partition(asked.partition)
                 .with_error_code(error_code(written.await.flatten()))

@@ -11,10 +11,12 @@ use wire::messages::{
 };
 
 use crate::api::broker::Broker;
-use crate::api::broker::group::{Committing, GivenOffset, topic_name};
+use crate::api::broker::group::{Committing, GivenOffset, await_commit, topic_name};
 use crate::coordinators::VerificationRequest;
 use crate::network::RequestContext;
 
+/// Since this version the producer knows TRANSACTION_ABORTABLE.
+const ABORTABLE: i16 = 4;
 /// Since this version the producer leaves it to the brokers to tell its coordinator of the group.
 const ADDS_ITSELF: i16 = 5;
 /// Since this version topics are named by their ids.
@@ -86,6 +88,10 @@ async fn commit_as(
         Some(Err(ResponseError::ConcurrentTransactions)) => {
             return Err(ResponseError::CoordinatorLoadInProgress);
         }
+        Some(Err(ResponseError::TransactionAbortable)) if version < ABORTABLE => {
+            return Err(ResponseError::InvalidTxnState);
+        }
+        Some(Err(ResponseError::ProducerFenced)) => return Err(ResponseError::InvalidProducerEpoch),
         Some(Err(error)) => return Err(error),
         Some(Ok(pass)) => Some(pass),
         None => None,
@@ -95,5 +101,5 @@ async fn commit_as(
         // The commit has its place before the transaction's end.
         drop(pass);
     };
-    broker.coordinators.ask_groups(&group_id, step).await?
+    await_commit(broker, broker.coordinators.ask_groups(&group_id, step)).await
 }

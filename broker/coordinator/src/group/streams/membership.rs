@@ -1,0 +1,83 @@
+//! Admits members to a streams group, fences them, and lets them leave.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::protocol::StrBytes;
+use wire::messages::streams::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+
+use super::state::{AWAY, JOINS, Member, StreamsState};
+use super::status::{Outcome, StreamsError};
+use super::tasks::{Role, Tasks};
+use super::{HeartbeatResult, StreamsSettings};
+use crate::group::consumer::MemberState;
+use crate::journal::owned_text;
+
+impl StreamsState {
+    /// The id under which the group has known the member so far.
+    pub(super) fn admit(
+        &self,
+        request: &StreamsGroupHeartbeatRequest,
+        owned: Option<&Tasks>,
+        settings: &StreamsSettings,
+    ) -> Outcome<StrBytes> {
+        if request.member_epoch != JOINS {
+            let current = &self.identify(request)?.current;
+            // A lost response leaves the member one epoch behind, with no more than it had.
+            let is_behind = request.member_epoch == current.previous_epoch
+                && request.member_epoch < current.epoch
+                && owned.is_some_and(|owned| owned.is_subset(&current.assigned));
+            if request.member_epoch != current.epoch && !is_behind {
+                let message =
+                    "The member epoch is not the current one. The member must give up its tasks and rejoin.";
+                return Err(StreamsError::new(ResponseError::FencedMemberEpoch, message));
+            }
+            return Ok(request.member_id.clone());
+        }
+        let namesake = request.instance_id.as_ref().and_then(|instance_id| self.static_member(instance_id));
+        let former_id = namesake.unwrap_or(&request.member_id);
+        match self.members.get(former_id) {
+            None if self.members.len() >= settings.group_size_max => {
+                let message = format!(
+                    "The streams group has reached its maximum of {} members.",
+                    settings.group_size_max
+                );
+                Err(StreamsError::new(ResponseError::GroupMaxSizeReached, message))
+            }
+            Some(former) if namesake.is_some() && former.current.epoch != AWAY => Err(StreamsError::new(
+                ResponseError::UnreleasedInstanceId,
+                "A member still has this group.instance.id.",
+            )),
+            _ => Ok(former_id.clone()),
+        }
+    }
+
+    fn identify(&self, request: &StreamsGroupHeartbeatRequest) -> Outcome<&Member> {
+        if let Some(instance_id) = &request.instance_id
+            && *self.static_member(instance_id).ok_or_else(StreamsError::unknown_member)? != request.member_id
+        {
+            return Err(StreamsError::new(
+                ResponseError::FencedInstanceId,
+                "Another member has this group.instance.id.",
+            ));
+        }
+        self.members.get(&request.member_id).ok_or_else(StreamsError::unknown_member)
+    }
+
+    pub(super) fn leave(&mut self, request: &StreamsGroupHeartbeatRequest) -> Outcome<HeartbeatResult> {
+        self.identify(request)?;
+        if request.shutdown_application {
+            self.shutdown_by.get_or_insert_with(|| owned_text(&request.member_id));
+        }
+        match self.members.get_mut(&request.member_id) {
+            // Its tasks wait for it until its session ends.
+            Some(Member { current, .. }) if request.member_epoch == AWAY => {
+                (current.epoch, current.state, current.revoking) = (AWAY, MemberState::Stable, Tasks::new());
+                let active = current.assigned.iter().filter(|(role, _)| *role == Role::Active);
+                current.assignment_epochs = active.map(|(_, task)| (task.clone(), 0)).collect();
+            }
+            _ => self.remove(&request.member_id),
+        }
+        let (member_id, member_epoch) = (request.member_id.clone(), request.member_epoch);
+        let response = StreamsGroupHeartbeatResponse { member_id, member_epoch, ..Default::default() };
+        Ok(HeartbeatResult { response, missing_topics: Vec::new() })
+    }
+}
