@@ -170,8 +170,8 @@ async fn records_go_to_one_member_until_they_are_finished() {
     left.sort_unstable();
     assert_eq!(
         left,
-        [(3, 1), (4, 1), (5, 1)],
-        "what they leave behind goes to others, as if it had never been delivered"
+        [(3, 2), (4, 2), (5, 2)],
+        "what they leave behind goes to others, and the delivery counts"
     );
     third.fetch(1, &[(3, ACCEPT), (5, ACCEPT)]).await;
     drop((third, client));

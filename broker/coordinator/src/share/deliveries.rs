@@ -304,12 +304,12 @@ impl Deliveries {
             && self.records.within(first.max(self.start), last).all(|(.., delivery)| is_with(delivery))
     }
 
-    /// A member is gone: what it has and did not speak of counts as not delivered.
+    /// A member is gone, and its records are released. The delivery counts: a record may be what has made the
+    /// member crash.
     pub fn abandon(&mut self, member: &StrBytes) {
         self.records.change(self.start, self.end, |delivery| match &delivery.state {
             RecordState::Acquired(lock) if lock.member == *member => {
-                let count = delivery.count - 1;
-                Some(Delivery { state: RecordState::Waiting, count, is_dirty: count > 0 })
+                delivery.release(&self.limits, self.has_dead_letter_queue)
             }
             _ => None,
         });

@@ -388,7 +388,9 @@ impl ShareGroup {
         let Some(member) = next.members.get(&request.member_id) else {
             return told.with_member_epoch(request.member_epoch);
         };
-        let is_dirty = request.member_epoch != member.epoch || request.subscribed_topic_names.is_some();
+        // A member that joins, or has missed a response, sends its subscription.
+        let had = self.state.members.get(&request.member_id).map(|member| &member.assigned);
+        let is_dirty = had != Some(&member.assigned) || request.subscribed_topic_names.is_some();
         told.with_member_epoch(member.epoch)
             .with_heartbeat_interval_ms(context.config.share_heartbeat_interval_ms)
             .with_assignment(is_dirty.then(|| {

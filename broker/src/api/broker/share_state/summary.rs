@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use coordinator::share::ShareState;
-use wire::ids::TopicId;
+use wire::ids::{Offset, TopicId};
 use wire::messages::{
     ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse, StateSummary, StateSummaryTopic,
 };
@@ -26,9 +26,11 @@ pub(in crate::api::broker) async fn handle(
             let found = broker
                 .coordinators
                 .with_share_states(&key, |states| states.get(&key).map(summary).unwrap_or_default());
-            let found = check_partition(broker, &key)
-                .and(found)
-                .unwrap_or_else(|error| StateSummary { error_code: error.code(), ..StateSummary::default() });
+            let found = check_partition(broker, &key).and(found).unwrap_or_else(|error| StateSummary {
+                error_code: error.code(),
+                start_offset: Offset(0),
+                ..StateSummary::default()
+            });
             StateSummary { partition: asked.partition, ..found }
         });
         StateSummaryTopic { topic_id: TopicId(topic.topic_id), partitions: partitions.collect() }
