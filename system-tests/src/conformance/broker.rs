@@ -91,6 +91,8 @@ fn load_coordinators(client: &mut Client) -> anyhow::Result<()> {
             succeeds,
         )?;
     }
+    // This uses up producer id 0, which a response could not tell from the field's default.
+    client.call_until("InitProducerId", 4, &json!({"TransactionalId": null}), succeeds)?;
     client.call_until("OffsetFetch", 7, &json!({"GroupId": "warm-up"}), succeeds)?;
     let is_loaded = |response: &Value| !errors(response).iter().any(|error| error.contains("Coordinator"));
     client.call_until("DescribeTransactions", 0, &json!({"TransactionalIds": ["warm-up"]}), is_loaded)?;

@@ -37,8 +37,8 @@ pub(super) struct Lists {
 }
 
 impl Lists {
-    /// Compares the outcomes of a sequence. A generated one ends at its first finding, known fault or intended
-    /// error, after which the brokers' states may differ.
+    /// Compares the outcomes of a sequence. A generated one ends at its first finding or listed error
+    /// code, after which the brokers' states may differ.
     pub(super) fn findings(&self, sequence: &Sequence, kafka: &[Value], plimsoll: &[Value]) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (index, (step, (kafka, plimsoll))) in
@@ -66,7 +66,7 @@ impl Lists {
         findings
     }
 
-    /// The differences of a step that no list covers, and whether a listed one may have changed the state. A
+    /// The differences of a step that no list covers, and whether an error code is among the listed. A
     /// listed difference in an error code also covers the other fields of the response, which follow from it.
     fn unlisted(
         &self,
@@ -75,17 +75,15 @@ impl Lists {
         kafka: &Value,
         plimsoll: &Value,
     ) -> (Vec<Difference>, bool) {
-        let (mut has_listed_error, mut has_known_fault) = (false, false);
+        let mut has_listed_error = false;
         let mut differences = compare::differences(kafka, plimsoll);
         differences.retain(|difference| {
             let signature = format!("{}: {step} => {difference}", sequence.name);
-            let is_intended = self.intended.covers(&signature);
-            let is_known = !is_intended && self.known_faults.covers(&signature);
-            has_known_fault |= is_known;
-            has_listed_error |= (is_intended || is_known) && difference.is_error();
-            !is_intended && !is_known && (difference.is_error() || !has_listed_error)
+            let is_listed = self.intended.covers(&signature) || self.known_faults.covers(&signature);
+            has_listed_error |= is_listed && difference.is_error();
+            !is_listed && (difference.is_error() || !has_listed_error)
         });
-        (differences, has_listed_error || has_known_fault)
+        (differences, has_listed_error)
     }
 }
 

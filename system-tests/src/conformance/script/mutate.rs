@@ -43,7 +43,9 @@ fn mutate_structure(parent: &Field, version: i16, value: &mut Value, random: &mu
         Some(nested) => mutate_structure(field, version, nested, random),
         None => {
             let mut candidates = boundaries(field, value);
-            candidates.extend(field.is_nullable(version).then_some(Value::Null));
+            // Kafka never responds to null records.
+            let can_be_null = field.is_nullable(version) && field.kind != Kind::Records;
+            candidates.extend(can_be_null.then_some(Value::Null));
             if let Some(boundary) = candidates.choose(random) {
                 value.clone_from(boundary);
             }
@@ -57,7 +59,9 @@ fn boundaries(field: &Field, current: &Value) -> Vec<Value> {
     }
     let elements = current.as_array().cloned().unwrap_or_default();
     let extended = |extra: Value| elements.iter().cloned().chain([extra]).collect();
-    let extras = elements.first().cloned().into_iter().chain(element_boundaries(field));
+    // Kafka never responds to an AlterConfigs that repeats a resource.
+    let repeated = elements.first().filter(|_| field.name != "Resources").cloned();
+    let extras = repeated.into_iter().chain(element_boundaries(field));
     extras.map(extended).chain([json!([])]).collect()
 }
 
