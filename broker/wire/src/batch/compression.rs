@@ -1,6 +1,6 @@
 //! The codecs of record batches. Whatever inflates has a limit, for the content comes from strangers.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write};
 
 use bytes::{Buf as _, Bytes};
 
@@ -103,22 +103,36 @@ impl Compression {
     /// # Errors
     /// When the codec finds no memory to work in.
     pub fn compress_at(self, content: &[u8], level: Option<i32>) -> Result<Vec<u8>, CompressionError> {
-        let compressed = match self {
-            Self::None => Ok(content.to_vec()),
+        let mut compressed = Vec::new();
+        self.compress_into(content, level, &mut compressed).map_err(CompressionError::Damaged)?;
+        Ok(compressed)
+    }
+
+    pub(super) fn compress_into(
+        self,
+        mut input: impl Read,
+        level: Option<i32>,
+        mut output: impl Write,
+    ) -> io::Result<()> {
+        match self {
+            Self::None => io::copy(&mut input, &mut output).map(drop),
             Self::Gzip => {
                 let level = level.and_then(|level| u32::try_from(level).ok());
                 let level = level.map_or_else(flate2::Compression::default, flate2::Compression::new);
-                let mut encoder = flate2::write::GzEncoder::new(Vec::new(), level);
-                encoder.write_all(content).and_then(|()| encoder.finish())
+                let mut encoder = flate2::write::GzEncoder::new(output, level);
+                io::copy(&mut input, &mut encoder)?;
+                encoder.try_finish()
             }
-            Self::Snappy => snappy::compress(content),
+            Self::Snappy => snappy::compress(input, output),
             Self::Lz4 => {
-                let mut encoder = lz4_flex::frame::FrameEncoder::new(Vec::new());
-                encoder.write_all(content).and_then(|()| encoder.finish().map_err(io::Error::other))
+                let mut encoder = lz4_flex::frame::FrameEncoder::new(output);
+                io::copy(&mut input, &mut encoder)?;
+                encoder.finish().map(drop).map_err(io::Error::other)
             }
-            Self::Zstd => zstd::stream::encode_all(content, level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL)),
-        };
-        compressed.map_err(CompressionError::Damaged)
+            Self::Zstd => {
+                zstd::stream::copy_encode(input, output, level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL))
+            }
+        }
     }
 
     /// Inflates `content` to `max_bytes` at most. What is not compressed is handed back as it is.
@@ -142,7 +156,7 @@ impl Compression {
     }
 }
 
-fn read_capped(reader: impl io::Read, max_bytes: usize) -> Result<Bytes, CompressionError> {
+fn read_capped(reader: impl Read, max_bytes: usize) -> Result<Bytes, CompressionError> {
     let mut inflated = Vec::new();
     let limit_bytes = (max_bytes as u64).saturating_add(1);
     reader

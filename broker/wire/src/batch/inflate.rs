@@ -85,7 +85,11 @@ impl Input for Inflating<'_> {
     }
 }
 
-fn decoder<'a>(codec: Compression, content: &'a [u8], max_bytes: usize) -> io::Result<Box<dyn Read + 'a>> {
+pub(super) fn decoder<'a>(
+    codec: Compression,
+    content: &'a [u8],
+    max_bytes: usize,
+) -> io::Result<Box<dyn Read + 'a>> {
     Ok(match codec {
         Compression::None => Box::new(content),
         Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(content)),

@@ -16,6 +16,7 @@ pub mod legacy;
 mod lz4;
 mod record;
 mod snappy;
+mod transcode;
 mod varint;
 mod walk;
 

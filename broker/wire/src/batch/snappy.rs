@@ -1,25 +1,26 @@
 //! Snappy as Kafka's clients use it: blocks in xerial's framing, or one bare block.
 
-use std::io::{self, Cursor, Read};
+use std::io::{self, Cursor, Read, Write};
 
-use bytes::{Buf as _, BufMut as _};
+use bytes::Buf as _;
 
 const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = 16;
-const XERIAL_BLOCK_BYTES: usize = 32 * 1024;
+const XERIAL_BLOCK_BYTES: u64 = 32 * 1024;
 /// The densest element of the format is a copy of 64 bytes, which takes 3.
 const RATIO_MAX: usize = 22;
 
-pub(super) fn compress(content: &[u8]) -> io::Result<Vec<u8>> {
-    let mut framed = XERIAL_MAGIC.to_vec();
-    framed.put_i32(1); // the version
-    framed.put_i32(1); // the oldest version that can read it
-    for block in content.chunks(XERIAL_BLOCK_BYTES) {
-        let compressed = snap::raw::Encoder::new().compress_vec(block)?;
-        framed.put_i32(compressed.len() as i32);
-        framed.put_slice(&compressed);
+pub(super) fn compress(mut input: impl Read, mut output: impl Write) -> io::Result<()> {
+    // The version, and the oldest version that can read it.
+    output.write_all(&[XERIAL_MAGIC, &1_i32.to_be_bytes(), &1_i32.to_be_bytes()].concat())?;
+    let (mut encoder, mut block) = (snap::raw::Encoder::new(), Vec::new());
+    while input.by_ref().take(XERIAL_BLOCK_BYTES).read_to_end(&mut block)? > 0 {
+        let compressed = encoder.compress_vec(&block)?;
+        output.write_all(&(compressed.len() as i32).to_be_bytes())?;
+        output.write_all(&compressed)?;
+        block.clear();
     }
-    Ok(framed)
+    Ok(())
 }
 
 /// Decompresses one block at a time. A block above the limit fails with [`io::ErrorKind::FileTooLarge`].

@@ -22,6 +22,9 @@ use crate::replica::{Acks, Appending, Partition, ReplicaError};
 /// The client id that Kafka allows to write to internal topics, for repair tools.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
+const INVALID_ACKS: ApiError =
+    ApiError::Refused(ResponseError::InvalidRequiredAcks, "acks must be -1, 0 or 1");
+
 /// One topic of the request, with each partition's index and progress.
 pub(super) struct Topic<T> {
     pub(super) name: TopicName,
@@ -41,7 +44,7 @@ pub(super) enum ApiError {
 pub(super) struct Write {
     replica: Arc<Partition>,
     batch: Batch,
-    acks: Acks,
+    acks: Option<Acks>,
     pub(super) verified: Option<Verified>,
 }
 
@@ -67,7 +70,7 @@ impl Write {
         if let Some(verified) = &self.verified {
             incoming = incoming.starting_by(verified.first_sequence_max);
         }
-        let appending = self.replica.queue(incoming, Origin::Client, self.acks).await;
+        let appending = self.replica.queue(incoming, Origin::Client, self.acks.ok_or(INVALID_ACKS)?).await;
         Ok(Queued { appending: appending.map_err(ApiError::Replica)?, rejected })
     }
 }
@@ -88,8 +91,10 @@ pub(super) fn resolve(
         let is_internal =
             look_up(broker, context.api_version, topic, data.index).map_err(ApiError::Replica)?;
         let batch = framing::only_batch(data.records.as_ref(), context.api_version)?;
-        let acks =
-            acks.ok_or(ApiError::Refused(ResponseError::InvalidRequiredAcks, "acks must be -1, 0 or 1"))?;
+        // Kafka verifies a transactional batch before it looks at acks.
+        if acks.is_none() && !batch.header.attributes.is_transactional() {
+            return Err(INVALID_ACKS);
+        }
         if is_internal && context.client_id.as_deref() != Some(ADMIN_CLIENT_ID) {
             let reason = "clients may not write to an internal topic";
             return Err(ApiError::Refused(ResponseError::InvalidTopicException, reason));
@@ -108,7 +113,7 @@ pub(super) fn resolve(
         id: topic.topic_id,
         partitions: topic.partition_data.iter().map(|data| (data.index, write(topic, data))).collect(),
     };
-    request.topic_data.iter().map(topic).collect()
+    request.topic_data.iter().filter(|topic| !topic.partition_data.is_empty()).map(topic).collect()
 }
 
 fn has_transactional_batch(request: &ProduceRequest) -> bool {

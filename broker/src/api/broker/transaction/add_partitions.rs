@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
+use kafka_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
@@ -84,7 +86,21 @@ async fn add(
         known.add_partitions(id, asker, &partitions, reply, now)
     })
     .await;
-    results(&partitions, version, |_| added.err())
+    // Here Kafka repeats the request's entries as they are.
+    let topic = |topic: &AddPartitionsToTxnTopic| {
+        let results = topic.partitions.iter().map(|index| result(*index, version, added.err()));
+        AddPartitionsToTxnTopicResult::default()
+            .with_name(topic.name.clone())
+            .with_results_by_partition(results.collect())
+    };
+    transaction.topics.iter().map(topic).collect()
+}
+
+fn result(index: i32, version: i16, error: Option<ResponseError>) -> AddPartitionsToTxnPartitionResult {
+    let error_code = error.map_or(0, |error| code(error, version >= KNOWS_FENCED));
+    AddPartitionsToTxnPartitionResult::default()
+        .with_partition_index(index)
+        .with_partition_error_code(error_code)
 }
 
 fn results(
@@ -94,9 +110,7 @@ fn results(
 ) -> Vec<AddPartitionsToTxnTopicResult> {
     let mut topics = BTreeMap::<_, Vec<_>>::new();
     for name in partitions {
-        let error_code = error(name).map_or(0, |error| code(error, version >= KNOWS_FENCED));
-        let result = AddPartitionsToTxnPartitionResult::default().with_partition_index(name.partition);
-        topics.entry(name.topic.as_str()).or_default().push(result.with_partition_error_code(error_code));
+        topics.entry(name.topic.as_str()).or_default().push(result(name.partition, version, error(name)));
     }
     let topic = |(name, results): (&str, _)| {
         let name = StrBytes::from_string(name.to_owned());

@@ -125,6 +125,26 @@ fn wrong_offset_deltas_are_replaced() {
 }
 
 #[test]
+fn only_a_batch_of_limited_size_is_renumbered() {
+    let sent = compressed(Compression::Zstd, 1, &record(1, 0, None, &vec![0; 16 << 20]));
+    assert_eq!(error(LogConfig::default(), sent), Some(ResponseError::InvalidRecord));
+}
+
+#[test]
+fn a_batch_changes_to_every_codec_within_the_size_limit() {
+    let value: Vec<_> = (0..20_000_u32).flat_map(|number| (number % 300).to_be_bytes()).collect();
+    for (from, to) in CODECS.into_iter().flat_map(|from| CODECS.map(|to| (from, to))) {
+        let sent = compressed(from, 1, &record(0, 0, None, &value));
+        let config = LogConfig { compression_type: Some(to), ..LogConfig::default() };
+        let stored = stored(config.clone(), sent.clone()).unwrap();
+        assert_eq!(stored.header.attributes.compression(), Some(to));
+        assert!(stored.records(1 << 20).unwrap()[0].value.as_deref() == Some(&value), "{from:?} to {to:?}");
+        let small = LogConfig { max_message_bytes: stored.bytes.len() - 1, ..config };
+        assert_eq!(error(small, sent), Some(ResponseError::MessageTooLarge), "{from:?} to {to:?}");
+    }
+}
+
+#[test]
 fn the_largest_timestamp_comes_from_the_records() {
     let records = [record(0, 5, None, b"a"), record(1, 9, None, b"b"), record(2, -3, None, b"c")].concat();
     for codec in CODECS {

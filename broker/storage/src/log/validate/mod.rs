@@ -16,6 +16,8 @@ const INFLATED_BYTES_MAX: usize = 128 << 20;
 /// The decompressed bytes that the batches of one request share, besides [`RATIO_MAX`] times their own size.
 const REQUEST_INFLATED_BYTES_MAX: usize = 1 << 30;
 const RATIO_MAX: usize = 256;
+/// Renumbering holds several copies of the decompressed records.
+const RENUMBERED_BYTES_MAX: usize = 16 << 20;
 
 /// Checks batches by the rules of the protocol and the topic, and returns them as they are to be stored.
 pub(super) fn check(
@@ -92,16 +94,17 @@ fn check_records(
 
     let present = batch.header.attributes.compression().unwrap_or_default();
     let wanted = config.compression_type.unwrap_or(present);
-    let mut batch = batch;
-    if !is_numbered || wanted != present {
-        if wanted == Compression::None {
-            check_size(HEADER_BYTES + inflated_bytes, config)?;
-        }
-        let numbered = if is_numbered { batch } else { renumber(&batch)? };
-        let level = config.compression_level(wanted);
-        batch = numbered.recompress(wanted, level, INFLATED_BYTES_MAX).map_err(RecordError::from)?;
-        check_size(batch.bytes.len(), config)?;
+    let (mut batch, inflated_bytes) = if is_numbered {
+        (batch, inflated_bytes)
+    } else {
+        let numbered = renumber(&batch, inflated_bytes)?;
+        let inflated_bytes = numbered.bytes.len() - HEADER_BYTES;
+        (numbered, inflated_bytes)
+    };
+    if batch.header.attributes.compression() != Some(wanted) {
+        batch = transcode(&batch, wanted, inflated_bytes, config)?;
     }
+    check_size(batch.bytes.len(), config)?;
     if config.message_timestamp_type == TimestampType::CreateTime {
         // Retention, the time index and producer expiry go by the header, which some clients leave at -1.
         batch.set_create_time(max_timestamp_ms);
@@ -109,19 +112,32 @@ fn check_records(
     Ok(batch)
 }
 
+fn transcode(
+    batch: &Batch,
+    codec: Compression,
+    inflated_bytes: usize,
+    config: &LogConfig,
+) -> Result<Batch, AppendError> {
+    let transcoded =
+        batch.transcode(codec, config.compression_level(codec), inflated_bytes, config.max_message_bytes);
+    // The exact size is unknown, because the codec stops at the limit.
+    let too_large = AppendError::TooLarge {
+        size_bytes: HEADER_BYTES + inflated_bytes,
+        max_bytes: config.max_message_bytes,
+    };
+    transcoded.map_err(RecordError::from)?.ok_or(too_large)
+}
+
 /// The batch with consecutive offset deltas, uncompressed. Consumers take a record's offset from its delta.
-fn renumber(batch: &Batch) -> Result<Batch, AppendError> {
+fn renumber(batch: &Batch, inflated_bytes: usize) -> Result<Batch, AppendError> {
+    if inflated_bytes > RENUMBERED_BYTES_MAX {
+        return Err(AppendError::Invalid("the offset deltas are not consecutive, in a batch above 16 MiB"));
+    }
     let mut builder = BatchBuilder::like(&batch.header).compression(Compression::None);
-    for (delta, record) in (0..).zip(batch.read_records(INFLATED_BYTES_MAX)?) {
+    for (delta, record) in (0..).zip(batch.read_records(inflated_bytes)?) {
         let mut record = record?;
         record.offset = batch.header.base_offset.plus(delta);
         builder.append_record(&record);
-    }
-    if builder.size_bytes() > INFLATED_BYTES_MAX {
-        return Err(AppendError::TooLarge {
-            size_bytes: builder.size_bytes(),
-            max_bytes: INFLATED_BYTES_MAX,
-        });
     }
     Ok(Batch::split_from(&mut builder.build())?)
 }
