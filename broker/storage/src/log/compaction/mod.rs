@@ -291,6 +291,10 @@ impl Compaction {
         for segment in self.segments.iter().skip(first.saturating_sub(1)) {
             let full = for_each_batch(&self.shared, segment, stop, |batch| {
                 let header = &batch.header;
+                // An undecided record supersedes none: it may yet be truncated or aborted.
+                if header.base_offset >= self.end_offset {
+                    return Ok(ControlFlow::Break(self.end_offset));
+                }
                 let is_clean = header.next_offset() <= self.first_dirty;
                 if is_clean || header.attributes.is_control() || transactions.is_aborted(header) {
                     return Ok(ControlFlow::Continue(()));

@@ -3,6 +3,8 @@
 use std::sync::atomic::AtomicBool;
 
 use proptest::prelude::*;
+use quotafs::QuotaDir;
+use quotafs::durability::Survives;
 use rustix::io::Errno;
 use wire::batch::Record;
 
@@ -124,6 +126,34 @@ fn a_segment_larger_than_a_step_is_compacted_whichever_call_fails() {
             assert!(!is_done || log.reader().size_bytes() < original * 3 / 4);
         },
     );
+}
+
+#[test]
+fn a_power_loss_during_a_split_or_a_step_keeps_the_table() {
+    let source = in_memory();
+    let original = written(&source, &writes(), true);
+    let (before, end_offset, config) = (table(&original), original.reader().end_offset(), original.config());
+    let batches = original.reader().read(Offset(0), usize::MAX, end_offset).unwrap().read().unwrap();
+    let disk = QuotaDir::builder().quota(64 << 20).power_loss().build().unwrap();
+    // Every call would take minutes on FUSE. A prime step reaches each kind of call in some piece.
+    for fail_at in (0..).step_by(11) {
+        let folder = disk.path().join(format!("t-{fail_at}"));
+        let mut log = Log::create(&folder, TOPIC, Offset(0), config.clone(), NOW_MS).unwrap();
+        log.append_follower(batches.clone(), EPOCH, NOW_MS).unwrap();
+        log.reader().set_high_watermark(end_offset);
+        log.flush().unwrap();
+        let last_stop = LastStop { clean: false, offsets: log.reader().offsets() };
+        fault::inject(fail_at, Fault::Once(Errno::IO));
+        let _ = relieve(&mut log);
+        let calls = fault::clear();
+        disk.crash(if fail_at % 2 == 0 { Survives::Nothing } else { Survives::SomeBlocks(fail_at) }).unwrap();
+        drop(log);
+        let log = Log::open_replica(&folder, config.clone(), last_stop, NOW_MS).unwrap();
+        assert_eq!((table(&log), log.reader().damage()), (before.clone(), Vec::new()), "call {fail_at}");
+        if fail_at >= calls {
+            return;
+        }
+    }
 }
 
 #[test]
