@@ -298,6 +298,11 @@ impl Leadership {
         in_sync.all(|f| f.start >= start)
     }
 
+    /// Whether the broker has one of the partition's other replicas.
+    pub(crate) fn has_follower(&self, replica: BrokerId) -> bool {
+        self.followers.iter().any(|follower| follower.replica == replica)
+    }
+
     /// The in-sync replicas that the controller knows of.
     pub(crate) fn isr(&self) -> &[BrokerId] {
         self.isr.committed()
@@ -379,9 +384,8 @@ impl Leadership {
     /// A follower that has all that is committed may join.
     fn expand(&mut self, replica: BrokerId, end: Offset, now: Instant) -> Option<IsrChange> {
         let followers = &self.followers;
-        let follows = followers.iter().any(|f| f.replica == replica);
         let has_all = end >= self.high_watermark.max(self.epoch_start);
-        if !follows || !has_all || self.isr.committed().contains(&replica) {
+        if !self.has_follower(replica) || !has_all || self.isr.committed().contains(&replica) {
             return None;
         }
         self.isr.propose(self.epoch, now, |replica| epoch_of(followers, replica), |isr| isr.push(replica))

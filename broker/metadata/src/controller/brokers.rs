@@ -32,8 +32,12 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
     let registered = draft.image().broker(id).cloned();
     let same_life =
         registered.as_ref().filter(|broker| broker.incarnation == request.incarnation_id).cloned();
-    check_features(draft, &request)?;
-    check_directories(draft, id, &directories)?;
+    if request.is_migrating_zk_broker {
+        return Err(ApiError::new(
+            ResponseError::BrokerIdNotRegistered,
+            "brokers cannot migrate from ZooKeeper",
+        ));
+    }
     if let (Some(broker), None) = (&registered, &same_life) {
         // A process locks its directories, so a new process with the same one proves that the old one has
         // exited.
@@ -44,6 +48,8 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
             return Err(ApiError::new(ResponseError::DuplicateBrokerRegistration, message));
         }
     }
+    check_directories(draft, id, &directories)?;
+    check_features(draft, &request)?;
     let epoch = same_life.as_ref().map_or(BrokerEpoch(draft.next_offset().0), |broker| broker.epoch);
     let is_new = same_life.is_none();
     let previous_epoch = BrokerEpoch(request.previous_broker_epoch);
@@ -192,11 +198,11 @@ fn unregistered(id: BrokerId) -> ApiError {
 impl Draft<'_> {
     /// Checks that a request has the broker's current epoch.
     pub(super) fn check_epoch(&self, id: BrokerId, epoch: BrokerEpoch) -> Result<BrokerEpoch, ApiError> {
-        let registered = self.image().broker(id).ok_or_else(|| unregistered(id))?.epoch;
-        if registered == epoch {
-            return Ok(epoch);
-        }
-        let message = format!("broker {id} is registered with epoch {registered}, not {epoch}");
+        let message = match self.image().broker(id).map(|broker| broker.epoch) {
+            Some(registered) if registered == epoch => return Ok(epoch),
+            Some(registered) => format!("broker {id} is registered with epoch {registered}, not {epoch}"),
+            None => format!("broker {id} is not registered"),
+        };
         Err(ApiError::new(ResponseError::StaleBrokerEpoch, message))
     }
 

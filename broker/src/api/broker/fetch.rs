@@ -15,6 +15,9 @@ use crate::network::{Answer, Frame, Reply, RequestContext};
 use crate::replica::DEBUGGING_REPLICA;
 use crate::replica::fetch::{Fetch, Follower, Reader, Responses};
 
+/// The first version that names topics by id.
+const BY_TOPIC_ID: i16 = 13;
+
 pub(super) async fn handle(
     broker: &Arc<Broker>,
     asked: &RequestContext,
@@ -27,11 +30,12 @@ pub(super) async fn handle(
         bytes_min: usize::try_from(request.min_bytes).unwrap_or_default(),
         bytes_max: usize::try_from(request.max_bytes.min(broker.config.fetch_max_bytes)).unwrap_or_default(),
         rack: request.rack_id.to_string(),
+        uses_topic_ids: asked.api_version >= BY_TOPIC_ID,
     };
     if let Reader::Follower(follower) = fetch.reader {
         return follow(broker, asked, fetch, follower, request);
     }
-    let context = match broker.fetch_sessions.begin(request, now) {
+    let context = match broker.fetch_sessions.begin(request, fetch.uses_topic_ids, now) {
         Ok(context) => context,
         Err(error) => return FetchResponse::default().with_error_code(error.code()).into(),
     };

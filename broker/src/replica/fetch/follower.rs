@@ -12,9 +12,9 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use parking_lot::Mutex;
 use storage::StoredRecords;
 use tokio::time::{Instant, timeout_at};
-use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+use wire::ids::{BrokerEpoch, BrokerId, Offset};
 
-use super::read::{Fetch, Responses, diverging, refused};
+use super::read::{Fetch, Responses, diverging, known_epoch, refused};
 use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Key, forgotten, named, next_epoch};
 use crate::replica::{DirtyPartitions, Partition, ReplicaManager, Subscription, Throttle};
 
@@ -266,11 +266,14 @@ impl Wanted {
     fn note(&self, follower: Follower, eligible: bool) {
         let (asked, from) = (&self.asked, Offset(self.asked.fetch_offset));
         if let Some(Watched { partition, .. }) = &self.replica
-            && partition.check_epoch(LeaderEpoch(asked.current_leader_epoch), true).is_ok()
+            && partition.check_epoch(known_epoch(asked), true).is_ok()
             && from <= partition.log().end_offset()
             && diverging(partition, asked).is_ok_and(|diverging| diverging.is_none())
         {
-            partition.fetched(follower.id, follower.epoch, (Offset(asked.log_start_offset), from), eligible);
+            // It may be elected as soon as it joins, and must not serve deleted records then.
+            let start = Offset(asked.log_start_offset);
+            let has_start = start < Offset(0) || start >= partition.log().start_offset();
+            partition.fetched(follower.id, follower.epoch, (start, from), eligible && has_start);
         }
     }
 

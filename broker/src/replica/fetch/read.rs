@@ -42,6 +42,8 @@ pub(crate) struct Fetch {
     pub(crate) bytes_max: usize,
     /// The consumer's rack, empty if it has not told.
     pub(crate) rack: String,
+    /// Whether the request names topics by id.
+    pub(crate) uses_topic_ids: bool,
 }
 
 /// A reader that wants more than there is would otherwise have everything read again with each record that
@@ -60,7 +62,10 @@ impl Fetch {
     pub(crate) async fn run(&self, replicas: &ReplicaManager, wanted: &[Wanted]) -> Responses {
         let found: Vec<_> = wanted
             .iter()
-            .map(|(key, partition)| replicas.find(&key.topic, key.topic_id, partition.partition))
+            .map(|(key, partition)| match self.uses_topic_ids && key.topic_id.is_nil() {
+                true => Err(ReplicaError::UnknownTopicId),
+                false => replicas.find(&key.topic, key.topic_id, partition.partition),
+            })
             .collect();
         let responses = self.read_all(replicas, &found, wanted).await;
         if wanted.is_empty() || self.is_enough(&responses) {
@@ -127,6 +132,25 @@ impl Fetch {
         responses
     }
 
+    /// Refuses a follower that is no replica, and a consumer that has read from a later epoch than the log's.
+    fn check_reader(&self, partition: &Partition, asked: &FetchPartition) -> Result<(), ResponseError> {
+        let is_ahead = || Some(LeaderEpoch(asked.last_fetched_epoch)) > partition.log().latest_epoch();
+        match self.reader {
+            Reader::Follower(follower)
+                if partition.leading(|it| it.has_follower(follower.id)) != Some(true) =>
+            {
+                Err(match known_epoch(asked) {
+                    LeaderEpoch::NONE => ResponseError::NotLeaderOrFollower,
+                    _ => ResponseError::UnknownLeaderEpoch,
+                })
+            }
+            Reader::Uncommitted | Reader::Committed if asked.last_fetched_epoch >= 0 && is_ahead() => {
+                Err(ResponseError::OffsetOutOfRange)
+            }
+            _ => Ok(()),
+        }
+    }
+
     pub(super) async fn read(
         &self,
         replicas: &ReplicaManager,
@@ -137,15 +161,17 @@ impl Fetch {
         let from_follower = matches!(self.reader, Reader::Follower(..));
         if self.reader != Reader::Debugging {
             partition
-                .check_epoch(LeaderEpoch(asked.current_leader_epoch), from_follower)
+                .check_epoch(known_epoch(asked), from_follower)
                 .map_err(|error| error.response_error())?;
         }
+        self.check_reader(partition, asked)?;
         let reached = partition.reached();
         let log = partition.log();
         let answer = PartitionData::default()
             .with_high_watermark(reached.high_watermark.0)
             .with_last_stable_offset(reached.last_stable.0)
             .with_log_start_offset(log.start_offset().0)
+            .with_aborted_transactions((self.reader == Reader::Committed).then(Vec::new))
             .with_records(Some(bytes::Bytes::new()));
         if let Some(diverging) = diverging(partition, asked)? {
             return Ok((answer.with_diverging_epoch(diverging), StoredRecords::default()));
@@ -203,8 +229,16 @@ impl Fetch {
     }
 }
 
+/// Any negative epoch stands for none.
+pub(super) fn known_epoch(asked: &FetchPartition) -> LeaderEpoch {
+    LeaderEpoch(asked.current_leader_epoch).max(LeaderEpoch::NONE)
+}
+
 pub(super) fn refused(error: ResponseError) -> (PartitionData, StoredRecords) {
+    // Kafka sends an empty list for an unknown partition, and null for the errors of a replica.
+    let is_unknown = matches!(error, ResponseError::UnknownTopicOrPartition | ResponseError::UnknownTopicId);
     let answer = PartitionData::default()
+        .with_aborted_transactions(is_unknown.then(Vec::new))
         .with_error_code(error.code())
         .with_high_watermark(-1)
         .with_last_stable_offset(-1)

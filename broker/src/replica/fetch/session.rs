@@ -52,6 +52,7 @@ struct Session {
     /// The epoch that the next request must have.
     next_epoch: i32,
     used: Instant,
+    uses_topic_ids: bool,
     /// Each partition's place in `wanted`.
     places: HashMap<Key, u64>,
     wanted: BTreeMap<u64, Entry>,
@@ -63,6 +64,8 @@ struct Entry {
     wanted: Wanted,
     /// The high watermark, log start offset and error flag last sent to the client.
     told: Option<(i64, i64, bool)>,
+    /// Whether the topic id has ever named a topic.
+    was_known: bool,
 }
 
 /// All sessions of this broker.
@@ -85,20 +88,28 @@ impl Sessions {
     }
 
     /// Puts together what a request asks for.
-    pub(crate) fn begin(&self, request: FetchRequest, now: Instant) -> Result<Context, ResponseError> {
+    pub(crate) fn begin(
+        &self,
+        request: FetchRequest,
+        uses_topic_ids: bool,
+        now: Instant,
+    ) -> Result<Context, ResponseError> {
         let (id, epoch) = (request.session_id, request.session_epoch);
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
             if id != 0 {
                 self.lock().remove(&id);
             }
-            let wanted: Vec<Wanted> = named(request).collect();
-            let session_id = if epoch == INITIAL_EPOCH { self.open(&wanted, now) } else { 0 };
+            let wanted = distinct(named(request));
+            let session_id = if epoch == INITIAL_EPOCH { self.open(&wanted, uses_topic_ids, now) } else { 0 };
             return Ok(Context { session_id, incremental: false, wanted });
         }
         let mut sessions = self.lock();
         let session = sessions.get_mut(&id).ok_or(ResponseError::FetchSessionIdNotFound)?;
         if epoch != session.next_epoch {
             return Err(ResponseError::InvalidFetchSessionEpoch);
+        }
+        if uses_topic_ids != session.uses_topic_ids {
+            return Err(ResponseError::FetchSessionTopicIdError);
         }
         session.next_epoch = next_epoch(epoch);
         session.used = now;
@@ -108,7 +119,7 @@ impl Sessions {
     }
 
     /// A new session's id, or 0 when there is no room for one.
-    fn open(&self, wanted: &[Wanted], now: Instant) -> i32 {
+    fn open(&self, wanted: &[Wanted], uses_topic_ids: bool, now: Instant) -> i32 {
         let mut sessions = self.lock();
         if sessions.len() >= self.max {
             let idle = sessions.iter().min_by_key(|(_, session)| session.used);
@@ -122,6 +133,7 @@ impl Sessions {
         let mut session = Session {
             next_epoch: next_epoch(INITIAL_EPOCH),
             used: now,
+            uses_topic_ids,
             places: HashMap::with_capacity(wanted.len()),
             wanted: BTreeMap::new(),
             next_place: 0,
@@ -141,8 +153,21 @@ impl Sessions {
         }
         let mut sessions = self.lock();
         let Some(session) = sessions.get_mut(&context.session_id) else { return };
-        responses.retain(|(key, answer, _)| session.tell(key, answer) || !context.incremental);
+        responses.retain_mut(|(key, answer, _)| session.tell(key, answer) || !context.incremental);
     }
+}
+
+/// Of a partition that is named more than once, the last request counts, in the place of the first.
+fn distinct(all: impl Iterator<Item = Wanted>) -> Vec<Wanted> {
+    let (mut places, mut wanted) = (HashMap::new(), Vec::<Wanted>::new());
+    for (key, partition) in all {
+        let place = *places.entry(key.clone()).or_insert(wanted.len());
+        match wanted.get_mut(place) {
+            Some(earlier) => earlier.1 = partition,
+            None => wanted.push((key, partition)),
+        }
+    }
+    wanted
 }
 
 pub(super) fn next_epoch(epoch: i32) -> i32 {
@@ -182,15 +207,21 @@ impl Session {
 
     fn put(&mut self, wanted: Wanted) {
         self.places.insert(wanted.0.clone(), self.next_place);
-        self.wanted.insert(self.next_place, Entry { wanted, told: None });
+        self.wanted.insert(self.next_place, Entry { wanted, told: None, was_known: false });
         self.next_place += 1;
     }
 
     /// Records the values sent to the client, and returns whether they changed.
-    fn tell(&mut self, key: &Key, answer: &PartitionData) -> bool {
+    fn tell(&mut self, key: &Key, answer: &mut PartitionData) -> bool {
         let has_records = answer.records.as_ref().is_some_and(|records| !records.is_empty());
         let Some(place) = self.places.get_mut(key) else { return true };
         let Some(entry) = self.wanted.get_mut(place) else { return true };
+        // Kafka's session remembers the topic's name, so a deleted topic is unknown by that.
+        if answer.error_code != ResponseError::UnknownTopicId.code() {
+            entry.was_known = true;
+        } else if entry.was_known {
+            answer.error_code = ResponseError::UnknownTopicOrPartition.code();
+        }
         let failed = answer.error_code != 0 || answer.diverging_epoch.end_offset >= 0;
         let told = Some((answer.high_watermark, answer.log_start_offset, failed));
         let dirty_partitions =
@@ -248,29 +279,29 @@ mod tests {
     #[tokio::test]
     async fn a_session_remembers_what_was_asked_and_what_was_told() {
         let (sessions, now) = (Sessions::new(SESSIONS_MAX), Instant::now());
-        let first = sessions.begin(request(0, 0, &[(0, 5), (1, 6)]), now).unwrap();
+        let first = sessions.begin(request(0, 0, &[(0, 5), (1, 6)]), false, now).unwrap();
         assert_eq!(answer(&sessions, &first, 7, [1, 0]), [0, 1], "the first answer is whole");
         let id = first.session_id;
-        let second = sessions.begin(request(id, 1, &[(0, 7)]), now).unwrap();
+        let second = sessions.begin(request(id, 1, &[(0, 7)]), false, now).unwrap();
         assert_eq!(offsets(&second), [(1, 6), (0, 7)], "who had records comes last");
         assert_eq!(answer(&sessions, &second, 7, [0, 0]), [0; 0], "nothing new");
-        let third = sessions.begin(request(id, 2, &[]), now).unwrap();
+        let third = sessions.begin(request(id, 2, &[]), false, now).unwrap();
         assert_eq!(answer(&sessions, &third, 8, [0, 0]), [1, 0], "the high watermark has moved");
         let forgotten = ForgottenTopic::default()
             .with_topic(TopicName(StrBytes::from_static_str("a")))
             .with_partitions(vec![1]);
         let fourth = request(id, 3, &[]).with_forgotten_topics_data(vec![forgotten]);
-        assert_eq!(offsets(&sessions.begin(fourth, now).unwrap()), [(0, 7)]);
+        assert_eq!(offsets(&sessions.begin(fourth, false, now).unwrap()), [(0, 7)]);
     }
 
     #[tokio::test]
     async fn a_wrong_epoch_or_an_ended_session_is_refused() {
         let (sessions, now) = (Sessions::new(SESSIONS_MAX), Instant::now());
-        let id = sessions.begin(request(0, 0, &[(0, 0)]), now).unwrap().session_id;
-        let error = sessions.begin(request(id, 2, &[]), now).unwrap_err();
+        let id = sessions.begin(request(0, 0, &[(0, 0)]), false, now).unwrap().session_id;
+        let error = sessions.begin(request(id, 2, &[]), false, now).unwrap_err();
         assert_eq!(error, ResponseError::InvalidFetchSessionEpoch);
-        assert_eq!(sessions.begin(request(id, -1, &[(0, 0)]), now).unwrap().session_id, 0);
-        let error = sessions.begin(request(id, 1, &[]), now).unwrap_err();
+        assert_eq!(sessions.begin(request(id, -1, &[(0, 0)]), false, now).unwrap().session_id, 0);
+        let error = sessions.begin(request(id, 1, &[]), false, now).unwrap_err();
         assert_eq!(error, ResponseError::FetchSessionIdNotFound);
     }
 
@@ -278,11 +309,11 @@ mod tests {
     async fn idle_sessions_make_room_for_new_ones() {
         let (sessions, now) = (Sessions::new(SESSIONS_MAX), Instant::now());
         for _ in 0..SESSIONS_MAX {
-            assert_ne!(sessions.begin(request(0, 0, &[]), now).unwrap().session_id, 0);
+            assert_ne!(sessions.begin(request(0, 0, &[]), false, now).unwrap().session_id, 0);
         }
-        assert_eq!(sessions.begin(request(0, 0, &[]), now).unwrap().session_id, 0);
+        assert_eq!(sessions.begin(request(0, 0, &[]), false, now).unwrap().session_id, 0);
         let later = now + IDLE_MIN + Duration::from_secs(1);
-        assert_ne!(sessions.begin(request(0, 0, &[]), later).unwrap().session_id, 0);
+        assert_ne!(sessions.begin(request(0, 0, &[]), false, later).unwrap().session_id, 0);
         assert_eq!(sessions.lock().len(), SESSIONS_MAX);
     }
 }
