@@ -14,7 +14,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 /// More than a directory holds.
-const MORE_THAN_FITS: u64 = 1_600;
+const MORE_THAN_FITS: u64 = 3_200;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
     let layout = Layout { power_loss: true, ..Layout::new(3, 1) }.directory_bytes(32 * MIB);
@@ -24,7 +24,12 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         .config("cleanup.policy", "compact")
         .config("segment.bytes", 1024 * MIB);
     context.create(&cluster, &accounts)?;
-    let load = Load { records_per_second: Some(600), compacted: true, ..Load::new("accounts", 1) };
+    let load = Load {
+        records_per_second: Some(1_200),
+        record_bytes: 8 << 10,
+        compacted: true,
+        ..Load::new("accounts", 1)
+    };
     let accounts = context.load(&cluster, &load)?;
     context.directory_state(&mut cluster, 1, "saturated")?;
     context.kill_all(&mut cluster)?;
