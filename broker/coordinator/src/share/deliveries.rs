@@ -130,7 +130,7 @@ impl Deliveries {
     /// Continues from what was written, or from `start` where the group is new to the partition.
     #[must_use]
     pub fn new(limits: DeliveryLimits, start: Offset, is_new: bool, written: &[StateBatch]) -> Self {
-        let end = written.iter().map(|batch| batch.last_offset.0 + 1).fold(start.0, i64::max);
+        let end = written.iter().map(|batch| batch.last_offset.0.saturating_add(1)).fold(start.0, i64::max);
         let mut records = Ranges::default();
         let delivery = |state, count| Delivery { state, count, is_dirty: false };
         records.set(start.0, end - 1, delivery(RecordState::Waiting, 0));
@@ -278,6 +278,9 @@ impl Deliveries {
         reply: Answer,
         now: Millis,
     ) {
+        if self.start < self.end && acknowledgements.iter().any(|given| given.last.0 >= self.end) {
+            return reply.send(Err(ResponseError::InvalidRequest));
+        }
         if !acknowledgements.iter().all(|given| self.is_with(member, given.first.0, given.last.0)) {
             return reply.send(Err(ResponseError::InvalidRecordState));
         }
@@ -301,12 +304,12 @@ impl Deliveries {
             && self.records.within(first.max(self.start), last).all(|(.., delivery)| is_with(delivery))
     }
 
-    /// A member is gone: what it has and did not speak of counts as not delivered.
+    /// A member is gone, and its records are released. The delivery counts: a record may be what has made the
+    /// member crash.
     pub fn abandon(&mut self, member: &StrBytes) {
         self.records.change(self.start, self.end, |delivery| match &delivery.state {
             RecordState::Acquired(lock) if lock.member == *member => {
-                let count = delivery.count - 1;
-                Some(Delivery { state: RecordState::Waiting, count, is_dirty: count > 0 })
+                delivery.release(&self.limits, self.has_dead_letter_queue)
             }
             _ => None,
         });
