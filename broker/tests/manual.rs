@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use broker::api::broker::Broker;
 use broker::api::controller::ControllerNode;
-use broker::config::{BROKER, CLIENT_METRICS, GROUP, INERT, Key, Kind, TOPIC, TopicKey, Update};
+use broker::config::{BROKER, CLIENT_METRICS, GROUP, INERT, Key, Kind, LISTENER, TOPIC, TopicKey, Update};
 use broker::network::{Api, Service as _};
 use regex::Regex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -57,14 +57,14 @@ fn key_row(key: &Key, extra: String) -> [String; 5] {
 
 #[test]
 fn the_configuration_reference_is_current() {
-    let broker = BROKER.iter().map(|key| {
+    let broker_row = |key: &Key| {
         let update = match key.update {
             Update::ReadOnly => "read-only",
             Update::PerBroker => "per-broker",
             Update::ClusterWide => "cluster-wide",
         };
         key_row(key, update.to_owned())
-    });
+    };
     let inheriting = |keys: &[TopicKey]| {
         let rows = keys.iter().map(|it| key_row(&it.key, code(it.synonyms.iter().map(|(name, _)| *name))));
         table(["Key", "Description", "Default", "Values", "Inherits from"], rows)
@@ -75,7 +75,13 @@ fn the_configuration_reference_is_current() {
             "# Configuration",
             "A read-only key needs a restart. `kafka-configs` changes all others at run time.",
             "## Broker and controller",
-            &table(["Key", "Description", "Default", "Values", "Update mode"], broker),
+            &table(["Key", "Description", "Default", "Values", "Update mode"], BROKER.iter().map(broker_row)),
+            "## TLS and SASL",
+            "Each may be set for one listener, as `listener.name.LISTENER.KEY`. A change at run time needs that form.",
+            &table(
+                ["Key", "Description", "Default", "Values", "Update mode"],
+                LISTENER.iter().map(broker_row),
+            ),
             "## Topic",
             &inheriting(TOPIC),
             "## Group",
@@ -105,6 +111,8 @@ fn the_api_reference_is_current() {
             "# APIs",
             "Keys from 10000 on are Plimsoll's own.",
             "Produce is advertised from version 0, or librdkafka would turn compression off (KAFKA-18659).",
+            "## All listeners",
+            &apis(&broker::network::SASL_APIS),
             "## Broker listeners",
             &apis(Broker::APIS),
             "## Controller listeners",

@@ -1,5 +1,7 @@
 //! DescribeConfigs on both listeners: values in effect, where they come from, and what they override.
 
+mod listeners;
+
 use std::collections::HashSet;
 
 use kafka_protocol::ResponseError;
@@ -93,6 +95,7 @@ impl View<'_> {
                 .iter()
                 .chain(INERT)
                 .map(|key| self.result(key, self.levels.broker_entry(key)))
+                .chain(self.listener_keys())
                 .collect(),
             ConfigResource::Broker(None) => self.cluster_defaults(),
         })

@@ -4,6 +4,7 @@ pub mod broker;
 mod configs;
 pub mod controller;
 mod describe_cluster;
+mod listener_configs;
 mod loggers;
 mod versions;
 

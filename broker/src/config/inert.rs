@@ -41,8 +41,10 @@ inert! {
     "Transactional writes are always verified." {
         "transaction.partition.verification.enable", Boolean, "true";
     }
-    "Plimsoll loads no Java plugins." {
+    "Only the value in server.properties counts." {
         "config.providers", List, "";
+    }
+    "Plimsoll loads no Java plugins." {
         "metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter";
     }
     "Tiered storage is not implemented." {

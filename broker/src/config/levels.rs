@@ -47,7 +47,7 @@ pub struct Entry {
 }
 
 /// A broker's configs at each level. Topic configs override them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Levels {
     /// From `server.properties` and the command line.
     pub file: Properties,
@@ -55,6 +55,13 @@ pub struct Levels {
     pub cluster: Properties,
     /// Set for this broker while it ran.
     pub broker: Properties,
+}
+
+/// The properties are left out, because they hold passwords.
+impl std::fmt::Debug for Levels {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Levels").finish_non_exhaustive()
+    }
 }
 
 impl Levels {

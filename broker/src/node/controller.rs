@@ -137,7 +137,7 @@ impl RunningController {
             properties: properties.clone(),
         };
         let controller =
-            ControllerNode::start_with(config, settings, options, security.to_controllers()).await?;
+            ControllerNode::start_with(config, settings, options, Some(Arc::clone(security))).await?;
         security.controller_credentials.follow(controller.images());
         registry.register_collector(Box::new(ControllerCollector(Arc::clone(&controller))));
         let server = Arc::new(Server {

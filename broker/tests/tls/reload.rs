@@ -1,10 +1,30 @@
-//! Key stores change while connections stay open.
+//! Key stores and listeners change while connections stay open.
 
-use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, MetadataRequest};
+use wire::client::Client;
 
 use crate::authority::{Authority, certificate};
 use crate::listeners::SSL;
-use crate::server::{Server, until};
+use crate::server::{PLAIN, Server, free_address, until};
+
+const BROKER: i8 = 4;
+
+/// Sets configs of node 1, and returns the message of a refusal.
+async fn alter(client: &Client, configs: &[(&str, &str)]) -> Result<(), String> {
+    let config = |(key, value): &(&str, &str)| {
+        AlterableConfig::default()
+            .with_name(key.to_string().into())
+            .with_value(Some(value.to_string().into()))
+    };
+    let resource = AlterConfigsResource::default().with_resource_type(BROKER).with_resource_name("1".into());
+    let resources = vec![resource.with_configs(configs.iter().map(config).collect())];
+    let mut response =
+        client.call(IncrementalAlterConfigsRequest::default().with_resources(resources)).await.unwrap();
+    let result = response.responses.remove(0);
+    if result.error_code == 0 { Ok(()) } else { Err(result.error_message.unwrap().to_string()) }
+}
 
 #[tokio::test]
 async fn a_changed_key_store_is_used_for_new_connections_if_it_is_usable() {
@@ -27,4 +47,75 @@ async fn a_changed_key_store_is_used_for_new_connections_if_it_is_usable() {
         assert!(presents(&renewed).await);
     }
     open.call(MetadataRequest::default()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_dynamic_change_is_validated_by_loading_it() {
+    const LOCATION: &str = "listener.name.clients.ssl.keystore.location";
+    let authority = Authority::new("ca");
+    let mut server = Server::started(&authority, SSL).await;
+    let address = server.address("CLIENTS").await;
+    let (open, _) = authority.connect(&address, None).await.unwrap();
+    let moved = authority.issue("node", 2102);
+    server.write("moved.pem", &moved);
+    server.write("renamed.pem", &authority.issue("renamed", 2102));
+    for (change, reason) in [
+        ((LOCATION, "missing.pem"), "missing.pem: cannot read"),
+        ((LOCATION, "renamed.pem"), "ssl.allow.dn.changes"),
+        (("ssl.keystore.location", "moved.pem"), "only be changed for one listener"),
+        (("listener.name.clients.ssl.allow.dn.changes", "true"), "in server.properties"),
+        (("listener.name.clients.principal.builder.class", "com.example.Builder"), "principal builders"),
+        (("listener.security.protocol.map", "CLIENTS:PLAINTEXT,CONTROLLER:SSL"), "must stay SSL"),
+    ] {
+        let message = alter(&open, &[change]).await.unwrap_err();
+        assert!(message.contains(reason), "{message}");
+    }
+    alter(&open, &[(LOCATION, "moved.pem")]).await.unwrap();
+    let presents =
+        async |address: &str| authority.connect(address, None).await.unwrap().1 == certificate(&moved);
+    until("the moved certificate is presented", async || presents(&address).await.then_some(())).await;
+    open.call(MetadataRequest::default()).await.unwrap();
+    server.stop().await;
+    server.spawn();
+    assert!(presents(&server.address("CLIENTS").await).await);
+}
+
+#[tokio::test]
+async fn an_added_listener_is_secured_and_its_secrets_are_not_described() {
+    let (authority, added) = (Authority::new("ca"), free_address());
+    let server = Server::started(&authority, &format!("{SSL}{PLAIN}ssl.key.password=key-secret")).await;
+    let (open, _) = authority.connect(&server.address("CLIENTS").await, None).await.unwrap();
+    let listeners = format!("CLIENTS://127.0.0.1:0,CONTROLLER://127.0.0.1:0,ADDED://{added}");
+    let login =
+        "org.apache.kafka.common.security.plain.PlainLoginModule required user_carol=\"carol-secret\";";
+    let configs = [
+        ("listeners", listeners.as_str()),
+        ("listener.security.protocol.map", "CLIENTS:SSL,CONTROLLER:SSL,ADDED:SASL_SSL"),
+        ("listener.name.added.plain.sasl.jaas.config", login),
+    ];
+    assert!(alter(&open, &configs[..2]).await.unwrap_err().contains("sasl.jaas.config"));
+    alter(&open, &configs).await.unwrap();
+    let (client, _) =
+        until("the listener is open", async || authority.connect(&added, None).await.ok()).await;
+    assert!(client.call(MetadataRequest::default()).await.is_err());
+
+    let resource =
+        DescribeConfigsResource::default().with_resource_type(BROKER).with_resource_name("1".into());
+    let request =
+        DescribeConfigsRequest::default().with_resources(vec![resource.with_configuration_keys(None)]);
+    let described = open.call(request.with_include_synonyms(true)).await.unwrap().results.remove(0).configs;
+    assert!(!format!("{described:?}").contains("-secret"));
+    for (name, value, source) in [
+        ("ssl.keystore.location", Some("node.pem"), 4),
+        ("ssl.client.auth", Some("none"), 5),
+        ("ssl.key.password", None, 4),
+        ("listener.name.clients.plain.sasl.jaas.config", None, 4),
+        ("listener.name.added.plain.sasl.jaas.config", None, 2),
+    ] {
+        let config = described.iter().find(|config| *config.name == *name).unwrap();
+        assert_eq!(
+            (config.value.as_deref(), config.is_sensitive, config.config_source),
+            (value, value.is_none(), source)
+        );
+    }
 }

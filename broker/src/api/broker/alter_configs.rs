@@ -14,13 +14,15 @@ pub(super) async fn handle(
     context: &RequestContext,
     mut request: AlterConfigsRequest,
 ) -> Answer<AlterConfigsResponse> {
+    let unusable = own_configs::validator(broker).whole(&request).await;
     let mut refused = Vec::new();
     request.resources.retain(|resource| {
         let set = resource
             .configs
             .iter()
             .filter_map(|config| Some((&*config.name, config.value.as_deref()?, false)));
-        let checked = own_configs::check(broker, resource.resource_type, &resource.resource_name, set);
+        let checked = own_configs::check(broker, resource.resource_type, &resource.resource_name, set)
+            .and_then(|()| unusable.check(resource.resource_type, &resource.resource_name));
         refused.extend(checked.as_ref().err().map(|refusal| {
             AlterConfigsResourceResponse::default()
                 .with_resource_type(resource.resource_type)

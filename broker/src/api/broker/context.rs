@@ -17,7 +17,6 @@ use crate::share::Shares;
 use crate::telemetry::Telemetry;
 
 /// One running broker. Handlers get it as an `Arc`; its parts have their own owners and locks.
-#[derive(Debug)]
 pub struct Broker {
     /// `node.id`.
     pub node_id: BrokerId,
@@ -51,6 +50,13 @@ pub struct Broker {
     pub fetch_sessions: Sessions,
     /// The followers' fetch sessions.
     pub follower_sessions: FollowerSessions,
+}
+
+/// The properties are left out, because they hold passwords.
+impl std::fmt::Debug for Broker {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Broker").field("node_id", &self.node_id).finish_non_exhaustive()
+    }
 }
 
 impl Broker {

@@ -17,12 +17,14 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: IncrementalAlterConfigsRequest,
 ) -> Answer<IncrementalAlterConfigsResponse> {
+    let unusable = own_configs::validator(broker).incremental(&request).await;
     let check = |resource: &AlterConfigsResource| {
         let added = resource.configs.iter().filter(|config| matches!(config.config_operation, SET | APPEND));
         let added = added.filter_map(|config| {
             Some((&*config.name, config.value.as_deref()?, config.config_operation == APPEND))
         });
-        own_configs::check(broker, resource.resource_type, &resource.resource_name, added)
+        own_configs::check(broker, resource.resource_type, &resource.resource_name, added)?;
+        unusable.check(resource.resource_type, &resource.resource_name)
     };
     alter_configs(broker.node_id, request, check, |request| forward::handle(broker, context, request)).await
 }

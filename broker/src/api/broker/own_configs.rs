@@ -4,11 +4,20 @@ use metadata::controller::ApiError;
 use metadata::image::ConfigResource;
 
 use crate::api::broker::Broker;
+use crate::api::listener_configs::{Validator, affects_listeners};
 use crate::api::loggers::{check_node, invalid};
-use crate::config::{NodeConfig, broker_key, not_a_directory};
+use crate::config::{Levels, NodeConfig, broker_key, not_a_directory};
 
 const CORDONED: &str = "cordoned.log.dirs";
 const LISTENER_KEYS: [&str; 2] = ["listeners", "listener.security.protocol.map"];
+
+pub(super) fn validator(broker: &Broker) -> Validator<'_, impl Fn() -> Levels> {
+    Validator {
+        node_id: broker.node_id,
+        security: &broker.security,
+        levels: || broker.levels(&broker.image()),
+    }
+}
 
 /// `added` has each key with its value, and whether the value is appended to the present one.
 pub(super) fn check<'a>(
@@ -23,7 +32,8 @@ pub(super) fn check<'a>(
     let changes_listeners = added.iter().any(|(key, ..)| LISTENER_KEYS.contains(key));
     if id != broker.node_id {
         // Kafka refuses every other id. Here a broker that is down can be configured through another.
-        let is_forwardable = image.broker(id).is_some() && !changes_listeners;
+        let is_forwardable =
+            image.broker(id).is_some() && !added.iter().any(|(key, ..)| affects_listeners(key));
         return if is_forwardable { Ok(()) } else { check_node(broker.node_id, name) };
     }
     let mut cordoned = added.iter().filter(|(key, ..)| *key == CORDONED);

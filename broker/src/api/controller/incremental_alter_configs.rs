@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 
 use super::{ControllerNode, decisions};
+use crate::api::listener_configs::{Refusals, Validator};
 use crate::api::loggers::alter_configs;
 use crate::network::{Answer, RequestContext};
 
@@ -13,5 +15,13 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: IncrementalAlterConfigsRequest,
 ) -> Answer<IncrementalAlterConfigsResponse> {
-    alter_configs(node.id, request, |_| Ok(()), |request| decisions::handle(node, context, request)).await
+    let unusable = match &node.security {
+        Some(security) => {
+            Validator { node_id: node.id, security, levels: || node.levels() }.incremental(&request).await
+        }
+        None => Refusals::default(),
+    };
+    let check =
+        |resource: &AlterConfigsResource| unusable.check(resource.resource_type, &resource.resource_name);
+    alter_configs(node.id, request, check, |request| decisions::handle(node, context, request)).await
 }

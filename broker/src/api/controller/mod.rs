@@ -42,7 +42,7 @@ use wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, UnregisterControll
 use crate::config::{BrokerConfig, Levels, Properties, metadata_dir};
 use crate::credentials::bootstrap;
 use crate::lifecycle::heartbeat::BrokerHeartbeat;
-use crate::network::{Connector, RequestContext, apis};
+use crate::network::{Connector, NodeSecurity, RequestContext, apis};
 pub(crate) use bootstrap_servers::other_controllers;
 use describe_quorum::Observer;
 pub(crate) use health::ControllerCollector;
@@ -102,6 +102,8 @@ pub struct ControllerNode {
     replica_key: ReplicaKey,
     /// For connections to the other controllers.
     connector: Connector,
+    /// Absent if the controller was started outside a node.
+    security: Option<Arc<NodeSecurity>>,
     member: Arc<Member>,
     controller: Controller,
     images: Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
@@ -111,7 +113,7 @@ pub struct ControllerNode {
 }
 
 /// The settings of a controller.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ControllerSettings {
     /// The cluster that its directory was formatted for.
     pub cluster_id: String,
@@ -125,21 +127,34 @@ pub struct ControllerSettings {
     pub properties: Properties,
 }
 
+/// The properties are left out, because they hold passwords.
+impl std::fmt::Debug for ControllerSettings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ControllerSettings")
+            .field("cluster_id", &self.cluster_id)
+            .field("folder", &self.folder)
+            .field("voters", &self.voters)
+            .field("own", &self.own)
+            .finish_non_exhaustive()
+    }
+}
+
 impl ControllerNode {
     /// Starts the controller; it is served by a [`Listener`](crate::network::Listener).
     ///
     /// # Errors
     /// When its log cannot be used.
     pub async fn start(config: &BrokerConfig, settings: ControllerSettings) -> Result<Arc<Self>, StartError> {
-        Self::start_with(config, settings, StartOptions::default(), Connector::default()).await
+        Self::start_with(config, settings, StartOptions::default(), None).await
     }
 
     pub(crate) async fn start_with(
         config: &BrokerConfig,
         settings: ControllerSettings,
         mut options: StartOptions,
-        connector: Connector,
+        security: Option<Arc<NodeSecurity>>,
     ) -> Result<Arc<Self>, StartError> {
+        let connector = security.as_ref().map(|security| security.to_controllers()).unwrap_or_default();
         let checkpoint = Checkpoint::beside(&settings.folder);
         options.applied_index = checkpoint.read();
         options.stall_timeout = Some(milliseconds(config.log_dir_stall_timeout_ms));
@@ -185,6 +200,7 @@ impl ControllerNode {
             has_dynamic_quorum: settings.own.is_some(),
             replica_key,
             connector,
+            security,
             member,
             controller,
             images,

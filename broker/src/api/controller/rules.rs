@@ -6,8 +6,8 @@ use metadata::image::ConfigResource;
 use metadata::{Holds, MetadataImage};
 
 use crate::config::{
-    BrokerConfig, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey, Update, broker_key, check_group,
-    check_group_configs, client_conditions, client_metrics_key, group_key,
+    BrokerConfig, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey, Update, broker_key, check_enforced,
+    check_group, check_group_configs, client_conditions, client_metrics_key, group_key, listener_key,
 };
 
 /// The keys for the shortest and the longest compaction lag, of topics and of brokers.
@@ -19,11 +19,17 @@ const COMPACTION_LAGS: [&str; 4] = [
 ];
 
 /// The table, the file, and the size of topics.
-#[derive(Debug)]
 pub(super) struct ConfigRules {
     file: Properties,
     config: BrokerConfig,
     topic_size: (i32, i16),
+}
+
+/// The properties are left out, because they hold passwords.
+impl std::fmt::Debug for ConfigRules {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ConfigRules").finish_non_exhaustive()
+    }
 }
 
 impl ConfigRules {
@@ -34,7 +40,7 @@ impl ConfigRules {
 
     /// The value from the file, or else the default.
     fn static_value(&self, key: &str) -> Option<String> {
-        let default = || broker_key(key)?.default;
+        let default = || broker_key(key).or_else(|| listener_key(key))?.default;
         self.file.get(key).map(String::as_str).or_else(default).map(str::to_owned)
     }
 }
@@ -42,7 +48,7 @@ impl ConfigRules {
 /// The definition of a key for this kind of resource.
 fn definition(resource: &ConfigResource, key: &str) -> Option<&'static Key> {
     let found = match resource {
-        ConfigResource::Broker(_) => return broker_key(key),
+        ConfigResource::Broker(_) => return broker_key(key).or_else(|| listener_key(key)),
         ConfigResource::Topic(_) => TopicKey::find(key),
         ConfigResource::Group(_) => group_key(key),
         ConfigResource::ClientMetrics(_) => client_metrics_key(key),
@@ -61,6 +67,18 @@ fn check_broker_level(key: &Key, is_default: bool, value: &str) -> Result<(), St
         _ => return Ok(()),
     };
     Err(format!("{} can only be set {place}", key.name))
+}
+
+fn check_listener_key(name: &str, value: &str) -> Result<(), String> {
+    match listener_key(name) {
+        Some(key) if key.name == name && key.update != Update::ReadOnly => {
+            Err(format!("{name} can only be changed for one listener, as listener.name.LISTENER.{name}"))
+        }
+        Some(_) => {
+            check_enforced(&[(name.to_owned(), value.to_owned())].into()).map_err(|error| error.to_string())
+        }
+        None => Ok(()),
+    }
 }
 
 fn check_compaction_lags(
@@ -82,6 +100,9 @@ fn check_compaction_lags(
 
 impl Rules for ConfigRules {
     fn check(&self, resource: &ConfigResource, key: &str, value: &str) -> Result<(), String> {
+        if matches!(resource, ConfigResource::Broker(_)) {
+            check_listener_key(key, value)?;
+        }
         let key =
             definition(resource, key).ok_or_else(|| format!("there is no config {key} of this kind"))?;
         let checked = match resource {
