@@ -20,7 +20,7 @@ use super::maintenance::MaintenanceWorker;
 use super::{LogManager, checkpoints, delete, parallel};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State, Statuses};
-use crate::log::{LastStop, Log, Offsets, io};
+use crate::log::{LastStop, Log, LogReader, Offsets, io};
 use crate::partition::Partition;
 use crate::{DirectoryUnavailable, FileError, PartitionError, PartitionLog};
 pub use pace::Pace;
@@ -393,17 +393,32 @@ enum Until {
 /// Cuts `copy` back to what it has in common with the log, as a follower does; returns its end.
 fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError> {
     let (ours, theirs) = (copy.reader(), source.reader());
-    let (end, common, start) = (ours.end_offset(), ours.common_end(theirs), theirs.start_offset());
     let cut = |work: fn(&mut Log, Offset) -> Result<(), FileError>, to| {
         copy.with(copy.log().as_mut(), Access::Append, |log| work(log, to))
     };
-    if common < start {
-        // Retention was faster, or the log was begun again.
-        cut(|log, to| log.truncate_fully_and_start_at(to, now_ms()), start)?;
-    } else if common < end {
-        cut(|log, to| log.truncate_to(to, now_ms()).map(drop), common)?;
+    loop {
+        let (end, common, start) = (ours.end_offset(), divergence(ours, theirs), theirs.start_offset());
+        if common < start {
+            // Retention was faster, or the log was begun again.
+            cut(|log, to| log.truncate_fully_and_start_at(to, now_ms()), start)?;
+        } else if common < end {
+            cut(|log, to| log.truncate_to(to, now_ms()).map(drop), common)?;
+        } else {
+            return Ok(end);
+        }
     }
-    Ok(ours.end_offset())
+}
+
+/// The offset beyond which the copy's last epoch is not the log's. Only the ends of epochs are compared: in the
+/// copy of a compacted log, each begins at its first remaining record.
+fn divergence(copy: &LogReader, log: &LogReader) -> Offset {
+    let end = copy.end_offset().min(log.end_offset());
+    match copy.latest_epoch().and_then(|epoch| log.end_offset_for_epoch(epoch)) {
+        Some((epoch, theirs)) => {
+            copy.end_offset_for_epoch(epoch).map_or(end, |(_, ours)| ours.min(theirs).min(end))
+        }
+        None => copy.common_end(log),
+    }
 }
 
 /// Renames a log's directory permanently.
