@@ -107,10 +107,13 @@ impl PlannedMove {
         })
     }
 
-    /// The moves of all registered brokers to `target`.
+    /// The moves to `target`, except those that a broker which is down now has not begun.
     pub fn onto(image: &MetadataImage, target: BrokerId) -> impl Iterator<Item = Self> {
-        let all = image.brokers().filter_map(move |source| Self::of(image, source.id));
-        all.filter(move |planned| planned.broker == target)
+        image.brokers().filter_map(move |source| {
+            let planned = Self::of(image, source.id).filter(|planned| planned.broker == target)?;
+            let is_running = image.partition(planned.topic_id, planned.partition)?.adding.contains(&target);
+            (is_running || !source.fenced || source.id == target).then_some(planned)
+        })
     }
 }
 

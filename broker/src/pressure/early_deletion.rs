@@ -25,11 +25,16 @@ impl Pressure {
     pub(super) async fn delete_early(&self) {
         let mut directories = self.directories.subscribe();
         while directories.changed().await.is_ok() {
-            let short: Vec<_> =
-                directories.borrow_and_update().iter().filter(|it| it.excess_bytes > 0).cloned().collect();
-            let freed = futures::future::join_all(short.iter().map(|it| self.delete_oldest(it))).await;
-            if freed.iter().any(|bytes| *bytes > 0) {
-                tokio::time::sleep(MEASUREMENT_DELAY).await;
+            let ids: Vec<_> = directories.borrow_and_update().iter().map(|directory| directory.id).collect();
+            // One at a time, because directories on one filesystem have the same excess.
+            for id in ids {
+                let short =
+                    directories.borrow().iter().find(|it| it.id == id && it.excess_bytes > 0).cloned();
+                if let Some(directory) = short
+                    && self.delete_oldest(&directory).await > 0
+                {
+                    tokio::time::sleep(MEASUREMENT_DELAY).await;
+                }
             }
         }
     }

@@ -92,6 +92,7 @@ impl History {
             id,
             is_saturated,
             is_cordoned: status.cordoned.unwrap_or_default(),
+            total_bytes,
             usable_bytes,
             level,
             watermarks,

@@ -43,6 +43,7 @@ pub(crate) struct DirectoryPressure {
     pub(crate) id: DirectoryId,
     pub(crate) is_saturated: bool,
     pub(crate) is_cordoned: bool,
+    pub(crate) total_bytes: u64,
     pub(crate) usable_bytes: u64,
     pub(crate) level: Level,
     pub(crate) watermarks: Watermarks,

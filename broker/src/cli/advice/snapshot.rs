@@ -9,7 +9,7 @@ use futures::future::join_all;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use tokio::time::timeout;
 use wire::client::Client;
-use wire::ids::{BrokerId, DirectoryId, TopicPartition};
+use wire::ids::{BrokerId, TopicPartition};
 use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
 
 use super::{SCARCE, groups};
@@ -107,15 +107,25 @@ async fn targets(broker: BrokerId, client: &Client) -> anyhow::Result<Vec<Target
             broker,
             directory: directory.id,
             room_bytes: directory.room_bytes(directory.watermarks.high_free_bytes),
+            total_bytes: directory.total_bytes,
+            usable_bytes: directory.usable_bytes,
             path: directory.path,
         });
         return Ok(targets.collect());
     }
     let described = client.call(DescribeLogDirsRequest::default()).await?.results;
-    let targets = described.into_iter().filter(|it| it.error_code == 0 && !it.is_cordoned).map(|directory| {
+    let targets = described.into_iter().filter(|it| it.error_code == 0).map(|directory| {
         let [usable_bytes, total_bytes] = [directory.usable_bytes, directory.total_bytes].map(size);
-        let room_bytes = usable_bytes.saturating_sub(total_bytes / SCARCE);
-        Target { broker, directory: DirectoryId::UNASSIGNED, path: directory.log_dir.into(), room_bytes }
+        let room_bytes =
+            if directory.is_cordoned { 0 } else { usable_bytes.saturating_sub(total_bytes / SCARCE) };
+        Target {
+            broker,
+            path: directory.log_dir.into(),
+            total_bytes,
+            usable_bytes,
+            room_bytes,
+            ..Target::default()
+        }
     });
     Ok(targets.collect())
 }

@@ -130,8 +130,7 @@ impl Snapshot {
 
     /// The largest replicas that fit elsewhere, all together.
     fn moves(&self, directory: &Path, mut here: Vec<&ReplicaUsage>) -> Vec<Remedy> {
-        let (source, mut targets) = (self.targets.source, self.targets.clone());
-        targets.directories.retain(|target| target.broker != source || target.path != directory);
+        let (source, mut targets) = (self.targets.source, self.targets.leaving(directory));
         here.retain(|replica| {
             !replica.is_detached() && (replica.segments.is_empty() || replica.size_bytes() > 0)
         });

@@ -42,8 +42,11 @@ fn summary(snapshot: &Snapshot, is_saturated: bool) -> Vec<(Risk, u64, Vec<u64>)
 #[test]
 fn options_are_ranked_with_their_bytes_and_the_losses_on_all_brokers() {
     let mut snapshot = snapshot(vec![replica(0, "t", 0, 4), replica(1, "t", 1, 6)]);
-    let (directory, path) = Default::default();
-    snapshot.targets.directories.push(Target { broker: BrokerId(1), directory, path, room_bytes: 40 * MIB });
+    snapshot.targets.directories.push(Target {
+        broker: BrokerId(1),
+        room_bytes: 40 * MIB,
+        ..Target::default()
+    });
     for (group, partition, offset) in [("fast", 0, 400), ("fast", 1, 600), ("slow", 0, 150)] {
         snapshot.groups.insert(group, "t", partition, offset);
     }

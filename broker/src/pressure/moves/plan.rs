@@ -1,7 +1,7 @@
 //! Chooses the replica to move and its target.
 
 use std::collections::HashMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use wire::ids::{BrokerId, DirectoryId, TopicPartition};
 
@@ -16,11 +16,14 @@ pub(crate) struct Candidate {
 }
 
 /// A directory that could take replicas.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Target {
     pub(crate) broker: BrokerId,
     pub(crate) directory: DirectoryId,
     pub(crate) path: PathBuf,
+    pub(crate) total_bytes: u64,
+    pub(crate) usable_bytes: u64,
+    /// The size of the replicas that it can take.
     pub(crate) room_bytes: u64,
 }
 
@@ -33,6 +36,18 @@ pub(crate) struct Targets {
 }
 
 impl Targets {
+    /// The targets for the replicas in one of the source's directories. One of the same size may be on the same
+    /// filesystem, where a move frees nothing, so it has only the room by which it is emptier.
+    pub(crate) fn leaving(&self, path: &Path) -> Self {
+        let mut targets = self.clone();
+        let own = targets.directories.iter().position(|it| it.broker == self.source && it.path == path);
+        let Some(own) = own.map(|index| targets.directories.remove(index)) else { return targets };
+        for target in targets.directories.iter_mut().filter(|target| target.total_bytes == own.total_bytes) {
+            target.room_bytes = target.room_bytes.min(target.usable_bytes.saturating_sub(own.usable_bytes));
+        }
+        targets
+    }
+
     /// A directory of the same broker if one has room, because that needs no network. Otherwise the emptiest.
     fn best_for(&self, candidate: &Candidate) -> Option<&Target> {
         let fits = |target: &&Target| {
@@ -84,8 +99,8 @@ mod tests {
         let target = |(broker, room_bytes): &(i32, u64)| Target {
             broker: BrokerId(*broker),
             directory: DirectoryId::random(),
-            path: PathBuf::new(),
             room_bytes: *room_bytes,
+            ..Target::default()
         };
         Targets {
             source: BrokerId(1),
@@ -107,6 +122,23 @@ mod tests {
         let mut targets = targets(&[(1, 60), (2, 1000), (3, 70)]);
         let brokers = [(); 3].map(|()| targets.reserve(&candidate(50, &[1, 2])).map(|it| it.broker.0));
         assert_eq!(brokers, [Some(1), Some(3), None], "broker 2 has a replica already");
+    }
+
+    #[test]
+    fn a_directory_on_the_same_filesystem_is_no_target() {
+        let directory = |path: &str, usable_bytes| Target {
+            path: path.into(),
+            total_bytes: 1000,
+            usable_bytes,
+            room_bytes: 60,
+            ..Target::default()
+        };
+        let target_with = |usable_bytes| {
+            let directories = vec![directory("/a", 140), directory("/b", usable_bytes)];
+            let targets = Targets { directories, ..Targets::default() };
+            targets.leaving(Path::new("/a")).reserve(&candidate(50, &[0])).map(|target| target.path)
+        };
+        assert_eq!([140, 190].map(target_with), [None, Some("/b".into())]);
     }
 
     #[test]

@@ -68,6 +68,8 @@ impl Mover<'_> {
                 broker,
                 directory: directory.id,
                 room_bytes: directory.room_bytes(directory.watermarks.low_free_bytes),
+                total_bytes: directory.total_bytes,
+                usable_bytes: directory.usable_bytes,
                 path: directory.path,
             })
         });

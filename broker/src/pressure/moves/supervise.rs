@@ -96,8 +96,9 @@ impl Supervised {
     ) -> Conditions {
         let (me, target) = (pressure.node_id, self.planned.broker);
         let report = pressure.report_of(target, &mut self.connection).await;
-        let is_reserved =
-            report.map(|report| report.directories.iter().any(|it| it.incoming.contains(&name.to_string())));
+        let directory =
+            report.iter().flat_map(|report| &report.directories).find(|it| it.id == self.planned.directory);
+        let is_reserved = directory.map(|directory| directory.incoming.contains(&name.to_string()));
         if is_reserved == Some(true) {
             self.confirmed_at = Instant::now();
         }

@@ -79,14 +79,17 @@ impl PartitionLog {
         if !self.is_configured() {
             return Ok(0);
         }
+        let directory = Arc::clone(&self.place().directory);
         let delete = move |log: &mut Log| {
             log.save_start_offset(offset)?;
             let reclaimed = log.reclaim(now_ms(), false)?;
-            log.remove_deleted(now_ms()).map(|()| reclaimed.bytes)
+            log.remove_deleted(now_ms())?;
+            directory.outdate_checkpoints();
+            // The decision to delete more must not rest on the free space from before.
+            directory.look();
+            Ok(reclaimed.bytes)
         };
-        let bytes = self.administer(delete).await?;
-        self.place().directory.outdate_checkpoints();
-        Ok(bytes)
+        self.administer(delete).await
     }
 
     /// Uses the log on a thread of its directory, also while it lacks files.

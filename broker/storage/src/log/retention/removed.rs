@@ -1,12 +1,14 @@
 //! Segments whose files were removed while the log had them open. Their space stays allocated, and they can
 //! be restored, until retention or an operator gives them up.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use wire::ids::Offset;
 
 use super::Reclaimed;
+use crate::log::io::DiskFile;
 use crate::log::names::{Kind, PARTIAL};
 use crate::log::presence::{Identity, Missing};
 use crate::log::restore::SegmentOutcome;
@@ -68,25 +70,39 @@ impl Log {
         };
         let bytes = removed.iter().map(|segment| segment.unlinked_bytes()).sum::<Result<_, _>>()?;
         self.drop_first(leading, missing, now_ms)?;
-        let mut lost = Vec::new();
-        if removed.len() > leading {
-            io::create_folder(&self.folder)?;
-            let give_up = |segment: &Segment, _, _: &mut Restored| {
-                if missing.contains(segment) {
-                    segment.release().map(|()| SegmentOutcome::Gone)
-                } else {
-                    Ok(SegmentOutcome::InPlace)
-                }
-            };
-            lost = self.rebuild(Restored::default(), give_up, now_ms)?.lost;
-        }
-        let start_offset = self.shared.read().start_offset;
-        if let Some(first) = lost.extract_if(.., |offsets| offsets.start <= start_offset).last() {
-            self.start_at(first.end)?;
-            self.reclaim(now_ms, true)?;
-        }
+        removed.iter().skip(leading).try_for_each(|segment| segment.release())?;
+        let lost = if removed.len() > leading { self.reopen_without(missing, now_ms)? } else { Vec::new() };
         self.save_damage()?;
         Ok(Released { bytes, start_offset: self.shared.read().start_offset, lost })
+    }
+
+    /// Opens the log again without the `missing` segments. Returns the offsets that are now damaged.
+    fn reopen_without(&mut self, missing: &Missing, now_ms: i64) -> Result<Vec<Range<Offset>>, OpenError> {
+        let (first, end_offset) = {
+            let view = self.shared.read();
+            (view.older.first().unwrap_or(&view.active).clone(), view.end_offset)
+        };
+        // The leading segments are gone already, so a missing first one is the only one.
+        let is_emptied = missing.contains(&first);
+        io::create_folder(&self.folder)?;
+        if is_emptied {
+            self.start_at(end_offset)?;
+            self.discard_files(first.base_offset, now_ms)?;
+            DiskFile::create(Kind::Log.path(&self.folder, end_offset))?;
+        }
+        let outcome = |segment: &Segment, _, _: &mut Restored| {
+            Ok(if missing.contains(segment) && !is_emptied {
+                SegmentOutcome::Gone
+            } else {
+                SegmentOutcome::InPlace
+            })
+        };
+        Ok(self.rebuild(Restored::default(), outcome, now_ms)?.lost)
+    }
+
+    fn discard_files(&mut self, base_offset: Offset, now_ms: i64) -> Result<(), FileError> {
+        let mut kinds = Kind::SEGMENT.into_iter().chain([Kind::Snapshot]);
+        kinds.try_for_each(|kind| self.discard_file(kind, base_offset, now_ms))
     }
 
     /// Deletes the first `count` segments, which do not include the active one.
@@ -99,9 +115,7 @@ impl Log {
                 self.drop_oldest(now_ms)?;
                 continue;
             }
-            for kind in Kind::SEGMENT.into_iter().chain([Kind::Snapshot]) {
-                self.discard_file(kind, segment.base_offset, now_ms)?;
-            }
+            self.discard_files(segment.base_offset, now_ms)?;
             segment.release()?;
             self.shared.write().older.remove(0);
         }

@@ -1,0 +1,141 @@
+//! Executes each kind of advice, and compares the freed bytes with the prediction.
+
+use quotafs::QuotaDir;
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, until};
+use crate::kafka_tools::execute;
+use crate::support::*;
+
+const RISKS: [&str; 7] = [
+    "lossless",
+    "superseded_records",
+    "consumed_records",
+    "removed_segments",
+    "oldest_records",
+    "all_records",
+    "whole_topic",
+];
+
+/// Waits for an option of broker 1's advice, and checks the order of all.
+async fn option(cluster: &Cluster, risk: &str, topic: &str) -> Value {
+    let mut found = None;
+    until(&format!("{risk} is advised for {topic}"), async || {
+        let advice = json(cluster.address(1), &["--advise"]).await;
+        let options = advice["directories"][0]["options"].as_array().cloned().unwrap_or_default();
+        assert!(
+            options.iter().map(|option| RISKS.iter().position(|risk| option["risk"] == *risk)).is_sorted()
+        );
+        assert!(!advice.to_string().contains("__consumer_offsets"), "{advice}");
+        let is_meant =
+            |it: &Value| it["risk"] == risk && it["topic"] == topic && it["is_unread_incomplete"] == false;
+        found = options.into_iter().find(is_meant);
+        found.is_some()
+    })
+    .await;
+    found.unwrap()
+}
+
+/// Follows one option, and returns the groups that it said would lose records.
+async fn follow(cluster: &Cluster, disk: &QuotaDir, risk: &str, topic: &str) -> Value {
+    let mut option = option(cluster, risk, topic).await;
+    let (predicted, used) = (option["freed_bytes"].as_u64().unwrap(), used_bytes(disk));
+    assert!(predicted > 900_000, "{option}");
+    execute(cluster, option["command"].as_str().unwrap()).await;
+    let freed = || used.saturating_sub(used_bytes(disk));
+    until(&format!("{option} has freed its bytes"), async || {
+        let before = freed();
+        // Measuring a log waits for a deletion in progress.
+        json(cluster.address(1), &["--advise"]).await;
+        before >= predicted / 10 * 9 && freed() == before
+    })
+    .await;
+    assert!(freed().abs_diff(predicted) <= predicted / 10, "{} bytes were freed by {option}", freed());
+    option["unread"].take()
+}
+
+/// Writes five segments under two keys, which the cleaner leaves alone.
+async fn write_compacted(cluster: &Cluster, topic: &str) {
+    write(cluster, topic, &[1], 0).await;
+    cluster.configure((2, topic), "min.compaction.lag.ms", "3600000").await;
+    cluster.configure((2, topic), "cleanup.policy", "compact").await;
+    for offset in 0..20 {
+        cluster.produce_until_accepted(topic, &(offset % 2).to_string(), RECORD_BYTES).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_deletion_frees_the_predicted_bytes_of_a_saturated_directory() {
+    let cluster = start(1).await;
+    let (disk, hostile) = (disk(&cluster, 1), "$(touch x) 'a'\n\u{1b}[2J");
+    for (topic, segments) in [("a.b", 4), ("a-b", 1), ("t", 12)] {
+        write(&cluster, topic, &[1], segments).await;
+    }
+    write_compacted(&cluster, "compacted").await;
+    for (group, topic, offset) in [("fast", "t", 48), (hostile, "t", 14), ("fast", "a.b", 6)] {
+        commit(&cluster, group, topic, offset).await;
+    }
+    cluster.configure(ALL_BROKERS, "movements.held", "return").await;
+    saturate(&cluster, 1, "t").await;
+
+    assert_eq!(follow(&cluster, disk, "consumed_records", "t").await, json!([]));
+    let text = stdout(log_dirs(cluster.address(1), &["--advise"]).await);
+    assert!(text.contains("A shorter retention frees nothing of compacted"), "{text}");
+    assert!(text.contains("touch x") && !text.contains('\u{1b}') && !text.contains("Group $("), "{text}");
+    segments(disk.path(), "t")[..2].iter().for_each(|segment| std::fs::remove_file(segment).unwrap());
+    let loses = |records: u64| json!([{"group": hostile, "records": records}]);
+    assert_eq!(follow(&cluster, disk, "removed_segments", "t").await, loses(6));
+    assert_eq!(follow(&cluster, disk, "oldest_records", "t").await, loses(12));
+    assert_eq!(follow(&cluster, disk, "all_records", "t").await, loses(16));
+    assert_eq!(follow(&cluster, disk, "whole_topic", "a.b").await, json!([{"group": "fast", "records": 10}]));
+    assert!(disk.path().join("a-b-0").exists(), "a dot in a name matches no other topic");
+    follow(&cluster, disk, "oldest_records", "compacted").await;
+    follow(&cluster, disk, "superseded_records", "compacted").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumed_records_inside_a_large_segment_are_freed_as_predicted() {
+    let cluster = start(1).await;
+    write(&cluster, "t", &[1], 0).await;
+    cluster.configure((2, "t"), "segment.bytes", "1073741824").await;
+    for offset in 0..40 {
+        cluster
+            .produce_until_accepted("t", &offset.to_string(), if offset < 10 { RECORD_BYTES } else { 10_000 })
+            .await;
+    }
+    commit(&cluster, "group", "t", 10).await;
+    saturate(&cluster, 1, "t").await;
+    follow(&cluster, disk(&cluster, 1), "consumed_records", "t").await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(10..40));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_to_another_broker_frees_the_predicted_bytes_of_a_saturated_directory() {
+    let cluster = start(2).await;
+    write(&cluster, "t", &[1], 3).await;
+    saturate(&cluster, 1, "t").await;
+    follow(&cluster, disk(&cluster, 1), "lossless", "t").await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..12));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn compaction_and_a_move_between_directories_free_the_predicted_bytes_before_it_is_full() {
+    let (mut cluster, disks) = start_with_two_disks().await;
+    write_compacted(&cluster, "t").await;
+    // Compaction removes the first records of both leader epochs, which the move must cope with.
+    cluster.stop_member(1).await;
+    cluster.start_member(1).await;
+    for key in ["0", "1", "0", "1", "0", "1", "0", "1"] {
+        cluster.produce_until_accepted("t", key, RECORD_BYTES).await;
+    }
+    let source = disks.iter().find(|disk| disk.path().join("t-0").exists()).unwrap();
+    cluster.configure(ALL_BROKERS, "log.dir.fill.warning.ms", "0").await;
+    leave_free(source, CRITICAL);
+    follow(&cluster, source, "superseded_records", "t").await;
+    follow(&cluster, source, "lossless", "t").await;
+    assert_eq!(consume(&cluster, "t").await, [0, 1, 0, 1, 0, 1]);
+    cluster.stop().await;
+}
