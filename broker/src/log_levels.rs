@@ -17,15 +17,15 @@ use tracing_subscriber::{Registry, reload};
 /// The name of the level that counts for all loggers without one of their own, as Log4j has it.
 const ROOT: &str = "root";
 /// Each part of the broker has a logger, named as its crate.
-const LOGGERS: [&str; 5] = ["broker", "coordinator", "metadata", "storage", "wire"];
+const LOGGERS: [&str; 6] = ["broker", "coordinator", "metadata", "security", "storage", "wire"];
 
 /// A change that cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LogLevelError {
     /// There is no such logger.
     #[error(
-        "`{0}` is not a logger: use root, broker, coordinator, metadata, storage, wire, or a module in \
-         them"
+        "`{0}` is not a logger: use root, broker, coordinator, metadata, security, storage, wire, or a \
+         module in them"
     )]
     Logger(String),
     /// Nor such a level.

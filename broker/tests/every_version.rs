@@ -130,6 +130,7 @@ async fn every_version_is_answered() {
         ReadShareGroupStateSummaryRequest AddRaftVoterRequest RemoveRaftVoterRequest
         UnregisterControllerRequest GetTelemetrySubscriptionsRequest PushTelemetryRequest
         StreamsGroupHeartbeatRequest StreamsGroupDescribeRequest StreamsGroupTopologyDescriptionUpdateRequest
+        DescribeAclsRequest CreateAclsRequest DeleteAclsRequest
         LogDirsReportRequest RestoreLogDirsRequest DropDamagedRequest StraysRequest
     }
     assert_eq!(caller.failed, [""; 0]);

@@ -5,7 +5,8 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::network::RequestContext;
+use super::policy::Access;
+use crate::network::{RequestContext, Screening};
 
 /// The endpoint type of brokers.
 pub(super) const BROKERS: i8 = 1;
@@ -14,7 +15,7 @@ pub(super) const CONTROLLERS: i8 = 2;
 
 /// The authorized cluster operations without an authorizer: one bit each for CREATE, ALTER, DESCRIBE,
 /// CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and IDEMPOTENT_WRITE.
-pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
+const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
 /// Stands for "not requested".
 pub(super) const OPERATIONS_OMITTED: i32 = i32::MIN;
 
@@ -51,4 +52,14 @@ pub(super) fn describe(
         .with_controller_id(cluster.controller)
         .with_brokers(cluster.nodes)
         .with_cluster_authorized_operations(operations)
+}
+
+/// Replaces the authorized operations of a response with the sender's.
+pub(super) fn with_operations(access: &Access) -> Screening<DescribeClusterResponse> {
+    let access = access.clone();
+    Screening::amend(move |response: &mut DescribeClusterResponse| {
+        if response.cluster_authorized_operations != OPERATIONS_OMITTED {
+            response.cluster_authorized_operations = access.cluster_operations();
+        }
+    })
 }

@@ -1,11 +1,13 @@
 //! The request handlers of the broker and controller listeners.
 
+mod acls;
 pub mod broker;
 mod configs;
 pub mod controller;
 mod describe_cluster;
 mod listener_configs;
 mod loggers;
+pub(crate) mod policy;
 mod versions;
 
 #[deprecated(note = "moved to `api::broker`")]

@@ -2,6 +2,7 @@
 
 use storage::log::defaults;
 
+use super::acls::{ACLS, AclsConfig};
 use super::groups::{GROUPS, GroupsConfig};
 use super::key::Kind;
 use super::pressure::{PRESSURE, PressureConfig};
@@ -17,6 +18,8 @@ keys! {
     /// Every key that has an effect on a broker or controller.
     BROKER,
     [
+        /// Authorization.
+        acls: AclsConfig = ACLS,
         /// Group protocols and the limits of group configs.
         groups: GroupsConfig = GROUPS,
         /// Behaviour of a directory that is filling.

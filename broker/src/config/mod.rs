@@ -3,6 +3,7 @@
 //! [`BROKER`], [`TOPIC`] and [`GROUP`] are the tables of all keys. A node starts from a file ([`load`]); what
 //! is changed while it runs comes through the metadata, and [`Levels`] says which level wins.
 
+mod acls;
 mod broker;
 mod client_metrics;
 mod directories;

@@ -6,7 +6,6 @@ use super::listener::{SecurityProtocol, split_prefix};
 
 /// Keys that restrict clients, each with the missing feature and the values that restrict nothing.
 const UNENFORCED: &[(&str, &str, &[&str])] = &[
-    ("authorizer.class.name", "authorization", &[]),
     ("security.providers", "Java security providers", &[]),
     (
         "ssl.engine.factory.class",
@@ -25,6 +24,7 @@ const UNENFORCED: &[(&str, &str, &[&str])] = &[
 
 /// Fails at the first restriction that would be ignored.
 pub(crate) fn check_enforced(properties: &Properties) -> Result<(), ConfigError> {
+    super::acls::check(properties)?;
     for (key, value) in properties.iter().filter(|(_, value)| !value.trim().is_empty()) {
         let name = split_prefix(key).map_or(key.as_str(), |(_, name)| name);
         let found = UNENFORCED.iter().find(|(known, ..)| known.eq_ignore_ascii_case(name));
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn a_restriction_that_would_be_ignored_is_refused_by_name() {
         for (key, value) in [
-            ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+            ("authorizer.class.name", "com.example.Authorizer"),
             ("listener.name.internal.ssl.engine.factory.class", "com.example.Engine"),
             ("create.topic.policy.class.name", "com.example.Policy"),
         ] {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode as _;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -55,6 +55,21 @@ impl TopicCreator {
 
     /// Starts the attempts that are due. Returns each topic whose last attempt failed, with the reason.
     pub(crate) fn create(self: &Arc<Self>, topics: Vec<CreatableTopic>) -> Vec<String> {
+        let controllers = Arc::clone(&self.controllers);
+        self.create_by(topics, move |request| async move {
+            controllers.call(request).await.map_err(|error| error.to_string())
+        })
+    }
+
+    /// Like [`create`](Self::create), with another way to `send` the request, such as in a client's name.
+    pub(crate) fn create_by<F>(
+        self: &Arc<Self>,
+        topics: Vec<CreatableTopic>,
+        send: impl FnOnce(CreateTopicsRequest) -> F + Send + 'static,
+    ) -> Vec<String>
+    where
+        F: Future<Output = Result<CreateTopicsResponse, String>> + Send + 'static,
+    {
         if topics.is_empty() {
             return Vec::new();
         }
@@ -77,16 +92,20 @@ impl TopicCreator {
         }
         if !due.is_empty() {
             let creator = Arc::clone(self);
-            self.tasks.spawn(async move { creator.stop.run_until_cancelled(creator.attempt(due)).await });
+            self.tasks
+                .spawn(async move { creator.stop.run_until_cancelled(creator.attempt(due, send)).await });
         }
         failures
     }
 
-    async fn attempt(&self, topics: Vec<CreatableTopic>) {
+    async fn attempt<F>(&self, topics: Vec<CreatableTopic>, send: impl FnOnce(CreateTopicsRequest) -> F)
+    where
+        F: Future<Output = Result<CreateTopicsResponse, String>>,
+    {
         let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
         let timeout_ms = i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX);
         let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
-        match self.controllers.call(request).await {
+        match send(request).await {
             Ok(response) => {
                 for topic in response.topics {
                     let error =
@@ -97,7 +116,7 @@ impl TopicCreator {
                     self.record(topic.name, error.map(reason));
                 }
             }
-            Err(error) => names.into_iter().for_each(|name| self.record(name, Some(error.to_string()))),
+            Err(error) => names.into_iter().for_each(|name| self.record(name, Some(error.clone()))),
         }
     }
 

@@ -167,7 +167,8 @@ pub trait Service: Send + Sync + 'static {
     /// The APIs that are served and advertised.
     const APIS: &[Api];
 
-    /// The one authorization point: every request passes it before its body is read.
+    /// Whether a request may be decoded at all; if not, its connection is closed. ACLs are applied later, when
+    /// the resources are known.
     fn permits(&self, context: &RequestContext) -> bool;
 
     /// Releases the state of a closed connection.
@@ -187,7 +188,8 @@ pub trait Service: Send + Sync + 'static {
 /// Implements [`Service`] by a table: one line for each API, with its request type, the versions served and
 /// the module whose `handle(service: &Arc<Self>, context: &RequestContext, request)` returns the response or
 /// an [`Answer`]. The paths after the service are its [`permits`](Service::permits) and
-/// [`left`](Service::left).
+/// [`left`](Service::left). Each request type must have a [`Policy`](super::Policy) for the service, which runs
+/// before the handler.
 macro_rules! apis {
     ($service:ty, $permits:path $(, $left:path)?: $($request:ident $min:literal..=$max:literal => $module:path,)*) => {
         $(const _: () = {
@@ -218,8 +220,11 @@ macro_rules! apis {
                 match context.api_key {
                     $(<$request as kafka_protocol::protocol::Request>::KEY => {
                         use $module as api;
-                        let request = wire::request::decode::<$request>(body, context.api_version)?;
-                        let answer = api::handle(self, &context, request).await.into();
+                        let mut request = wire::request::decode::<$request>(body, context.api_version)?;
+                        let answer = match $crate::network::Policy::<Self>::screen(&mut request, self, &context) {
+                            $crate::network::Screening::Refuse(refusal) => refusal,
+                            screening => screening.finish(api::handle(self, &context, request).await.into()),
+                        };
                         Ok($crate::network::Reply::new::<$request>(&context, answer))
                     })*
                     api_key => Err(wire::request::CodecError::Unserved { api_key, version: context.api_version }),

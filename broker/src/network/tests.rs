@@ -33,6 +33,12 @@ apis! { Echo, permits:
     MetadataRequest 0..=13 => now,
 }
 
+impl<R: kafka_protocol::protocol::Request> super::Policy<Echo> for R {
+    fn screen(&mut self, _echo: &Echo, _context: &RequestContext) -> super::Screening<R::Response> {
+        super::Screening::Allow
+    }
+}
+
 fn permits(_echo: &Echo, context: &RequestContext) -> bool {
     context.client_id.as_deref() != Some("forbidden")
 }

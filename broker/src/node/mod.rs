@@ -22,6 +22,7 @@ use tokio_util::task::TaskTracker;
 use wire::ids::BrokerId;
 
 use crate::api::broker::Broker;
+use crate::api::policy::Authorization;
 use crate::config::{
     BrokerConfig, ConfigError, Levels, NodeConfig, Properties, SecurityProtocol, check_enforced, log_dirs,
     metadata_dir, not_a_directory,
@@ -297,6 +298,7 @@ impl RunningBroker {
             metadata: running.lifecycle.metadata(),
             controllers: running.lifecycle.controllers(),
             fetch_sessions: Sessions::new(sessions),
+            authorization: Authorization::of_broker(&config, running.lifecycle.metadata()),
             telemetry: Telemetry::start(&config),
             config,
             node,
@@ -319,6 +321,7 @@ impl RunningBroker {
         // Clients that come earlier would be told of no leaders.
         let mut broker_status = running.lifecycle.broker_status();
         let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
+        server.service.await_acls().await;
         let addresses =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
         Listeners::start(server, listeners, running.stop.clone(), running.connections.clone()).await;

@@ -63,7 +63,7 @@ impl PressureReport {
     pub(crate) async fn request(client: &Client) -> anyhow::Result<Option<Self>> {
         match client.call(PressureRequest::default()).await {
             Err(CallError::Unsupported { .. }) => Ok(None),
-            response => Ok(Some(serde_json::from_slice(&response?.0)?)),
+            response => Ok(Some(crate::network::from_json(&response?.0)?)),
         }
     }
 }

@@ -41,7 +41,7 @@ use crate::timers::Timers;
 pub use classic::{Client, Join, refusal};
 pub use commit::Commit;
 pub use config::GroupConfig;
-pub use consumer::{Heartbeat as ConsumerHeartbeat, Topic, Topics};
+pub use consumer::{Heartbeat as ConsumerHeartbeat, Topic, TopicFilter, Topics};
 pub use offsets::CommittedOffset;
 pub use settings::{ProtocolSettings, StreamsSettings};
 pub use share::{Heartbeat as ShareHeartbeat, PersisterOperation, PersisterRequest};
@@ -251,6 +251,17 @@ impl Groups {
 
     /// ConsumerGroupHeartbeat. The response comes when the log has what the member has changed.
     pub fn consumer_heartbeat(&mut self, heartbeat: ConsumerHeartbeat, now: Millis) {
+        self.consumer_heartbeat_with(heartbeat, TopicFilter::default(), now);
+    }
+
+    /// The same from a member that may not see every topic. As in Kafka, the group's regular expressions are
+    /// resolved with the filter of the member that sent the last heartbeat.
+    pub fn consumer_heartbeat_with(
+        &mut self,
+        heartbeat: ConsumerHeartbeat,
+        filter: TopicFilter,
+        now: Millis,
+    ) {
         let group_id = heartbeat.request.group_id.0.clone();
         if heartbeat.request.member_epoch == 0 {
             self.group(&group_id, now);
@@ -259,7 +270,7 @@ impl Groups {
         }
         let joins = heartbeat.request.member_epoch == 0;
         self.step(&group_id, now, |group, context| match group.as_consumer(joins, context) {
-            Some(group) => group.heartbeat(heartbeat, context),
+            Some(group) => group.heartbeat(heartbeat, filter, context),
             None => heartbeat.refuse(ResponseError::GroupIdNotFound, "the group is not a consumer group"),
         });
         self.remove_if_unheard_of(&group_id);

@@ -34,7 +34,9 @@ impl Adoption {
         topic.with_unknown_tagged_field(TAG, value.into())
     }
 
-    pub(super) fn of(topic: &CreatableTopic) -> Option<Self> {
+    /// The adoption that a requested topic carries, if any.
+    #[must_use]
+    pub fn of(topic: &CreatableTopic) -> Option<Self> {
         let mut value = topic.unknown_tagged_fields.get(&TAG)?.clone();
         let topic_id = TopicId(Uuid::from_u128(value.try_get_u128().ok()?));
         Some(Self { topic_id, leader_epoch: LeaderEpoch(value.try_get_i32().ok()?) })

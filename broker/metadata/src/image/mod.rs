@@ -1,5 +1,6 @@
 //! The cluster as the metadata records describe it.
 
+mod acls;
 mod broker;
 mod config;
 mod removals;

@@ -7,6 +7,7 @@ use storage::LogManager;
 use tokio::sync::watch;
 use wire::ids::BrokerId;
 
+use crate::api::policy::Authorization;
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties};
 use crate::coordinators::Coordinators;
 use crate::lifecycle::{Controllers, Metadata};
@@ -42,6 +43,8 @@ pub struct Broker {
     pub coordinators: Arc<Coordinators>,
     /// The share partitions that this broker leads.
     pub shares: Arc<Shares>,
+    /// The authorizer, if one is configured.
+    pub(crate) authorization: Authorization,
     /// The metrics that clients push.
     pub(crate) telemetry: Telemetry,
     /// The forecasts and watermarks of the log directories.
@@ -64,6 +67,12 @@ impl Broker {
     #[must_use]
     pub fn image(&self) -> Arc<MetadataImage> {
         Arc::clone(&self.metadata.borrow().image)
+    }
+
+    /// Waits until the ACLs are loaded. A broker with only full directories serves before it is unfenced.
+    pub(crate) async fn await_acls(&self) {
+        let mut metadata = self.metadata.clone();
+        while !self.authorization.is_loaded() && metadata.changed().await.is_ok() {}
     }
 
     /// This broker's current configs at every level.

@@ -12,14 +12,17 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use metadata::{MetadataImage, PartitionImage};
+use security::acl::Operation::Describe;
+use security::acl::Resource;
 
-use super::topics::{self, TOPIC_OPERATIONS};
+use super::topics;
 use crate::api::broker::Broker;
+use crate::api::policy::Access;
 use crate::network::RequestContext;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
-    _context: &RequestContext,
+    context: &RequestContext,
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let image = broker.image();
@@ -27,7 +30,7 @@ pub(super) async fn handle(
         Some(cursor) => (cursor.topic_name.to_string(), cursor.partition_index),
         None => (String::new(), 0),
     };
-    let names: BTreeSet<String> = if request.topics.is_empty() {
+    let mut names: BTreeSet<String> = if request.topics.is_empty() {
         image.topics_from(&first).map(|topic| topic.name.to_string()).collect()
     } else {
         request.topics.iter().map(|topic| topic.name.to_string()).filter(|name| *name >= first).collect()
@@ -40,6 +43,8 @@ pub(super) async fn handle(
         let topics = request.topics.into_iter().map(|topic| refused.clone().with_name(Some(topic.name)));
         return DescribeTopicPartitionsResponse::default().with_topics(topics.collect());
     }
+    let access = broker.authorization.access(context);
+    let refused = remove_denied(&access, &mut names, request.topics.is_empty());
     let limit = request.response_partition_limit.clamp(1, broker.config.max_request_partition_size_limit);
     let mut room = usize::try_from(limit).unwrap_or(1);
     let mut response = DescribeTopicPartitionsResponse::default();
@@ -51,13 +56,37 @@ pub(super) async fn handle(
         }
         let (topic, next) = describe(&image, &name, from, room);
         room -= topic.partitions.len();
-        response.topics.push(topic);
+        response
+            .topics
+            .push(topic.with_topic_authorized_operations(access.operations(Resource::topic(&name))));
         if let Some(partition) = next {
             response.next_cursor = Some(cursor(name, partition));
             break;
         }
     }
+    response.topics.extend(refused);
     response
+}
+
+/// Removes the topics that the client may not describe. Those that it named get an error.
+fn remove_denied(
+    access: &Access,
+    names: &mut BTreeSet<String>,
+    is_listing: bool,
+) -> Vec<DescribeTopicPartitionsResponseTopic> {
+    if is_listing {
+        names.retain(|name| access.allows_quietly(Describe, Resource::topic(name)));
+        return Vec::new();
+    }
+    let refused = DescribeTopicPartitionsResponseTopic::default()
+        .with_error_code(ResponseError::TopicAuthorizationFailed.code());
+    let mut errors = Vec::new();
+    names.retain(|name| {
+        let is_allowed = access.allows(Describe, Resource::topic(name));
+        errors.extend((!is_allowed).then(|| refused.clone().with_name(Some(TopicName(name.clone().into())))));
+        is_allowed
+    });
+    errors
 }
 
 /// Up to `room` partitions of a topic, and the first that there was no room for.
@@ -68,8 +97,7 @@ fn describe(
     room: usize,
 ) -> (DescribeTopicPartitionsResponseTopic, Option<i32>) {
     let described = DescribeTopicPartitionsResponseTopic::default()
-        .with_name(Some(TopicName(StrBytes::from_string(name.to_owned()))))
-        .with_topic_authorized_operations(TOPIC_OPERATIONS);
+        .with_name(Some(TopicName(StrBytes::from_string(name.to_owned()))));
     let Some(topic) = image.topic(name) else {
         let error = if topics::is_valid_name(name) {
             ResponseError::UnknownTopicOrPartition

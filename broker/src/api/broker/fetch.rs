@@ -1,19 +1,24 @@
 //! Fetch: records for consumers and for the brokers that follow.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, TopicName};
+use security::acl::Operation::{ClusterAction, Read};
+use security::acl::Resource;
 use storage::StoredRecords;
 use tokio::time::Instant;
 use wire::ids::{BrokerEpoch, BrokerId};
 
 use crate::api::broker::Broker;
+use crate::api::policy::Access;
+use crate::api::policy::refusal::refused_partition;
 use crate::network::{Answer, Frame, Reply, RequestContext};
 use crate::replica::DEBUGGING_REPLICA;
-use crate::replica::fetch::{Fetch, Follower, Reader, Responses};
+use crate::replica::fetch::{Fetch, Follower, Reader, Responses, Wanted};
 
 /// The first version that names topics by id.
 const BY_TOPIC_ID: i16 = 13;
@@ -35,13 +40,15 @@ pub(super) async fn handle(
     if let Reader::Follower(follower) = fetch.reader {
         return follow(broker, asked, fetch, follower, request);
     }
-    let context = match broker.fetch_sessions.begin(request, fetch.uses_topic_ids, now) {
+    let mut context = match broker.fetch_sessions.begin(request, fetch.uses_topic_ids, now) {
         Ok(context) => context,
         Err(error) => return FetchResponse::default().with_error_code(error.code()).into(),
     };
     let (broker, asked) = (Arc::clone(broker), asked.clone());
     let frame = async move {
+        let refused = remove_denied(&broker.authorization.access(&asked), fetch.reader, &mut context.wanted);
         let mut responses = fetch.run(&broker.replicas, &context.wanted).await;
+        responses.extend(refused);
         broker.fetch_sessions.responses(&context, &mut responses);
         let (topics, records) = by_topic(responses);
         let response = FetchResponse::default().with_session_id(context.session_id).with_responses(topics);
@@ -50,6 +57,26 @@ pub(super) async fn handle(
     // Begun only when its turn has come: half done behind a response that a slow client does not take, it
     // would keep its place in the queue of a directory's reads from others.
     Answer::Encoded(Reply::Later(frame.boxed()))
+}
+
+/// Removes the partitions that the client may not read, and returns their errors.
+fn remove_denied(access: &Access, reader: Reader, wanted: &mut Vec<Wanted>) -> Responses {
+    let mut refused = Responses::new();
+    // A broker repairs a damaged log by reading from another replica in this way.
+    let is_repair = reader == Reader::Debugging && access.allows_quietly(ClusterAction, Resource::CLUSTER);
+    if access.image().is_none() || is_repair {
+        return refused;
+    }
+    let mut topics = HashMap::new();
+    wanted.retain(|(key, _)| {
+        let check = || access.check_topic(Read, &key.topic, key.topic_id);
+        let checked = *topics.entry((key.topic.clone(), key.topic_id)).or_insert_with(check);
+        if let Err(error) = checked {
+            refused.push((key.clone(), refused_partition(key.partition, error), StoredRecords::default()));
+        }
+        checked.is_ok()
+    });
+    refused
 }
 
 fn follow(
@@ -72,7 +99,7 @@ fn follow(
     Answer::Encoded(Reply::Later(frame.boxed()))
 }
 
-fn reader(request: &FetchRequest) -> Reader {
+pub(super) fn reader(request: &FetchRequest) -> Reader {
     let state = &request.replica_state;
     match request.replica_id.0.max(state.replica_id.0) {
         replica if replica >= 0 => {

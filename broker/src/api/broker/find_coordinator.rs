@@ -8,9 +8,12 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
+use security::acl::Operation::{ClusterAction, Describe};
+use security::acl::Resource;
 
 use crate::api::broker::Broker;
 use crate::api::broker::topic_creation::create_missing;
+use crate::api::policy::Access;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::network::RequestContext;
 
@@ -29,7 +32,8 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
-    let find = |key| find(broker, context, request.key_type, key);
+    let access = broker.authorization.access(context);
+    let find = |key| find(broker, context, &access, request.key_type, key);
     if context.api_version >= BATCHED {
         let found = join_all(request.coordinator_keys.iter().cloned().map(find)).await;
         return FindCoordinatorResponse::default().with_coordinators(found);
@@ -43,15 +47,29 @@ pub(super) async fn handle(
         .with_port(found.port)
 }
 
-async fn find(broker: &Broker, context: &RequestContext, kind: i8, key: StrBytes) -> Coordinator {
-    let located = match kind {
-        GROUP => locate(broker, context, OFFSETS_TOPIC, &key).await,
-        TRANSACTION => locate(broker, context, TRANSACTIONS_TOPIC, &key).await,
-        SHARE_PARTITION if context.api_version >= WITH_SHARE_PARTITIONS && is_share_partition(&key) => {
-            locate(broker, context, SHARE_STATE_TOPIC, &key).await
+/// The internal topic for a key that the client may look up.
+fn topic_of(access: &Access, version: i16, kind: i8, key: &str) -> Result<&'static str, ResponseError> {
+    match kind {
+        GROUP => access.check(Describe, Resource::group(key)).map(|()| OFFSETS_TOPIC),
+        TRANSACTION => access.check(Describe, Resource::transactional_id(key)).map(|()| TRANSACTIONS_TOPIC),
+        SHARE_PARTITION if version >= WITH_SHARE_PARTITIONS => {
+            access.check(ClusterAction, Resource::CLUSTER)?;
+            is_share_partition(key).then_some(SHARE_STATE_TOPIC).ok_or(ResponseError::InvalidRequest)
         }
         _ => Err(ResponseError::InvalidRequest),
-    };
+    }
+}
+
+async fn find(
+    broker: &Broker,
+    context: &RequestContext,
+    access: &Access,
+    kind: i8,
+    key: StrBytes,
+) -> Coordinator {
+    let located =
+        async { locate(broker, context, topic_of(access, context.api_version, kind, &key)?, &key).await }
+            .await;
     match located {
         Ok(located) => located.with_key(key),
         Err(error) => Coordinator::default()

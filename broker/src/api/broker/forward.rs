@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
-    AddRaftVoterRequest, DefaultPrincipalData, EnvelopeRequest, RemoveRaftVoterRequest,
+    AddRaftVoterRequest, CreateTopicsRequest, CreateTopicsResponse, DefaultPrincipalData, EnvelopeRequest,
+    RemoveRaftVoterRequest,
 };
 use kafka_protocol::protocol::{Encodable, Request, StrBytes};
 use tokio::time::Instant;
@@ -15,14 +16,14 @@ use wire::request::{CodecError, RequestHeader, decode_response, encode};
 
 use crate::api::broker::Broker;
 use crate::api::controller::VOTER_CHANGE_MAX;
-use crate::lifecycle::ControllerError;
+use crate::lifecycle::{ControllerError, Controllers};
 use crate::network::{Answer, Backoff, Principal, RequestContext};
 
 /// The time to wait for a new active controller.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
-enum ForwardError {
+pub(super) enum ForwardError {
     #[error(transparent)]
     Codec(#[from] CodecError),
     #[error(transparent)]
@@ -36,14 +37,26 @@ pub(super) async fn handle<R: Request>(
     context: &RequestContext,
     request: R,
 ) -> Answer<R::Response> {
-    match forward(broker, context, &request).await {
+    match forward(&broker.controllers, context, &request).await {
         Ok(response) => Answer::Now(response),
         Err(error) => Answer::Disconnect(format!("cannot forward a request to the controller: {error}")),
     }
 }
 
+/// Creates topics in the name of a client whose request needs them, so that the controller applies its ACLs.
+pub(super) async fn create_topics_for(
+    controllers: &Controllers,
+    context: &RequestContext,
+    request: &CreateTopicsRequest,
+) -> Result<CreateTopicsResponse, ForwardError> {
+    const VERSION: i16 = 7;
+    let context =
+        RequestContext { api_key: CreateTopicsRequest::KEY, api_version: VERSION, ..context.clone() };
+    forward(controllers, &context, request).await
+}
+
 async fn forward<R: Request>(
-    broker: &Broker,
+    controllers: &Controllers,
     context: &RequestContext,
     request: &R,
 ) -> Result<R::Response, ForwardError> {
@@ -63,9 +76,9 @@ async fn forward<R: Request>(
     let mut backoff = Backoff::default();
     loop {
         let answer = if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&R::KEY) {
-            broker.controllers.call_apart(envelope.clone(), VOTER_CHANGE_MAX).await
+            controllers.call_apart(envelope.clone(), VOTER_CHANGE_MAX).await
         } else {
-            broker.controllers.call(envelope.clone()).await
+            controllers.call(envelope.clone()).await
         };
         // Only what the controller has surely not begun may be sent again.
         match answer {

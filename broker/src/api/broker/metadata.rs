@@ -11,11 +11,14 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use kafka_protocol::protocol::StrBytes;
 use metadata::{MetadataImage, PartitionImage, TopicImage};
+use security::acl::Operation::Describe;
+use security::acl::Resource;
 use wire::ids::TopicId;
 
-use super::topics::{self, CLUSTER_OPERATIONS, OPERATIONS_OMITTED, TOPIC_OPERATIONS};
+use super::topics::{self, OPERATIONS_OMITTED};
 use crate::api::broker::Broker;
 use crate::api::broker::topic_creation;
+use crate::api::policy::Access;
 use crate::network::RequestContext;
 
 pub(super) async fn handle(
@@ -32,23 +35,22 @@ pub(super) async fn handle(
         return refused(asked);
     }
     let asked = asked.map(distinct);
+    let access = broker.authorization.access(context);
+    let mut uncreatable = HashSet::new();
     if request.allow_auto_topic_creation && broker.config.auto_create_topics_enable {
-        let missing = missing(&broker.image(), asked.as_deref().unwrap_or_default());
-        topic_creation::create_missing(broker, missing).await;
+        uncreatable = auto_create(broker, context, &access, asked.as_deref().unwrap_or_default()).await;
     }
     let image = broker.image();
     let view = View {
         image: &image,
         listener: &context.listener,
         version: context.api_version,
-        operations: if request.include_topic_authorized_operations {
-            TOPIC_OPERATIONS
-        } else {
-            OPERATIONS_OMITTED
-        },
+        access: &access,
+        uncreatable,
+        includes_operations: request.include_topic_authorized_operations,
     };
     let topics = match asked {
-        None => image.topics().map(|topic| view.topic(topic)).collect(),
+        None => view.all(),
         Some(asked) => asked.into_iter().map(|asked| view.asked(asked)).collect(),
     };
     let brokers: Vec<_> = topics::reachable(&image, &context.listener)
@@ -70,7 +72,7 @@ pub(super) async fn handle(
         .with_controller_id(controller_id)
         .with_brokers(brokers)
         .with_cluster_authorized_operations(if include_operations {
-            CLUSTER_OPERATIONS
+            access.cluster_operations()
         } else {
             OPERATIONS_OMITTED
         })
@@ -99,6 +101,21 @@ fn distinct(mut asked: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopic> {
     asked
 }
 
+/// Creates the missing topics that the client may describe and create. Returns those it may only describe.
+async fn auto_create(
+    broker: &Broker,
+    context: &RequestContext,
+    access: &Access,
+    asked: &[MetadataRequestTopic],
+) -> HashSet<String> {
+    let (creatable, uncreatable): (Vec<_>, Vec<_>) = missing(&broker.image(), asked)
+        .into_iter()
+        .filter(|name| access.allows_quietly(Describe, Resource::topic(name)))
+        .partition(|name| access.may_create(name));
+    topic_creation::create_missing_for(broker, context, creatable).await;
+    HashSet::from_iter(uncreatable)
+}
+
 fn missing(image: &MetadataImage, asked: &[MetadataRequestTopic]) -> Vec<String> {
     let names = asked.iter().filter(|topic| topic.topic_id.is_nil()).filter_map(|topic| topic.name.as_ref());
     names.filter(|name| image.topic(name).is_none()).map(|name| name.to_string()).collect()
@@ -109,15 +126,40 @@ struct View<'a> {
     image: &'a MetadataImage,
     listener: &'a str,
     version: i16,
-    operations: i32,
+    access: &'a Access,
+    uncreatable: HashSet<String>,
+    includes_operations: bool,
 }
 
 impl View<'_> {
+    fn all(&self) -> Vec<MetadataResponseTopic> {
+        let is_visible = |name: &str| self.access.allows_quietly(Describe, Resource::topic(name));
+        self.image
+            .topics()
+            .filter(|topic| is_visible(topic.name.as_str()))
+            .map(|topic| self.topic(topic))
+            .collect()
+    }
+
+    fn operations(&self, topic: Option<&str>) -> i32 {
+        let topic = topic.filter(|_| self.includes_operations);
+        topic.map_or(OPERATIONS_OMITTED, |name| self.access.operations(Resource::topic(name)))
+    }
+
     fn asked(&self, asked: MetadataRequestTopic) -> MetadataResponseTopic {
         let found = match &asked.name {
             Some(name) if asked.topic_id.is_nil() => self.image.topic(name),
             _ => self.image.topic_by_id(TopicId(asked.topic_id)),
         };
+        let name = found.map(|topic| topic.name.as_str()).or(asked.name.as_ref().map(|name| name.as_str()));
+        let is_uncreatable = name.is_some_and(|name| self.uncreatable.contains(name));
+        if is_uncreatable || name.is_some_and(|name| !self.access.allows(Describe, Resource::topic(name))) {
+            return MetadataResponseTopic::default()
+                .with_error_code(ResponseError::TopicAuthorizationFailed.code())
+                .with_is_internal(is_uncreatable && name.is_some_and(topics::is_internal))
+                .with_name(asked.name)
+                .with_topic_id(asked.topic_id);
+        }
         if let Some(topic) = found {
             return self.topic(topic);
         }
@@ -129,13 +171,9 @@ impl View<'_> {
         MetadataResponseTopic::default()
             .with_error_code(error.code())
             .with_is_internal(asked.name.as_ref().is_some_and(|name| topics::is_internal(name)))
+            .with_topic_authorized_operations(self.operations(name))
             .with_name(asked.name)
             .with_topic_id(asked.topic_id)
-            .with_topic_authorized_operations(if asked.topic_id.is_nil() {
-                self.operations
-            } else {
-                OPERATIONS_OMITTED
-            })
     }
 
     fn topic(&self, topic: &TopicImage) -> MetadataResponseTopic {
@@ -145,7 +183,7 @@ impl View<'_> {
             .with_topic_id(topic.id.0)
             .with_is_internal(topics::is_internal(topic.name.as_str()))
             .with_partitions(partitions.collect())
-            .with_topic_authorized_operations(self.operations)
+            .with_topic_authorized_operations(self.operations(Some(topic.name.as_str())))
     }
 
     fn partition(&self, index: i32, partition: &PartitionImage) -> MetadataResponsePartition {

@@ -26,6 +26,7 @@ mod alter_replica_log_dirs;
 mod api_versions;
 mod context;
 mod delete_records;
+mod describe_acls;
 mod describe_cluster;
 mod describe_configs;
 mod describe_log_dirs;
@@ -42,6 +43,7 @@ pub mod log_dirs;
 mod metadata;
 mod offset_for_leader_epoch;
 mod own_configs;
+mod policy;
 mod produce;
 mod share;
 mod share_state;
@@ -65,6 +67,7 @@ apis! { Broker, permits, left:
     MetadataRequest 0..=13 => metadata,
     ApiVersionsRequest 0..=5 => api_versions,
     DescribeConfigsRequest 1..=4 => describe_configs,
+    DescribeAclsRequest 1..=3 => describe_acls,
     DescribeClusterRequest 0..=2 => describe_cluster,
     ListConfigResourcesRequest 0..=1 => list_config_resources,
     DescribeTopicPartitionsRequest 0..=0 => describe_topic_partitions,
@@ -115,6 +118,8 @@ apis! { Broker, permits, left:
     DeleteTopicsRequest 1..=6 => forward,
     AlterConfigsRequest 0..=2 => alter_configs,
     CreatePartitionsRequest 0..=3 => forward,
+    CreateAclsRequest 1..=3 => forward,
+    DeleteAclsRequest 1..=3 => forward,
     ElectLeadersRequest 0..=2 => forward,
     AlterPartitionReassignmentsRequest 0..=1 => forward,
     ListPartitionReassignmentsRequest 0..=0 => forward,
@@ -134,7 +139,7 @@ apis! { Broker, permits, left:
     UsageRequest 0..=0 => log_dirs::usage,
 }
 
-/// No authorizer is configured: everyone may do everything, as in Kafka.
+/// Every request is decoded, and then authorized by its policy.
 fn permits(_broker: &Broker, _context: &RequestContext) -> bool {
     true
 }

@@ -75,6 +75,13 @@ enum CommandError {
     Storage(#[from] StrayError),
 }
 
+impl StraysRequest {
+    /// Whether it only lists stray logs.
+    pub(super) fn is_listing(&self) -> bool {
+        matches!(serde_json::from_slice(&self.0), Ok(StrayCommand::List))
+    }
+}
+
 impl StrayCommand {
     /// Sends the command to a broker.
     pub(crate) async fn send(&self, client: &Client) -> anyhow::Result<Vec<StrayLog>> {

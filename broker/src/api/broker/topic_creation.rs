@@ -9,9 +9,11 @@ use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use metadata::{MetadataImage, TopicImage};
 
+use super::forward::create_topics_for;
 use super::topics;
 use crate::api::broker::Broker;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::network::RequestContext;
 use crate::replica::saturation::assign_internal;
 
 /// A client that asked is kept waiting for so long, so that its first response has the topic with its
@@ -21,6 +23,15 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Asks the controller for topics that are not there, and waits until they have leaders. What goes wrong is
 /// logged: the client will find the topic missing and ask again.
 pub async fn create_missing(broker: &Broker, names: Vec<String>) {
+    create(broker, None, names).await;
+}
+
+/// Like [`create_missing`], but with the client's permissions rather than the broker's.
+pub(super) async fn create_missing_for(broker: &Broker, context: &RequestContext, names: Vec<String>) {
+    create(broker, Some(context).filter(|_| broker.authorization.is_enabled()), names).await;
+}
+
+async fn create(broker: &Broker, client: Option<&RequestContext>, names: Vec<String>) {
     let topics: Vec<_> =
         names.iter().filter(|name| may_create(broker, name)).map(|name| topic(broker, name)).collect();
     if topics.is_empty() {
@@ -28,7 +39,11 @@ pub async fn create_missing(broker: &Broker, names: Vec<String>) {
     }
     let timeout_ms = i32::try_from(WAIT_TIMEOUT.as_millis()).unwrap_or(i32::MAX);
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
-    let response = match broker.controllers.call(request).await {
+    let response = match client {
+        Some(client) => create_topics_for(&broker.controllers, client, &request).await,
+        None => broker.controllers.call(request).await.map_err(Into::into),
+    };
+    let response = match response {
         Ok(response) => response,
         Err(error) => return tracing::warn!(?names, %error, "cannot auto-create topics"),
     };

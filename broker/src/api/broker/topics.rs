@@ -6,14 +6,10 @@ use metadata::{BrokerImage, MetadataImage, PartitionImage};
 use wire::ids::{BrokerId, TopicName};
 use wire::records::metadata::Endpoint;
 
-pub(super) use crate::api::describe_cluster::{CLUSTER_OPERATIONS, OPERATIONS_OMITTED};
+pub(super) use crate::api::describe_cluster::OPERATIONS_OMITTED;
 
 /// The topics that coordinators keep their state in.
 const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
-
-/// The authorized topic operations without an authorizer: one bit each for READ, WRITE, CREATE, DELETE,
-/// ALTER, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
-pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
 
 /// Whether clients leave the topic alone unless they ask for it.
 pub(super) fn is_internal(topic: &str) -> bool {

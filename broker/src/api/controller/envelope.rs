@@ -7,12 +7,16 @@ use bytes::{Buf, Bytes};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
+use kafka_protocol::messages::{ApiKey, DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
 use kafka_protocol::protocol::Decodable;
 use wire::request::{CodecError, RequestHeader};
 
 use super::ControllerNode;
 use crate::network::{Authentication, Frame, Principal, Reply, RequestContext, Service};
+
+/// The keys of the APIs that an Envelope may carry, as in Kafka. Envelope itself is not among them.
+const FORWARDABLE: [i16; 22] =
+    [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 46, 49, 51, 55, 57, 64, 67, 80, 81, 94];
 
 pub(super) async fn handle(
     node: &Arc<ControllerNode>,
@@ -33,35 +37,32 @@ async fn open(
     if !node.member.leadership().borrow().active {
         return Err(ResponseError::NotController);
     }
-    let mut request = envelope.request_data;
-    let header = RequestHeader::take(&mut request).map_err(|_| ResponseError::InvalidRequest)?;
     let (principal, by_token) = principal(envelope.request_principal)?;
+    let host = address(&envelope.client_host_address).ok_or(ResponseError::InvalidRequest)?;
+    let mut request = envelope.request_data;
+    let header = RequestHeader::take(&mut request).map_err(|_| ResponseError::UnsupportedVersion)?;
     let is_authenticated = principal != Principal::anonymous();
     let inner = RequestContext {
         listener: Arc::clone(&context.listener),
         principal,
         authentication: Authentication { is_authenticated, by_token },
-        peer: SocketAddr::new(address(&envelope.client_host_address).unwrap_or(context.peer.ip()), 0),
+        peer: SocketAddr::new(host, 0),
         client_id: header.client_id,
         api_key: header.api_key,
         api_version: header.api_version,
         correlation_id: header.correlation_id,
     };
+    if ApiKey::try_from(header.api_key).is_ok() && !FORWARDABLE.contains(&header.api_key) {
+        return Err(ResponseError::InvalidRequest);
+    }
     let version = header.api_version;
     let is_served = ControllerNode::APIS
         .iter()
         .any(|api| api.key == header.api_key && (api.versions.min..=api.versions.max).contains(&version));
-    if !is_served {
+    if !is_served || !FORWARDABLE.contains(&header.api_key) {
         return Err(ResponseError::UnsupportedVersion);
     }
-    if !node.permits(&inner) {
-        return Err(ResponseError::ClusterAuthorizationFailed);
-    }
-    // An envelope in an envelope would be a way past the limits on a request's depth.
-    let reply = match header.api_key {
-        58 => return Err(ResponseError::InvalidRequest),
-        _ => call(node, inner, request).await.map_err(|_| ResponseError::InvalidRequest)?,
-    };
+    let reply = call(node, inner, request).await.map_err(|_| ResponseError::UnsupportedVersion)?;
     let frame = match reply {
         Reply::Now(frame) => frame,
         Reply::Later(frame) => frame.await,
@@ -88,8 +89,8 @@ fn call<S: Service>(
 
 /// The client's principal, and whether it logged in with a delegation token.
 fn principal(bytes: Option<Bytes>) -> Result<(Principal, bool), ResponseError> {
-    let Some(mut bytes) = bytes else { return Ok((Principal::anonymous(), false)) };
     let failed = ResponseError::PrincipalDeserializationFailure;
+    let mut bytes = bytes.ok_or(failed)?;
     let version = bytes.try_get_i16().map_err(|_| failed)?;
     let data = DefaultPrincipalData::decode(&mut bytes, version).map_err(|_| failed)?;
     Ok((Principal { kind: (*data._type).into(), name: (*data.name).into() }, data.token_authenticated))

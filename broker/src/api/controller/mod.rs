@@ -1,6 +1,7 @@
 //! The controller's listener: what brokers, other controllers and tools ask of it. What it decides is in the
 //! crate `metadata`.
 
+mod acls;
 mod api_versions;
 mod bootstrap_servers;
 mod broker_heartbeat;
@@ -19,6 +20,7 @@ mod incremental_alter_configs;
 mod not_controller;
 mod own_address;
 mod own_registration;
+mod policy;
 mod prior_state;
 mod quorum_call;
 mod rules;
@@ -39,6 +41,7 @@ use tokio_util::sync::CancellationToken;
 use wire::ids::BrokerId as NodeId;
 use wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, UnregisterControllerRequest};
 
+use crate::api::policy::Authorization;
 use crate::config::{BrokerConfig, Levels, Properties, metadata_dir};
 use crate::credentials::bootstrap;
 use crate::lifecycle::heartbeat::BrokerHeartbeat;
@@ -76,6 +79,9 @@ apis! { ControllerNode, permits:
     AlterConfigsRequest 0..=2 => decisions,
     IncrementalAlterConfigsRequest 0..=1 => incremental_alter_configs,
     DescribeConfigsRequest 1..=4 => describe_configs,
+    DescribeAclsRequest 1..=3 => acls::describe,
+    CreateAclsRequest 1..=3 => acls::create,
+    DeleteAclsRequest 1..=3 => acls::delete,
     ElectLeadersRequest 0..=2 => decisions,
     AlterPartitionReassignmentsRequest 0..=1 => decisions,
     ListPartitionReassignmentsRequest 0..=0 => decisions,
@@ -87,7 +93,7 @@ apis! { ControllerNode, permits:
     UpdateRaftVoterRequest 0..=0 => voters::update,
 }
 
-/// No authorizer is configured: everyone may do everything, as in Kafka.
+/// Every request is decoded, and then authorized by its policy.
 fn permits(_node: &ControllerNode, _context: &RequestContext) -> bool {
     true
 }
@@ -107,6 +113,7 @@ pub struct ControllerNode {
     member: Arc<Member>,
     controller: Controller,
     images: Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
+    authorization: Authorization,
     /// The brokers that follow the metadata log from here.
     observers: Mutex<BTreeMap<NodeId, Observer>>,
     stop: CancellationToken,
@@ -193,7 +200,9 @@ impl ControllerNode {
             let finish = checkpoint::finish_forced(Arc::clone(&member), settings.folder);
             tokio::spawn(stop.clone().run_until_cancelled_owned(finish));
         }
+        let incarnation = uuid::Uuid::new_v4();
         let node = Arc::new(Self {
+            authorization: policy::authorization(config, &member, incarnation),
             id: NodeId(config.node_id),
             cluster_id,
             properties: settings.properties,
@@ -208,7 +217,8 @@ impl ControllerNode {
             stop: stop.clone(),
         });
         let listener = config.controller_listener_names.first().cloned().unwrap_or_default();
-        let register = own_registration::register(Arc::clone(&node), listener, settings.own.clone());
+        let register =
+            own_registration::register(Arc::clone(&node), incarnation, listener, settings.own.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(register));
         if let Some(own) = settings.own {
             let tell = own_address::tell(Arc::clone(&node), NodeId(config.node_id), own);

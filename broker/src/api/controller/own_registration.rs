@@ -20,8 +20,13 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// Retries until the registration is committed. A leader of release 0.1.0 refuses it, so that can take until
 /// the end of an upgrade.
-pub(super) async fn register(node: Arc<ControllerNode>, listener: String, own: Option<Voter>) {
-    let (incarnation, mut backoff) = (Uuid::new_v4(), Backoff::up_to(RETRY_MAX));
+pub(super) async fn register(
+    node: Arc<ControllerNode>,
+    incarnation: Uuid,
+    listener: String,
+    own: Option<Voter>,
+) {
+    let mut backoff = Backoff::up_to(RETRY_MAX);
     loop {
         let as_voter = || node.member.voters().into_iter().find(|state| state.id == node.id);
         if let Some(own) = own.clone().or_else(|| Some(as_voter()?.voter))

@@ -8,3 +8,4 @@ pub(crate) use follower::Follower;
 pub use follower::FollowerSessions;
 pub(crate) use read::{Fetch, Reader, Responses};
 pub use session::Sessions;
+pub(crate) use session::Wanted;

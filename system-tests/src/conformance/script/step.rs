@@ -1,6 +1,8 @@
-//! One step: `[controller] [on NAME] Api [vN] Field=value... [until Path=value] [ignore Field...] [-> x=Path...]`.
+//! One step: `[controller] [from ADDRESS] [on NAME] Api [vN] Field=value... [until Path=value] [ignore Field...]
+//! [-> x=Path...]`.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 
 use anyhow::{Context as _, bail, ensure};
 use serde_json::Value;
@@ -18,6 +20,8 @@ pub(crate) enum Listener {
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) listener: Listener,
+    /// The loopback address to connect from, by which ACLs can tell clients apart.
+    pub(crate) source: Option<Ipv4Addr>,
     /// The connection of a request that may stay unanswered while later steps run.
     pub(crate) connection: Option<String>,
     pub(crate) api: &'static Api,
@@ -88,6 +92,11 @@ fn parse_requests(mut words: &[&str]) -> anyhow::Result<Vec<Request>> {
     if let ["controller", rest @ ..] = words {
         (listener, words) = (Listener::Controller, rest);
     }
+    let mut source = None;
+    if let ["from", address, rest @ ..] = words {
+        let parsed = address.parse().ok().filter(Ipv4Addr::is_loopback);
+        (source, words) = (Some(parsed.with_context(|| format!("`{address}` is not in 127.0.0.0/8"))?), rest);
+    }
     if let ["on", name, rest @ ..] = words {
         (connection, words) = (Some((*name).to_owned()), rest);
     }
@@ -110,7 +119,7 @@ fn parse_requests(mut words: &[&str]) -> anyhow::Result<Vec<Request>> {
     let (fields, until, captures) =
         (notation::parse_fields(until_keyword(words))?, pairs("until")?, pairs("->")?);
     let ignored = clause("ignore").iter().map(|name| (*name).to_owned()).collect();
-    let request = Request { listener, connection, api, version: 0, fields, until, ignored, captures };
+    let request = Request { listener, source, connection, api, version: 0, fields, until, ignored, captures };
     // Encoding finds unknown fields and wrong types before any broker starts.
     let placeholder = Variables::placeholder().resolve(&request.fields);
     let checked = |version| {
@@ -149,6 +158,7 @@ impl fmt::Display for Step {
         };
         let mut words = Vec::new();
         words.extend((request.listener == Listener::Controller).then(|| "controller".to_owned()));
+        words.extend(request.source.map(|address| format!("from {address}")));
         words.extend(request.connection.iter().map(|name| format!("on {name}")));
         words.push(format!("{} v{}", request.api.name, request.version));
         words.extend(request.fields.as_object().into_iter().flat_map(notation::print_fields));

@@ -1,10 +1,11 @@
 //! One connection to a broker.
 
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use rustix::net::{AddressFamily, SocketFlags, SocketType};
 
 /// The time within which a broker that is not holding a request back responds, even on a busy machine.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -21,7 +22,12 @@ pub(super) struct Connection(TcpStream);
 
 impl Connection {
     pub(super) fn open(address: SocketAddr) -> anyhow::Result<Self> {
-        let stream = TcpStream::connect(address).with_context(|| format!("connecting to {address}"))?;
+        Self::open_from(None, address)
+    }
+
+    pub(super) fn open_from(source: Option<Ipv4Addr>, address: SocketAddr) -> anyhow::Result<Self> {
+        let stream = source.map_or_else(|| TcpStream::connect(address), |source| connect(source, address));
+        let stream = stream.with_context(|| format!("connecting to {address}"))?;
         stream.set_nodelay(true)?;
         stream.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
         Ok(Self(stream))
@@ -52,4 +58,12 @@ impl Connection {
         self.0.read_exact(&mut frame)?;
         Ok(frame)
     }
+}
+
+fn connect(source: Ipv4Addr, address: SocketAddr) -> io::Result<TcpStream> {
+    let socket =
+        rustix::net::socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    rustix::net::bind(&socket, &SocketAddr::from((source, 0)))?;
+    rustix::net::connect(&socket, &address)?;
+    Ok(socket.into())
 }

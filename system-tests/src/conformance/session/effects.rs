@@ -7,12 +7,14 @@ use crate::conformance::notation::select;
 use crate::conformance::script::Request;
 
 /// The APIs whose response may come before the broker has applied the change.
-const CHANGING_METADATA: [&str; 10] = [
+const CHANGING_METADATA: [&str; 12] = [
     "AlterConfigs",
     "AlterPartitionReassignments",
     "BrokerRegistration",
+    "CreateAcls",
     "CreatePartitions",
     "CreateTopics",
+    "DeleteAcls",
     "DeleteTopics",
     "ElectLeaders",
     "IncrementalAlterConfigs",

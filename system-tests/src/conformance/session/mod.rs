@@ -8,6 +8,7 @@ mod variables;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
@@ -33,7 +34,7 @@ const PENDING_AFTER: Duration = Duration::from_millis(150);
 const UNTIL_TIMEOUT: Duration = Duration::from_secs(20);
 const REPEAT_INTERVAL: Duration = Duration::from_millis(25);
 
-type ConnectionName = (Listener, Option<String>);
+type ConnectionName = (Listener, Option<Ipv4Addr>, Option<String>);
 
 /// Runs the steps, and returns a normalized response or a word such as `closed` for each.
 ///
@@ -157,7 +158,9 @@ impl<'a> Session<'a> {
         }
         match self.connections.entry(connection_name(request)) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Connection::open(self.broker.address(request.listener))?),
+            Entry::Vacant(entry) => {
+                entry.insert(Connection::open_from(request.source, self.broker.address(request.listener))?)
+            }
         }
         .send(&frame);
         Ok(fields)
@@ -205,5 +208,5 @@ impl<'a> Session<'a> {
 }
 
 fn connection_name(request: &Request) -> ConnectionName {
-    (request.listener, request.connection.clone())
+    (request.listener, request.source, request.connection.clone())
 }

@@ -111,6 +111,8 @@ impl Variables {
 pub(super) fn confine_endpoints(value: &mut Value, address: SocketAddr) {
     match value {
         Value::Array(elements) => elements.iter_mut().for_each(|element| confine_endpoints(element, address)),
+        // The host of an ACL is compared with the addresses of clients, and nothing connects to it.
+        Value::Object(fields) if fields.contains_key("Principal") => {}
         Value::Object(fields) if fields.contains_key("Host") || fields.contains_key("Port") => {
             fields.insert("Host".into(), address.ip().to_string().into());
             fields.insert("Port".into(), address.port().into());

@@ -15,6 +15,7 @@ use crate::journal::{Millis, owned_text};
 
 use super::assignor::{Assignor, GroupSpec, Partitions};
 use super::classic_member::ClassicMetadata;
+use super::filter::TopicFilter;
 use super::pattern;
 use super::state::{AWAY, GroupState, Matches, Member, MemberState};
 use super::topics::Topics;
@@ -48,17 +49,18 @@ impl GroupState {
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
         terms: Option<ClassicMetadata>,
+        filter: &TopicFilter,
         context: &Context<'_>,
     ) -> Outcome<HeartbeatResult> {
         if let Some(name) = &request.server_assignor {
             Assignor::from_name(name).ok_or(UNKNOWN_ASSIGNOR)?;
         }
         match request.member_epoch {
-            JOINS => self.join(request, client, terms, context).map(HeartbeatResult::Present),
+            JOINS => self.join(request, client, terms, filter, context).map(HeartbeatResult::Present),
             LEAVES | AWAY => self.leave(request).map(|()| HeartbeatResult::Left(request.member_epoch)),
             _ => {
                 let updated = self.current_member(request)?.clone().updated(request, client, terms);
-                self.adopt(&request.member_id, owned_text(&request.member_id), updated, context)?;
+                self.adopt(&request.member_id, owned_text(&request.member_id), updated, filter, context)?;
                 Ok(HeartbeatResult::Present(request.member_id.clone()))
             }
         }
@@ -69,6 +71,7 @@ impl GroupState {
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
         terms: Option<ClassicMetadata>,
+        filter: &TopicFilter,
         context: &Context<'_>,
     ) -> Outcome<StrBytes> {
         let member_id = owned_text(&request.member_id);
@@ -92,7 +95,7 @@ impl GroupState {
         let mut member = former.cloned().unwrap_or_default().updated(request, client, terms);
         member.epoch = JOINS;
         member.former_epoch = JOINS;
-        self.adopt(&former_id, member_id.clone(), member, context)?;
+        self.adopt(&former_id, member_id.clone(), member, filter, context)?;
         Ok(member_id)
     }
 
@@ -161,12 +164,13 @@ impl GroupState {
         former_id: &StrBytes,
         member_id: StrBytes,
         member: Member,
+        filter: &TopicFilter,
         context: &Context<'_>,
     ) -> Outcome<()> {
         if let Some(pattern) = &member.pattern
             && !self.patterns.contains_key(pattern)
         {
-            let matches = Matches::find(pattern, &context.topics.names(), context.topics, context.now);
+            let matches = Matches::find(pattern, &filter.names(context.topics), context.topics, context.now);
             let invalid = "the expression is not a valid RE2 pattern, or is too large";
             let matches = matches.ok_or(ApiError(ResponseError::InvalidRegularExpression, invalid))?;
             self.patterns.insert(pattern.clone(), matches);
@@ -189,12 +193,18 @@ impl GroupState {
 
     /// Resolves the regular expressions again if topic names have changed. An unchanged result needs no
     /// record.
-    pub(super) fn match_again(&mut self, names_hash: &mut Option<u64>, topics: &dyn Topics, now: Millis) {
+    pub(super) fn match_again(
+        &mut self,
+        names_hash: &mut Option<u64>,
+        filter: &TopicFilter,
+        topics: &dyn Topics,
+        now: Millis,
+    ) {
         let used: BTreeSet<_> = self.members.values().filter_map(|member| member.pattern.clone()).collect();
         if used.is_empty() {
             return *names_hash = None;
         }
-        let names = topics.names();
+        let names = filter.names(topics);
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&names);
         if names_hash.replace(hash) == Some(hash) {
             return;

@@ -6,6 +6,7 @@
 mod assignor;
 mod classic_member;
 mod describe;
+mod filter;
 mod heartbeat;
 mod offsets;
 mod pattern;
@@ -30,6 +31,7 @@ use crate::group::subscription::CONSUMER;
 use crate::group::{Context, FIRST_EPOCH, ProtocolSettings, Step};
 use crate::journal::{Appended, Millis, Reply};
 
+pub use filter::TopicFilter;
 pub use topics::{Topic, Topics};
 
 pub(crate) use assignor::{Assignment, GroupSpec, Partitions, shared};
@@ -121,6 +123,8 @@ pub(crate) struct ConsumerGroup {
     topics_version: i64,
     /// The hash of the topic names that the regular expressions were last matched against.
     names_hash: Option<u64>,
+    /// The filter of the last heartbeat. Until there is one, regular expressions keep their stored results.
+    filter: Option<TopicFilter>,
 }
 
 impl ConsumerGroup {
@@ -135,6 +139,7 @@ impl ConsumerGroup {
             was_classic: false,
             topics_version: -1,
             names_hash: None,
+            filter: None,
         }
     }
 
@@ -176,7 +181,10 @@ impl ConsumerGroup {
         names.map(str::to_owned).collect()
     }
 
-    pub(crate) fn heartbeat(&mut self, heartbeat: Heartbeat, context: &mut Context<'_>) {
+    pub(crate) fn heartbeat(&mut self, heartbeat: Heartbeat, filter: TopicFilter, context: &mut Context<'_>) {
+        if self.filter.replace(filter).is_none() {
+            self.topics_version = -1;
+        }
         let Heartbeat { request, client, reply } = heartbeat;
         if self.is_dirty(&request, context.topics) {
             self.apply_heartbeat(
@@ -228,11 +236,14 @@ impl ConsumerGroup {
         }
         if self.topics_version != topics.version() {
             self.topics_version = topics.version();
-            next.match_again(&mut self.names_hash, topics, context.now);
+            if let Some(filter) = &self.filter {
+                next.match_again(&mut self.names_hash, filter, topics, context.now);
+            }
         }
+        let filter = self.filter.clone().unwrap_or_default();
         let mut result = Vec::new();
         for data in std::mem::take(&mut self.waiting) {
-            match next.apply_heartbeat(&data.request, &data.client, data.terms, context) {
+            match next.apply_heartbeat(&data.request, &data.client, data.terms, &filter, context) {
                 Ok(outcome) => result.push((data.request, data.listener, outcome)),
                 Err(refusal) => data.listener.send(refused(&refusal)),
             }

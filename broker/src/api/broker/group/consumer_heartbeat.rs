@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use coordinator::group::{ConsumerHeartbeat, is_blank};
+use coordinator::group::{ConsumerHeartbeat, TopicFilter, is_blank};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
+use security::acl::Operation::Describe;
+use security::acl::Resource;
 
 use super::client;
 use crate::api::broker::Broker;
@@ -27,10 +29,25 @@ pub(in crate::api::broker) async fn handle(
         request.member_id = uuid::Uuid::new_v4().to_string().into();
     }
     let (group_id, client) = (request.group_id.clone(), client(context));
+    let filter = describable_topics(broker, context);
     let step = |groups: &mut coordinator::group::Groups, reply, now| {
-        groups.consumer_heartbeat(ConsumerHeartbeat { request, client, reply }, now);
+        groups.consumer_heartbeat_with(ConsumerHeartbeat { request, client, reply }, filter, now);
     };
     broker.coordinators.ask_groups(&group_id, step).await.unwrap_or_else(|error| refused(error, ""))
+}
+
+/// The group keeps the filter, which applies the ACLs of the moment at which it is used.
+fn describable_topics(broker: &Broker, context: &RequestContext) -> TopicFilter {
+    if !broker.authorization.is_enabled() {
+        return TopicFilter::default();
+    }
+    // The client id would keep the whole request in memory.
+    let context = RequestContext { client_id: None, ..context.clone() };
+    let authorization = broker.authorization.clone();
+    TopicFilter::new(move |names| {
+        let access = authorization.access(&context);
+        names.retain(|name| access.allows_quietly(Describe, Resource::topic(name.as_str())));
+    })
 }
 
 /// The reason why a request is invalid, if it is.

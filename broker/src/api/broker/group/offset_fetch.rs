@@ -11,6 +11,8 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::protocol::StrBytes;
+use security::acl::Operation::Describe;
+use security::acl::Resource;
 use wire::ids::{TopicId, TopicName, TopicPartition};
 use wire::messages::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
@@ -18,6 +20,7 @@ use wire::messages::{
 
 use super::{limit_repeats, topic_name};
 use crate::api::broker::Broker;
+use crate::api::policy::Access;
 use crate::network::RequestContext;
 
 /// Since this version the response has an error code for the whole group.
@@ -35,6 +38,7 @@ pub(in crate::api::broker) async fn handle(
     let mut fetcher = Fetcher {
         passes: Box::new(limit_repeats()),
         broker,
+        access: broker.authorization.access(context),
         by_id: context.api_version >= BY_ID,
         stable: request.require_stable,
     };
@@ -100,6 +104,7 @@ type OffsetKey = (StrBytes, TopicPartition);
 /// The options of an OffsetFetch request.
 struct Fetcher<'a> {
     broker: &'a Broker,
+    access: Access,
     by_id: bool,
     /// Whether to refuse what an open transaction may change.
     stable: bool,
@@ -111,6 +116,9 @@ impl Fetcher<'_> {
     fn fetch(&mut self, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
         let group_id = group.group_id;
         let response = OffsetFetchResponseGroup::default().with_group_id(group_id.clone().into());
+        if let Err(error) = self.access.check(Describe, Resource::group(&group_id)) {
+            return response.with_error_code(error.code());
+        }
         let fetched = self.broker.coordinators.with_groups(&group_id, |groups, _| {
             groups.may_fetch(&group_id, group.member_id.as_ref(), group.member_epoch)?;
             let topics = group.topics.unwrap_or_else(|| self.all_topics(groups, &group_id));
@@ -124,10 +132,11 @@ impl Fetcher<'_> {
 
     /// Those that the group has offsets of, and, where they are named by ids, that there still are.
     fn all_topics(&self, groups: &Groups, group_id: &StrBytes) -> Vec<OffsetFetchRequestTopics> {
-        let mut topics = BTreeMap::<_, Vec<i32>>::new();
+        let mut topics = BTreeMap::<TopicName, Vec<i32>>::new();
         for TopicPartition { topic, partition } in groups.committed_partitions(group_id) {
             topics.entry(topic).or_default().push(partition);
         }
+        topics.retain(|name, _| self.access.allows_quietly(Describe, Resource::topic(name.as_str())));
         let image = &self.broker.metadata.borrow().image;
         let topic = |(name, partition_indexes): (TopicName, _)| {
             let topic_id = image.topic(name.as_str()).map(|topic| topic.id);
@@ -147,18 +156,22 @@ impl Fetcher<'_> {
         topic: OffsetFetchRequestTopics,
     ) -> OffsetFetchResponseTopics {
         let name = self.name(topic.name, topic.topic_id);
+        let allowed = name
+            .clone()
+            .ok_or(ResponseError::UnknownTopicId)
+            .and_then(|name| self.access.check(Describe, Resource::topic(name.as_str())).map(|()| name));
         let partition = |index: i32| {
-            let partition = name.clone().map(|topic| TopicPartition { topic, partition: index });
+            let partition = allowed.clone().map(|topic| TopicPartition { topic, partition: index });
             let nothing = OffsetFetchResponsePartitions::default()
                 .with_partition_index(index)
                 .with_committed_offset(-1)
                 .with_metadata(Some(StrBytes::default()));
             let committed = partition
                 .as_ref()
-                .ok_or(ResponseError::UnknownTopicId)
+                .map_err(|error| *error)
                 .and_then(|partition| groups.committed_offset(group_id, partition, self.stable));
             if matches!(committed, Ok(Some(committed)) if !committed.metadata.is_empty())
-                && !(self.passes)(&(group_id.clone(), partition?))
+                && !(self.passes)(&(group_id.clone(), partition.ok()?))
             {
                 return None;
             }

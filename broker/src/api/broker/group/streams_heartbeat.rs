@@ -13,6 +13,7 @@ use wire::messages::streams::{
 
 use super::{client, require_streams_groups};
 use crate::api::broker::Broker;
+use crate::api::broker::forward::create_topics_for;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(
@@ -22,14 +23,13 @@ pub(in crate::api::broker) async fn handle(
 ) -> StreamsGroupHeartbeatResponse {
     let StreamsHeartbeatResult { mut response, missing_topics } =
         heartbeat(broker, context, request).await.unwrap_or_else(Into::into);
-    let failures = create(broker, missing_topics);
+    let problem = create_if_allowed(broker, context, missing_topics);
     let mut status = response.status.iter_mut().flatten();
     if let Some(status) =
         status.find(|status| status.status_code == StreamsStatus::MissingInternalTopics as i8)
-        && !failures.is_empty()
+        && let Some(problem) = problem
     {
-        status.status_detail =
-            format!("{}; Creation failed: {}.", status.status_detail, summarize(failures)).into();
+        status.status_detail = format!("{}; {problem}.", status.status_detail).into();
     }
     response
 }
@@ -48,8 +48,23 @@ async fn heartbeat(
     Ok(broker.coordinators.ask_groups(&group_id, step).await?)
 }
 
+/// Creates all the topics or none. Returns the reason why they are still missing, if one is known.
+fn create_if_allowed(broker: &Broker, context: &RequestContext, topics: Vec<TopicInfo>) -> Option<String> {
+    let access = broker.authorization.access(context);
+    let denied: Vec<_> = topics
+        .iter()
+        .filter(|topic| !access.may_create(&topic.name))
+        .map(|topic| topic.name.to_string())
+        .collect();
+    if !denied.is_empty() {
+        return Some(format!("Unauthorized to CREATE on topics {}", denied.join(", ")));
+    }
+    let failures = create(broker, context, topics);
+    (!failures.is_empty()).then(|| format!("Creation failed: {}", summarize(failures)))
+}
+
 /// Starts to create internal topics, and returns the failures of earlier attempts.
-fn create(broker: &Broker, topics: Vec<TopicInfo>) -> Vec<String> {
+fn create(broker: &Broker, context: &RequestContext, topics: Vec<TopicInfo>) -> Vec<String> {
     // An empty changelog in the place of stray logs would hide that state is missing.
     let has_strays = |topic: &TopicInfo| {
         !broker.logs.strays(|stray| *stray.partition.topic.as_str() == *topic.name).is_empty()
@@ -57,7 +72,12 @@ fn create(broker: &Broker, topics: Vec<TopicInfo>) -> Vec<String> {
     let (blocked, topics): (Vec<_>, Vec<_>) = topics.into_iter().partition(has_strays);
     let blocked =
         blocked.iter().map(|topic| format!("{} (it has stray logs; see `plimsoll log-dirs`)", topic.name));
-    let failed = broker.coordinators.topic_creator().create(topics.into_iter().map(creatable).collect());
+    let (controllers, context) = (Arc::clone(&broker.controllers), context.clone());
+    let send = move |request| async move {
+        create_topics_for(&controllers, &context, &request).await.map_err(|error| error.to_string())
+    };
+    let failed =
+        broker.coordinators.topic_creator().create_by(topics.into_iter().map(creatable).collect(), send);
     blocked.chain(failed).collect()
 }
 

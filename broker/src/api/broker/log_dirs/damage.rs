@@ -48,7 +48,7 @@ impl DropDamagedResponse {
     /// # Errors
     /// When this version does not understand it.
     pub fn read(&self) -> Result<Dropped, serde_json::Error> {
-        serde_json::from_slice(&self.0)
+        crate::network::from_json(&self.0)
     }
 }
 

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 pub use self::damage::{Damaged, DropDamagedRequest, DropDamagedResponse, Dropped};
 pub(crate) use self::removal::{ConfirmRemovalRequest, Removal};
 pub(crate) use self::usage::{UsageQuery, UsageRequest};
-use crate::network::opaque_message;
+use crate::network::{from_json, opaque_message};
 pub(super) use crate::pressure::report::PressureRequest;
 
 /// Asks how the broker's log directories are.
@@ -57,7 +57,7 @@ impl LogDirsReportResponse {
     /// # Errors
     /// When it says something that this version does not understand.
     pub fn read(&self) -> Result<Report, serde_json::Error> {
-        serde_json::from_slice(&self.0)
+        from_json(&self.0)
     }
 }
 
@@ -67,7 +67,7 @@ impl RestoreLogDirsResponse {
     /// # Errors
     /// When it says something that this version does not understand.
     pub fn read(&self) -> Result<Restoration, serde_json::Error> {
-        serde_json::from_slice(&self.0)
+        from_json(&self.0)
     }
 }
 

@@ -16,6 +16,7 @@ use super::transaction::verification;
 use crate::api::broker::Broker;
 use crate::network::{Answer, RequestContext};
 use crate::replica::Acks;
+pub(super) use write::has_transactional_batch;
 use write::{ApiError, Topic, Write};
 
 /// The time that an error response waits for another replica to take over from a full directory, which takes

@@ -116,7 +116,7 @@ pub(super) fn resolve(
     request.topic_data.iter().filter(|topic| !topic.partition_data.is_empty()).map(topic).collect()
 }
 
-fn has_transactional_batch(request: &ProduceRequest) -> bool {
+pub(in crate::api::broker) fn has_transactional_batch(request: &ProduceRequest) -> bool {
     let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     let is_transactional = |records: &Bytes| {
         Batch::split_from(&mut records.clone()).is_ok_and(|batch| batch.header.attributes.is_transactional())

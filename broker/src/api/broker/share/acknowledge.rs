@@ -14,6 +14,7 @@ use wire::messages::{
 use super::{Asked, abandon, by_topic, current_leader, given, member};
 use crate::api::broker::Broker;
 use crate::api::broker::group::error_code;
+use crate::api::policy::Access;
 use crate::network::{Answer, RequestContext};
 use crate::share::SessionAction;
 
@@ -22,12 +23,13 @@ pub(in crate::api::broker) async fn handle(
     context: &RequestContext,
     request: ShareAcknowledgeRequest,
 ) -> Answer<ShareAcknowledgeResponse> {
+    let access = broker.authorization.access(context);
     let (broker, peer) = (Arc::clone(broker), context.peer);
     let answer = async move {
         let acquisition_lock_timeout_ms =
             broker.shares.lock_ms(request.group_id.as_deref().unwrap_or_default());
         let response = ShareAcknowledgeResponse::default();
-        match acknowledge(&broker, peer, request).await {
+        match acknowledge(&broker, peer, access, request).await {
             Ok(responses) => ShareAcknowledgeResponse { responses, acquisition_lock_timeout_ms, ..response },
             Err(error) => ShareAcknowledgeResponse { error_code: error.code(), ..response },
         }
@@ -38,10 +40,12 @@ pub(in crate::api::broker) async fn handle(
 async fn acknowledge(
     broker: &Broker,
     peer: SocketAddr,
+    access: Access,
     request: ShareAcknowledgeRequest,
 ) -> Result<Vec<ShareAcknowledgeTopicResponse>, ResponseError> {
     let asked = Asked {
         peer,
+        access,
         member: member(request.group_id, request.member_id),
         epoch: request.share_session_epoch,
         given: given(request.topics),

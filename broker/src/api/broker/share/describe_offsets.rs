@@ -6,6 +6,8 @@ use std::sync::Arc;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
+use security::acl::Operation::Describe;
+use security::acl::Resource;
 use wire::ids::{TopicName, TopicPartition};
 use wire::messages::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, ShareOffsetsGroup,
@@ -15,6 +17,8 @@ use wire::records::share_state::SharePartitionKey;
 
 use crate::api::broker::Broker;
 use crate::api::broker::group::limit_repeats;
+use crate::api::policy::Access;
+use crate::api::policy::refusal::message;
 use crate::network::RequestContext;
 
 /// The number of partitions whose coordinators and leaders are asked at the same time.
@@ -30,6 +34,7 @@ pub(in crate::api::broker) async fn handle(
     context: &RequestContext,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
+    let access = broker.authorization.access(context);
     let (mut groups, mut passes) = (Vec::new(), limit_repeats());
     for ShareOffsetsRequestGroup { group_id, topics } in request.groups {
         if topics.is_none() && !passes(&group_id) {
@@ -43,10 +48,15 @@ pub(in crate::api::broker) async fn handle(
             named
         });
         let mut group = ShareOffsetsGroup { group_id, ..ShareOffsetsGroup::default() };
-        match named.map_or_else(|| all_partitions(broker, &group.group_id), Ok) {
-            Ok(partitions) => {
+        let allowed = access.check(Describe, Resource::group(&group.group_id));
+        match allowed
+            .and_then(|()| named.map_or_else(|| all_partitions(broker, &access, &group.group_id), Ok))
+        {
+            Ok(mut partitions) => {
+                let refused = remove_denied(&access, &mut partitions);
                 group.topics =
-                    describe(broker, &group.group_id, partitions, context.api_version >= WITH_LAG).await
+                    describe(broker, &group.group_id, partitions, context.api_version >= WITH_LAG).await;
+                group.topics.extend(refused);
             }
             Err(error) => group.error_code = error.code(),
         }
@@ -56,15 +66,42 @@ pub(in crate::api::broker) async fn handle(
 }
 
 /// The partitions that the group has state for. A group that does not exist has none, as in Kafka.
-fn all_partitions(broker: &Broker, group_id: &StrBytes) -> Result<Partitions, ResponseError> {
+fn all_partitions(
+    broker: &Broker,
+    access: &Access,
+    group_id: &StrBytes,
+) -> Result<Partitions, ResponseError> {
     let known = broker.coordinators.with_groups(group_id, |groups, _| groups.shared_partitions(group_id))?;
     let (image, mut partitions) = (broker.image(), Partitions::new());
     for (topic_id, TopicPartition { topic, partition }) in known.unwrap_or_default() {
-        if image.topic_by_id(topic_id).is_some() {
+        if image.topic_by_id(topic_id).is_some()
+            && access.allows_quietly(Describe, Resource::topic(topic.as_str()))
+        {
             partitions.entry(topic).or_default().insert(partition);
         }
     }
     Ok(partitions)
+}
+
+/// Removes the topics that the client may not describe, and returns their errors.
+fn remove_denied(access: &Access, asked: &mut Partitions) -> Vec<ShareOffsetsTopic> {
+    let error = ResponseError::TopicAuthorizationFailed;
+    let partition = |partition_index| ShareOffsetsPartition {
+        partition_index,
+        error_code: error.code(),
+        error_message: message(error),
+        ..ShareOffsetsPartition::default()
+    };
+    let denied: Partitions;
+    (*asked, denied) = std::mem::take(asked)
+        .into_iter()
+        .partition(|(name, _)| access.allows(Describe, Resource::topic(name.as_str())));
+    let topics = denied.into_iter().map(|(topic_name, indexes)| ShareOffsetsTopic {
+        topic_name,
+        partitions: indexes.into_iter().map(partition).collect(),
+        ..ShareOffsetsTopic::default()
+    });
+    topics.collect()
 }
 
 async fn describe(

@@ -12,6 +12,7 @@ use kafka_protocol::messages::ShareFetchResponse as Response;
 use kafka_protocol::messages::share_fetch_response::{
     AcquiredRecords, LeaderIdAndEpoch, PartitionData, ShareFetchableTopicResponse,
 };
+use security::acl::Operation::Read;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use wire::ids::TopicId;
@@ -19,6 +20,8 @@ use wire::messages::{ShareFetchRequest, ShareFetchResponse};
 
 use super::{Asked, abandon, by_topic, current_leader, given, member};
 use crate::api::broker::Broker;
+use crate::api::policy::Access;
+use crate::api::policy::refusal::extract;
 use crate::network::{Answer, RequestContext};
 use crate::share::{AcquiredBatches, SessionAction, Shared, Wanted};
 
@@ -36,8 +39,11 @@ pub(in crate::api::broker) async fn handle(
     context: &RequestContext,
     request: ShareFetchRequest,
 ) -> Answer<ShareFetchResponse> {
+    let access = broker.authorization.access(context);
     let (broker, peer, version) = (Arc::clone(broker), context.peer, context.api_version);
-    Answer::Later(async move { ShareFetchResponse(fetch(&broker, peer, version, request).await) }.boxed())
+    Answer::Later(
+        async move { ShareFetchResponse(fetch(&broker, peer, version, access, request).await) }.boxed(),
+    )
 }
 
 /// The result for one partition.
@@ -47,7 +53,13 @@ struct Outcome {
     fetched: Option<Result<AcquiredBatches, ResponseError>>,
 }
 
-async fn fetch(broker: &Broker, peer: SocketAddr, version: i16, request: ShareFetchRequest) -> Response {
+async fn fetch(
+    broker: &Broker,
+    peer: SocketAddr,
+    version: i16,
+    access: Access,
+    request: ShareFetchRequest,
+) -> Response {
     let limits = [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms];
     if request.is_renew_ack && limits != [0; 4] {
         let message =
@@ -64,7 +76,7 @@ async fn fetch(broker: &Broker, peer: SocketAddr, version: i16, request: ShareFe
         is_limit_strict: request.share_acquire_mode == RECORD_LIMIT,
         portion: request.batch_size.max(1).into(),
     };
-    let asked = asked(peer, version, request);
+    let asked = asked(peer, version, access, request);
     let turn = match asked.begin(broker, true).await {
         Ok(turn) => turn,
         Err(error) => return Response::default().with_error_code(error.code()),
@@ -75,11 +87,15 @@ async fn fetch(broker: &Broker, peer: SocketAddr, version: i16, request: ShareFe
     }
     match turn {
         SessionAction::End(partitions) => abandon(broker, &asked.member, &partitions).await,
-        SessionAction::Read(partitions) => {
+        SessionAction::Read(mut partitions) => {
+            let denied = remove_denied(&asked.access, &mut partitions);
+            let deadline = if partitions.is_empty() && !denied.is_empty() { now } else { now + wait };
             if asked.epoch == 0 {
                 check(broker, &asked, &partitions).await;
             }
-            for (partition, fetched) in read(broker, &asked, &partitions, wanted, now + wait).await {
+            for (partition, fetched) in
+                read(broker, &asked, &partitions, wanted, deadline).await.into_iter().chain(denied)
+            {
                 outcomes.entry(partition).or_default().fetched = Some(fetched);
             }
         }
@@ -93,13 +109,26 @@ async fn fetch(broker: &Broker, peer: SocketAddr, version: i16, request: ShareFe
         .with_responses(topics)
 }
 
-fn asked(peer: SocketAddr, version: i16, request: ShareFetchRequest) -> Asked {
+/// Removes the partitions of a session that the member may not read now, and returns their errors.
+fn remove_denied(
+    access: &Access,
+    partitions: &mut Vec<Shared>,
+) -> Vec<(Shared, Result<AcquiredBatches, ResponseError>)> {
+    extract(
+        partitions,
+        |partition| access.check_topic_id(Read, partition.0),
+        |partition, error| (*partition, Err(error)),
+    )
+}
+
+fn asked(peer: SocketAddr, version: i16, access: Access, request: ShareFetchRequest) -> Asked {
     let forgotten = request
         .forgotten_topics_data
         .into_iter()
         .flat_map(|topic| topic.partitions.into_iter().map(move |partition| (topic.topic_id, partition)));
     Asked {
         peer,
+        access,
         member: member(request.group_id, request.member_id),
         epoch: request.share_session_epoch,
         given: given(request.topics),

@@ -16,11 +16,13 @@ use coordinator::share::AcknowledgeType;
 use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
+use security::acl::Operation::Read;
 use tokio::time::Instant;
 use wire::ids::TopicId;
 use wire::messages::{AcknowledgementBatch, ShareTopic};
 
 use crate::api::broker::Broker;
+use crate::api::policy::Access;
 use crate::share::{Member, SessionAction, Shared};
 
 use acknowledgements::{GivenBatch, acknowledgements};
@@ -37,6 +39,7 @@ struct Given {
 /// A request within a member's share session.
 struct Asked {
     peer: SocketAddr,
+    access: Access,
     member: Member,
     epoch: i32,
     given: Vec<Given>,
@@ -72,6 +75,7 @@ impl Asked {
         let outcomes = given.map(async |Given { partition, batches }| {
             let outcome = async {
                 let acknowledgements = acknowledgements(batches)?;
+                self.access.check_topic_id(Read, partition.0)?;
                 let renews = acknowledgements.iter().any(|given| given.verdict == AcknowledgeType::Renew);
                 if renews && !self.can_renew {
                     return Err(ResponseError::InvalidRequest);

@@ -1,0 +1,35 @@
+//! Limits regular expressions to the topics that a member may see.
+
+use std::fmt;
+use std::sync::Arc;
+
+use wire::ids::TopicName;
+
+use super::Topics;
+
+type Retain = dyn Fn(&mut Vec<TopicName>) + Send + Sync;
+
+/// The topics that a member may see. The default hides none.
+#[derive(Clone, Default)]
+pub struct TopicFilter(Option<Arc<Retain>>);
+
+impl TopicFilter {
+    /// A filter whose `retain` removes the hidden topics from a list.
+    pub fn new(retain: impl Fn(&mut Vec<TopicName>) + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(retain)))
+    }
+
+    pub(super) fn names(&self, topics: &dyn Topics) -> Vec<TopicName> {
+        let mut names = topics.names();
+        if let Some(retain) = &self.0 {
+            retain(&mut names);
+        }
+        names
+    }
+}
+
+impl fmt::Debug for TopicFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TopicFilter").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,186 @@
+//! Decides whether a principal may perform an operation on a resource.
+
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
+
+use uuid::Uuid;
+use wire::records::metadata::AccessControlEntryRecord;
+
+use super::host::HostPattern;
+use super::patterns::{Patterns, Rule, WILDCARD};
+use super::{Operation, PatternType, Permission, Resource, ResourceType, parse_principal};
+use crate::Principal;
+
+/// The principal of an ACL that applies to every client, of whichever principal type.
+const EVERYONE: &str = "User:*";
+/// The name with which Kafka finds out whether a client may use resources that no ACL names.
+const PROBE_NAME: &str = "hardcode";
+
+/// The sender of a request.
+#[derive(Clone, Copy, Debug)]
+pub struct Requester<'a> {
+    /// Its principal.
+    pub principal: &'a Principal,
+    /// Its address.
+    pub host: IpAddr,
+}
+
+/// The outcome of an authorization, with its reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// Allowed by `super.users`.
+    SuperUser,
+    /// Allowed by the ACL with this id.
+    AllowedBy(Uuid),
+    /// Allowed by `allow.everyone.if.no.acl.found`.
+    Unprotected,
+    /// Denied by the ACL with this id.
+    DeniedBy(Uuid),
+    /// Denied because no ACL allows it.
+    NotAllowed,
+}
+
+impl Decision {
+    /// Whether the operation may go ahead.
+    #[must_use]
+    pub const fn is_allowed(self) -> bool {
+        matches!(self, Self::SuperUser | Self::AllowedBy(_) | Self::Unprotected)
+    }
+}
+
+/// The ACLs of one resource type.
+#[derive(Debug, Default)]
+struct Acls {
+    by_principal: HashMap<Principal, Patterns>,
+    for_everyone: Patterns,
+    /// The ACLs of all principals, which tell whether a resource has any.
+    all: Patterns,
+}
+
+/// The indexed ACLs. The cost of a decision does not depend on the ACLs of other principals or resources.
+#[derive(Debug, Default)]
+pub struct Authorizer {
+    super_users: HashSet<Principal>,
+    allows_unprotected: bool,
+    by_type: HashMap<ResourceType, Acls>,
+}
+
+impl Authorizer {
+    /// An authorizer without ACLs. `allows_unprotected` is `allow.everyone.if.no.acl.found`.
+    pub fn new(super_users: impl IntoIterator<Item = Principal>, allows_unprotected: bool) -> Self {
+        Self { super_users: super_users.into_iter().collect(), allows_unprotected, by_type: HashMap::new() }
+    }
+
+    /// Adds an ACL. One with a number from a later Kafka release applies to no request here, and is skipped.
+    pub fn insert(&mut self, acl: &AccessControlEntryRecord) {
+        let Some((kind, pattern, principal, rule)) = parse(acl) else { return };
+        let acls = self.by_type.entry(kind).or_default();
+        acls.all.insert(pattern, &acl.resource_name, rule);
+        let own = match acl.principal.as_str() {
+            EVERYONE => &mut acls.for_everyone,
+            _ => acls.by_principal.entry(principal).or_default(),
+        };
+        own.insert(pattern, &acl.resource_name, rule);
+    }
+
+    /// Removes an ACL that was added before.
+    pub fn remove(&mut self, acl: &AccessControlEntryRecord) {
+        let Some((kind, pattern, principal, _)) = parse(acl) else { return };
+        let acls = self.by_type.entry(kind).or_default();
+        acls.all.remove(pattern, &acl.resource_name, acl.id);
+        acls.for_everyone.remove(pattern, &acl.resource_name, acl.id);
+        if let Some(own) = acls.by_principal.get_mut(&principal) {
+            own.remove(pattern, &acl.resource_name, acl.id);
+            if own.is_empty() {
+                acls.by_principal.remove(&principal);
+            }
+        }
+    }
+
+    /// Whether no ACL restricts this principal.
+    #[must_use]
+    pub fn is_super_user(&self, principal: &Principal) -> bool {
+        self.super_users.contains(principal)
+    }
+
+    /// Decides on one operation. A denial wins over every ACL that allows it.
+    #[must_use]
+    pub fn authorize(
+        &self,
+        requester: Requester<'_>,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Decision {
+        if self.is_super_user(requester.principal) {
+            return Decision::SuperUser;
+        }
+        let mut allowed = None;
+        for rule in self.patterns(requester, resource.kind).flat_map(|own| own.matching(resource.name)) {
+            let is_named = names(rule, operation);
+            match rule.permission {
+                _ if !rule.host.matches(requester.host) => {}
+                Permission::Deny if is_named => return Decision::DeniedBy(rule.id),
+                Permission::Allow if is_named || rule.operation.implies(operation) => allowed = Some(rule.id),
+                _ => {}
+            }
+        }
+        match allowed {
+            Some(id) => Decision::AllowedBy(id),
+            None if self.allows_unprotected && !self.has_acls(resource) => Decision::Unprotected,
+            None => Decision::NotAllowed,
+        }
+    }
+
+    /// Whether the operation is allowed on at least one possible resource of a type.
+    #[must_use]
+    pub fn authorize_by_type(
+        &self,
+        requester: Requester<'_>,
+        operation: Operation,
+        kind: ResourceType,
+    ) -> bool {
+        if self.authorize(requester, operation, Resource::new(kind, PROBE_NAME)).is_allowed() {
+            return true;
+        }
+        let has = |rule: &Rule, permission| {
+            rule.permission == permission && names(rule, operation) && rule.host.matches(requester.host)
+        };
+        let is_denied = |pattern, name: &str| {
+            let denies = |rule| has(rule, Permission::Deny);
+            self.patterns(requester, kind).any(|own| match (pattern, name) {
+                (PatternType::Literal, WILDCARD) => own.covering("").any(denies),
+                (PatternType::Literal, _) => own.matching(name).any(denies),
+                (PatternType::Prefixed, _) => own.covering(name).any(denies),
+            })
+        };
+        self.patterns(requester, kind).flat_map(Patterns::iter).any(|(pattern, name, rules)| {
+            rules.iter().any(|rule| has(rule, Permission::Allow)) && !is_denied(pattern, name)
+        })
+    }
+
+    fn patterns(&self, requester: Requester<'_>, kind: ResourceType) -> impl Iterator<Item = &Patterns> {
+        let acls = self.by_type.get(&kind);
+        let own = acls.and_then(|acls| acls.by_principal.get(requester.principal));
+        own.into_iter().chain(acls.map(|acls| &acls.for_everyone))
+    }
+
+    fn has_acls(&self, resource: Resource<'_>) -> bool {
+        self.by_type.get(&resource.kind).is_some_and(|acls| acls.all.matching(resource.name).next().is_some())
+    }
+}
+
+fn names(rule: &Rule, operation: Operation) -> bool {
+    [Operation::All, operation].contains(&rule.operation)
+}
+
+fn parse(acl: &AccessControlEntryRecord) -> Option<(ResourceType, PatternType, Principal, Rule)> {
+    let rule = Rule {
+        id: acl.id,
+        host: HostPattern::new(&acl.host),
+        operation: Operation::from_code(acl.operation)?,
+        permission: Permission::from_code(acl.permission_type)?,
+    };
+    let (kind, pattern) =
+        (ResourceType::from_code(acl.resource_type)?, PatternType::from_code(acl.pattern_type)?);
+    Some((kind, pattern, parse_principal(&acl.principal)?, rule))
+}

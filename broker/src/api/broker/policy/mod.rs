@@ -1,0 +1,85 @@
+//! The permissions that the broker's APIs need.
+
+mod cluster;
+mod group_descriptions;
+mod groups;
+mod offsets;
+mod private;
+mod records;
+mod share_state;
+mod transactions;
+
+use kafka_protocol::messages::*;
+use kafka_protocol::protocol::Request;
+use wire::messages::{
+    AddRaftVoterRequest, ApiVersionsRequest, DescribeShareGroupOffsetsRequest, OffsetFetchRequest,
+    UnregisterControllerRequest,
+};
+
+use super::Broker;
+use crate::api::policy::Access;
+use crate::network::{Policy, RequestContext, Screening};
+
+/// The authorization rule of a request type on a broker listener.
+#[diagnostic::on_unimplemented(message = "`{Self}` needs a policy in api/broker/policy")]
+pub(super) trait BrokerPolicy: Request {
+    fn screen(&mut self, access: &Access) -> Screening<Self::Response>;
+}
+
+impl<R: BrokerPolicy> Policy<Broker> for R {
+    fn screen(&mut self, broker: &Broker, context: &RequestContext) -> Screening<R::Response> {
+        broker.authorization.screen(context, |access| BrokerPolicy::screen(self, access))
+    }
+}
+
+/// Requests that need no permission.
+macro_rules! unrestricted {
+    ($($request:ty,)*) => {$(
+        impl BrokerPolicy for $request {
+            fn screen(&mut self, _access: &Access) -> Screening<Self::Response> {
+                Screening::Allow
+            }
+        }
+    )*};
+}
+
+/// Requests whose handler checks each resource with the sender's [`Access`], as it finds it.
+macro_rules! by_handler {
+    ($($request:ty,)*) => { unrestricted! { $($request,)* } };
+}
+
+/// Requests that are forwarded with the sender's principal and address. The controller has the newest ACLs.
+macro_rules! by_controller {
+    ($($request:ty,)*) => { unrestricted! { $($request,)* } };
+}
+
+unrestricted! {
+    ApiVersionsRequest,
+    GetTelemetrySubscriptionsRequest,
+    PushTelemetryRequest,
+}
+
+by_handler! {
+    MetadataRequest,
+    DescribeTopicPartitionsRequest,
+    FindCoordinatorRequest,
+    OffsetFetchRequest,
+    DescribeShareGroupOffsetsRequest,
+}
+
+by_controller! {
+    CreateTopicsRequest,
+    DeleteTopicsRequest,
+    CreatePartitionsRequest,
+    CreateAclsRequest,
+    DeleteAclsRequest,
+    ElectLeadersRequest,
+    AlterPartitionReassignmentsRequest,
+    ListPartitionReassignmentsRequest,
+    DescribeQuorumRequest,
+    AddRaftVoterRequest,
+    RemoveRaftVoterRequest,
+    UpdateFeaturesRequest,
+    UnregisterBrokerRequest,
+    UnregisterControllerRequest,
+}

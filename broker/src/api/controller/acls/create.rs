@@ -1,0 +1,101 @@
+//! CreateAcls. An ACL that exists already counts as created.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::create_acls_response::AclCreationResult;
+use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
+use metadata::METADATA_VERSION;
+use metadata::MetadataImage;
+use metadata::controller::{ApiError, Draft};
+use wire::records::metadata::AccessControlEntryRecord;
+
+use super::{CHANGES_MAX, not_controller, too_many};
+use crate::api::acls::security_disabled;
+use crate::api::controller::ControllerNode;
+use crate::api::controller::decisions::{self, Decision};
+use crate::network::{Answer, RequestContext};
+
+/// The level of `metadata.version` from which every node understands networks as hosts: 4.4-IV1.
+const CIDR_LEVEL: i16 = 32;
+
+pub(in crate::api::controller) async fn handle(
+    node: &Arc<ControllerNode>,
+    context: &RequestContext,
+    request: CreateAclsRequest,
+) -> Answer<CreateAclsResponse> {
+    if !node.authorization.is_enabled() {
+        return refused(&request, &security_disabled()).into();
+    }
+    if request.creations.len() > CHANGES_MAX {
+        return refused(&request, &too_many()).into();
+    }
+    decisions::handle(node, context, request).await
+}
+
+/// The response with the same error for every ACL.
+pub(in crate::api::controller) fn refused(
+    request: &CreateAclsRequest,
+    refusal: &ApiError,
+) -> CreateAclsResponse {
+    CreateAclsResponse::default().with_results(vec![result(Some(refusal)); request.creations.len()])
+}
+
+impl Decision for CreateAclsRequest {
+    fn decide(self, draft: &mut Draft<'_>) -> CreateAclsResponse {
+        let checked: Vec<_> = self.creations.iter().map(|creation| check(draft.image(), creation)).collect();
+        for acl in new_ones(draft.image(), checked.iter().flatten()) {
+            draft.push(acl);
+        }
+        CreateAclsResponse::default()
+            .with_results(checked.iter().map(|acl| result(acl.as_ref().err())).collect())
+    }
+
+    fn elsewhere(&self) -> CreateAclsResponse {
+        refused(self, &not_controller())
+    }
+}
+
+fn check(image: &MetadataImage, creation: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
+    let acl = AccessControlEntryRecord {
+        id: wire::ids::random_uuid(),
+        resource_type: creation.resource_type,
+        resource_name: creation.resource_name.to_string(),
+        pattern_type: creation.resource_pattern_type,
+        principal: creation.principal.to_string(),
+        host: creation.host.to_string(),
+        operation: creation.operation,
+        permission_type: creation.permission_type,
+    };
+    if acl.host.contains('/') && image.feature(METADATA_VERSION) < CIDR_LEVEL {
+        let message = "a host in CIDR notation needs metadata.version 4.4-IV1 or later";
+        return Err(ApiError::new(ResponseError::UnsupportedVersion, message));
+    }
+    security::acl::validate(&acl)
+        .map_err(|error| ApiError::new(ResponseError::InvalidRequest, error.to_string()))?;
+    Ok(acl)
+}
+
+/// The distinct ACLs among `asked` that the image does not have.
+fn new_ones<'a>(
+    image: &'a MetadataImage,
+    asked: impl Iterator<Item = &'a AccessControlEntryRecord>,
+) -> Vec<AccessControlEntryRecord> {
+    let content = |acl: &'a AccessControlEntryRecord| {
+        let codes = [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type];
+        (codes, &acl.resource_name, &acl.principal, &acl.host)
+    };
+    let mut new: BTreeMap<_, _> = asked.map(|acl| (content(acl), acl)).collect();
+    for existing in image.access().rules.values() {
+        new.remove(&content(existing));
+    }
+    new.into_values().cloned().collect()
+}
+
+fn result(refusal: Option<&ApiError>) -> AclCreationResult {
+    AclCreationResult::default()
+        .with_error_code(refusal.map_or(0, |refusal| refusal.error.code()))
+        .with_error_message(refusal.and_then(ApiError::text))
+}

@@ -1,0 +1,101 @@
+//! DeleteAcls. Each filter reports all the ACLs that it selects, also those that another filter selects.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
+use kafka_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
+use metadata::controller::{ApiError, Draft};
+use security::acl::AclFilter;
+use wire::records::metadata::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
+
+use super::{CHANGES_MAX, not_controller, too_many};
+use crate::api::acls::{invalid_filter, security_disabled};
+use crate::api::controller::ControllerNode;
+use crate::api::controller::decisions::{self, Decision};
+use crate::network::{Answer, RequestContext};
+
+/// The limit of a response, in which overlapping filters repeat ACLs.
+const MATCHES_MAX: usize = 10 * CHANGES_MAX;
+
+pub(in crate::api::controller) async fn handle(
+    node: &Arc<ControllerNode>,
+    context: &RequestContext,
+    request: DeleteAclsRequest,
+) -> Answer<DeleteAclsResponse> {
+    if !node.authorization.is_enabled() {
+        return refused(&request, &security_disabled()).into();
+    }
+    if request.filters.len() > CHANGES_MAX {
+        return refused(&request, &too_many()).into();
+    }
+    decisions::handle(node, context, request).await
+}
+
+/// The response with the same error for every filter.
+pub(in crate::api::controller) fn refused(
+    request: &DeleteAclsRequest,
+    refusal: &ApiError,
+) -> DeleteAclsResponse {
+    DeleteAclsResponse::default().with_filter_results(vec![failure(refusal); request.filters.len()])
+}
+
+impl Decision for DeleteAclsRequest {
+    fn decide(self, draft: &mut Draft<'_>) -> DeleteAclsResponse {
+        let (mut removed, mut matches, mut results) = (BTreeSet::new(), 0, Vec::new());
+        for filter in self.filters.iter().map(filter) {
+            if !filter.is_valid() {
+                results.push(failure(&invalid_filter()));
+                continue;
+            }
+            let selected: Vec<_> =
+                draft.image().access().rules.values().filter(|acl| filter.matches(acl)).collect();
+            removed.extend(selected.iter().map(|acl| acl.id));
+            matches += selected.len();
+            if removed.len() > CHANGES_MAX || matches > MATCHES_MAX {
+                return refused(&self, &too_many());
+            }
+            let selected = selected.into_iter().map(|acl| matching(acl)).collect();
+            results.push(
+                DeleteAclsFilterResult::default().with_error_message(None).with_matching_acls(selected),
+            );
+        }
+        for id in removed {
+            draft.push(RemoveAccessControlEntryRecord { id });
+        }
+        DeleteAclsResponse::default().with_filter_results(results)
+    }
+
+    fn elsewhere(&self) -> DeleteAclsResponse {
+        refused(self, &not_controller())
+    }
+}
+
+fn filter(asked: &DeleteAclsFilter) -> AclFilter<'_> {
+    AclFilter {
+        resource_type: asked.resource_type_filter,
+        resource_name: asked.resource_name_filter.as_deref(),
+        pattern_type: asked.pattern_type_filter,
+        principal: asked.principal_filter.as_deref(),
+        host: asked.host_filter.as_deref(),
+        operation: asked.operation,
+        permission_type: asked.permission_type,
+    }
+}
+
+fn matching(acl: &AccessControlEntryRecord) -> DeleteAclsMatchingAcl {
+    DeleteAclsMatchingAcl::default()
+        .with_error_message(None)
+        .with_resource_type(acl.resource_type)
+        .with_resource_name(acl.resource_name.clone().into())
+        .with_pattern_type(acl.pattern_type)
+        .with_principal(acl.principal.clone().into())
+        .with_host(acl.host.clone().into())
+        .with_operation(acl.operation)
+        .with_permission_type(acl.permission_type)
+}
+
+fn failure(refusal: &ApiError) -> DeleteAclsFilterResult {
+    DeleteAclsFilterResult::default().with_error_code(refusal.error.code()).with_error_message(refusal.text())
+}

@@ -1,0 +1,112 @@
+//! Policies that need one operation on the cluster, and whose refusals have a form of their own.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::alter_partition_reassignments_response::{
+    ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use kafka_protocol::messages::*;
+use metadata::controller::ApiError;
+use security::acl::Operation::{Alter, ClusterAction};
+use security::acl::Resource;
+
+use super::ControllerPolicy;
+use crate::api::controller::acls;
+use crate::api::controller::quorum_call::QuorumCallRequest;
+use crate::api::policy::Access;
+use crate::api::policy::refusal::{message, refused_fetch, with_error};
+use crate::lifecycle::heartbeat::{BrokerHeartbeat, BrokerHeartbeatReply};
+use crate::network::{Answer, Screening};
+
+impl ControllerPolicy for QuorumCallRequest {
+    fn screen(&mut self, access: &Access) -> Screening<Self::Response> {
+        if access.allows(ClusterAction, Resource::CLUSTER) {
+            return Screening::Allow;
+        }
+        let reason = "quorum requests need ClusterAction on the cluster: add every controller to super.users";
+        Screening::Refuse(Answer::Disconnect(reason.to_owned()))
+    }
+}
+
+impl ControllerPolicy for FetchRequest {
+    fn screen(&mut self, access: &Access) -> Screening<FetchResponse> {
+        /// From this version on, a failed request has only the top-level error.
+        const TOPIC_ID_VERSION: i16 = 13;
+        access.require(ClusterAction, Resource::CLUSTER, |error| {
+            let response = if access.version() < TOPIC_ID_VERSION {
+                refused_fetch(self, error)
+            } else {
+                FetchResponse::default()
+            };
+            response.with_error_code(error.code())
+        })
+    }
+}
+
+/// This also covers the log reports that a heartbeat carries.
+impl ControllerPolicy for BrokerHeartbeat {
+    fn screen(&mut self, access: &Access) -> Screening<BrokerHeartbeatReply> {
+        let refusal = with_error!(BrokerHeartbeatResponse);
+        access.require(ClusterAction, Resource::CLUSTER, |error| BrokerHeartbeatReply(refusal(error)))
+    }
+}
+
+impl ControllerPolicy for CreateAclsRequest {
+    fn screen(&mut self, access: &Access) -> Screening<CreateAclsResponse> {
+        access.require(Alter, Resource::CLUSTER, |error| acls::create::refused(self, &acl_change(error)))
+    }
+}
+
+impl ControllerPolicy for DeleteAclsRequest {
+    fn screen(&mut self, access: &Access) -> Screening<DeleteAclsResponse> {
+        access.require(Alter, Resource::CLUSTER, |error| acls::delete::refused(self, &acl_change(error)))
+    }
+}
+
+fn acl_change(error: ResponseError) -> ApiError {
+    ApiError::new(error, "changing ACLs needs Alter on the cluster")
+}
+
+impl ControllerPolicy for ElectLeadersRequest {
+    fn screen(&mut self, access: &Access) -> Screening<ElectLeadersResponse> {
+        access.require(Alter, Resource::CLUSTER, |error| {
+            let refused =
+                PartitionResult::default().with_error_code(error.code()).with_error_message(message(error));
+            let topics = self.topic_partitions.iter().flatten().map(|topic| {
+                let partitions =
+                    topic.partitions.iter().map(|index| refused.clone().with_partition_id(*index));
+                ReplicaElectionResult::default()
+                    .with_topic(topic.topic.clone())
+                    .with_partition_result(partitions.collect())
+            });
+            // Version 0 has no top-level error.
+            let error_code = if access.version() > 0 { error.code() } else { 0 };
+            ElectLeadersResponse::default()
+                .with_error_code(error_code)
+                .with_replica_election_results(topics.collect())
+        })
+    }
+}
+
+impl ControllerPolicy for AlterPartitionReassignmentsRequest {
+    fn screen(&mut self, access: &Access) -> Screening<AlterPartitionReassignmentsResponse> {
+        access.require(Alter, Resource::CLUSTER, |error| {
+            let refused = ReassignablePartitionResponse::default()
+                .with_error_code(error.code())
+                .with_error_message(message(error));
+            let topics = self.topics.iter().map(|topic| {
+                let partitions = topic
+                    .partitions
+                    .iter()
+                    .map(|asked| refused.clone().with_partition_index(asked.partition_index));
+                ReassignableTopicResponse::default()
+                    .with_name(topic.name.clone())
+                    .with_partitions(partitions.collect())
+            });
+            AlterPartitionReassignmentsResponse::default()
+                .with_error_code(error.code())
+                .with_error_message(message(error))
+                .with_responses(topics.collect())
+        })
+    }
+}

@@ -1,0 +1,186 @@
+//! The permissions of one request's sender, and the audit log.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::ApiKey;
+use metadata::MetadataImage;
+use security::acl::{Decision, Operation, Requester, Resource, ResourceType};
+use uuid::Uuid;
+use wire::ids::{TopicId, TopicName};
+
+use super::authorization::Enforcer;
+use crate::network::{RequestContext, Screening};
+
+/// The limits of the audit log: lines for one request, and characters of a resource name.
+const AUDITED_MAX: u32 = 100;
+const NAME_CHARS_MAX: usize = 300;
+
+/// The permissions of one request's sender. Without an authorizer it allows everything.
+#[derive(Clone)]
+pub(crate) struct Access(Option<Arc<Subject>>);
+
+struct Subject {
+    enforcer: Arc<Enforcer>,
+    image: Arc<MetadataImage>,
+    is_decidable: bool,
+    context: RequestContext,
+    denials: AtomicU32,
+}
+
+impl Access {
+    pub(super) const UNRESTRICTED: Self = Self(None);
+
+    pub(super) fn new(
+        enforcer: Arc<Enforcer>,
+        image: Arc<MetadataImage>,
+        is_loaded: bool,
+        context: &RequestContext,
+    ) -> Self {
+        let is_decidable = is_loaded || enforcer.index.read().authorizer.is_super_user(&context.principal);
+        let (context, denials) = (context.clone(), AtomicU32::new(0));
+        Self(Some(Arc::new(Subject { enforcer, image, is_decidable, context, denials })))
+    }
+
+    /// False while the ACLs are loading, unless the sender is a super user. Everything is denied then.
+    pub(super) fn is_decidable(&self) -> bool {
+        self.0.as_ref().is_none_or(|subject| subject.is_decidable)
+    }
+
+    /// The request's version, for policies. They run only with an authorizer.
+    pub(crate) fn version(&self) -> i16 {
+        self.0.as_ref().map_or(0, |subject| subject.context.api_version)
+    }
+
+    /// The metadata at the time of the request, for policies.
+    pub(crate) fn image(&self) -> Option<&MetadataImage> {
+        self.0.as_ref().map(|subject| &*subject.image)
+    }
+
+    /// Decides on an operation that the client asked for, and logs a denial.
+    pub(crate) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let Some(subject) = &self.0 else { return true };
+        let decision = subject.decide(operation, resource);
+        subject.audit(operation, resource, decision);
+        decision.is_allowed()
+    }
+
+    /// Decides without logging: for the entries of a listing, and for the first of two alternatives.
+    pub(crate) fn allows_quietly(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.0.as_ref().is_none_or(|subject| subject.decide(operation, resource).is_allowed())
+    }
+
+    /// Whether the operation is allowed on any topic, existing or not.
+    pub(crate) fn allows_on_some_topic(&self, operation: Operation) -> bool {
+        self.0.as_ref().is_none_or(|subject| {
+            let authorizer = &subject.enforcer.index.read().authorizer;
+            subject.is_decidable
+                && authorizer.authorize_by_type(subject.requester(), operation, ResourceType::Topic)
+        })
+    }
+
+    /// Create on the cluster stands for Create on every topic.
+    pub(crate) fn may_create(&self, topic: &str) -> bool {
+        self.allows_quietly(Operation::Create, Resource::CLUSTER)
+            || self.allows(Operation::Create, Resource::topic(topic))
+    }
+
+    /// Like [`allows`](Self::allows), with the error code of the resource's type.
+    pub(crate) fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ResponseError> {
+        self.allows(operation, resource).then_some(()).ok_or(match resource.kind {
+            ResourceType::Topic => ResponseError::TopicAuthorizationFailed,
+            ResourceType::Group => ResponseError::GroupAuthorizationFailed,
+            ResourceType::Cluster => ResponseError::ClusterAuthorizationFailed,
+            ResourceType::TransactionalId => ResponseError::TransactionalIdAuthorizationFailed,
+            ResourceType::DelegationToken | ResourceType::User => {
+                ResponseError::DelegationTokenAuthorizationFailed
+            }
+        })
+    }
+
+    /// Checks a topic that is given by its id. An unknown id fails here, because the handler may have a newer
+    /// image in which it names a topic.
+    pub(crate) fn check_topic_id(&self, operation: Operation, id: TopicId) -> Result<(), ResponseError> {
+        let Some(image) = self.image() else { return Ok(()) };
+        let name: &TopicName = &image.topic_by_id(id).ok_or(ResponseError::UnknownTopicId)?.name;
+        self.check(operation, Resource::topic(name.as_str()))
+    }
+
+    /// Checks a topic that is given by its id, or by its name if the id is nil.
+    pub(crate) fn check_topic(
+        &self,
+        operation: Operation,
+        name: &str,
+        id: Uuid,
+    ) -> Result<(), ResponseError> {
+        if id.is_nil() {
+            self.check(operation, Resource::topic(name))
+        } else {
+            self.check_topic_id(operation, TopicId(id))
+        }
+    }
+
+    /// The policy of a request that needs one permission. `refusal` makes the response to a denial.
+    pub(crate) fn require<T>(
+        &self,
+        operation: Operation,
+        resource: Resource<'_>,
+        refusal: impl FnOnce(ResponseError) -> T,
+    ) -> Screening<T> {
+        self.check(operation, resource)
+            .map_or_else(|error| Screening::Refuse(refusal(error).into()), |()| Screening::Allow)
+    }
+
+    /// The authorized operations on a resource, with one bit for each.
+    pub(crate) fn operations(&self, resource: Resource<'_>) -> i32 {
+        let allowed = resource.kind.operations().iter().filter(|it| self.allows_quietly(**it, resource));
+        allowed.fold(0, |bits, operation| bits | 1 << operation.code())
+    }
+
+    /// The authorized operations on the cluster, which are hidden without Describe.
+    pub(crate) fn cluster_operations(&self) -> i32 {
+        if self.allows(Operation::Describe, Resource::CLUSTER) {
+            self.operations(Resource::CLUSTER)
+        } else {
+            0
+        }
+    }
+}
+
+impl Subject {
+    fn requester(&self) -> Requester<'_> {
+        Requester { principal: &self.context.principal, host: self.context.peer.ip().to_canonical() }
+    }
+
+    fn decide(&self, operation: Operation, resource: Resource<'_>) -> Decision {
+        if !self.is_decidable {
+            return Decision::NotAllowed;
+        }
+        self.enforcer.index.read().authorizer.authorize(self.requester(), operation, resource)
+    }
+
+    fn audit(&self, operation: Operation, resource: Resource<'_>, decision: Decision) {
+        let key = self.context.api_key;
+        macro_rules! log {
+            ($level:ident, $message:literal) => {
+                tracing::$level!(
+                    target: "security::audit",
+                    principal = self.context.principal.to_string(),
+                    host = %self.requester().host,
+                    ?operation,
+                    resource_type = ?resource.kind,
+                    resource = resource.name.chars().take(NAME_CHARS_MAX).collect::<String>(),
+                    api = ApiKey::try_from(key).map_or_else(|()| key.to_string(), |api| format!("{api:?}")),
+                    reason = ?decision,
+                    $message
+                )
+            };
+        }
+        if decision.is_allowed() {
+            log!(debug, "allowed");
+        } else if self.denials.fetch_add(1, Ordering::Relaxed) < AUDITED_MAX {
+            log!(info, "denied");
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! A node's authorizer, which follows the ACLs of the metadata image.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use kafka_protocol::messages::ApiKey;
+use metadata::MetadataImage;
+use metadata::image::AccessImage;
+use parking_lot::{Mutex, RwLock};
+use security::acl::Authorizer;
+use tokio::sync::watch;
+
+use super::Access;
+use crate::config::BrokerConfig;
+use crate::lifecycle::Metadata;
+use crate::network::{Answer, RequestContext, Screening};
+
+/// The authorizer of a broker or controller, if one is configured.
+#[derive(Clone)]
+pub(crate) struct Authorization(Option<Arc<Enforcer>>);
+
+pub(super) struct Enforcer {
+    /// Returns the newest image.
+    image: Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
+    /// Tells whether the image has all ACLs that existed when the node started.
+    has_caught_up: Box<dyn Fn() -> bool + Send + Sync>,
+    is_loaded: AtomicBool,
+    /// Held from reading an image until it is indexed, so that a slow thread cannot put an older one back.
+    refreshing: Mutex<()>,
+    /// No other lock is taken while this one is held.
+    pub(super) index: RwLock<Index>,
+}
+
+pub(super) struct Index {
+    pub(super) authorizer: Authorizer,
+    /// The ACLs that are in `authorizer`.
+    indexed: AccessImage,
+}
+
+impl Authorization {
+    pub(crate) fn new(
+        config: &BrokerConfig,
+        image: impl Fn() -> Arc<MetadataImage> + Send + Sync + 'static,
+        has_caught_up: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        let config = &config.acls;
+        Self(config.is_enabled().then(|| {
+            let authorizer =
+                Authorizer::new(config.super_principals(), config.allow_everyone_if_no_acl_found);
+            Arc::new(Enforcer {
+                image: Box::new(image),
+                has_caught_up: Box::new(has_caught_up),
+                is_loaded: AtomicBool::new(false),
+                refreshing: Mutex::default(),
+                index: RwLock::new(Index { authorizer, indexed: AccessImage::default() }),
+            })
+        }))
+    }
+
+    pub(crate) fn of_broker(config: &BrokerConfig, metadata: watch::Receiver<Metadata>) -> Self {
+        let progress = metadata.clone();
+        let has_caught_up = move || {
+            let progress = progress.borrow();
+            progress.offset.0 > 0 && progress.offset >= progress.committed
+        };
+        Self::new(config, move || Arc::clone(&metadata.borrow().image), has_caught_up)
+    }
+
+    /// Whether an authorizer is configured.
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Whether requests of any principal can be decided.
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.0.as_deref().is_none_or(Enforcer::is_loaded)
+    }
+
+    /// The permissions of a request's sender.
+    pub(crate) fn access(&self, context: &RequestContext) -> Access {
+        let Some(enforcer) = &self.0 else { return Access::UNRESTRICTED };
+        // In this order, so that the index is at least as new as the image that ended the loading.
+        let is_loaded = enforcer.is_loaded();
+        Access::new(Arc::clone(enforcer), enforcer.refresh(), is_loaded, context)
+    }
+
+    /// Runs a request's policy, if an authorizer is configured.
+    pub(crate) fn screen<T>(
+        &self,
+        context: &RequestContext,
+        policy: impl FnOnce(&Access) -> Screening<T>,
+    ) -> Screening<T> {
+        if !self.is_enabled() || context.api_key == ApiKey::ApiVersions as i16 {
+            return Screening::Allow;
+        }
+        let access = self.access(context);
+        if access.is_decidable() {
+            return policy(&access);
+        }
+        // A denial would be final for most clients, whereas they retry after a disconnection.
+        Screening::Refuse(Answer::Disconnect(format!(
+            "the ACLs are not loaded yet, and {:?} is not in super.users, as every controller must be",
+            context.principal.to_string()
+        )))
+    }
+}
+
+impl Enforcer {
+    fn is_loaded(&self) -> bool {
+        if !self.is_loaded.load(Ordering::Acquire) && (self.has_caught_up)() {
+            self.is_loaded.store(true, Ordering::Release);
+        }
+        self.is_loaded.load(Ordering::Acquire)
+    }
+
+    /// Applies the changes to the ACLs since the last request, so that the index never lags the image.
+    fn refresh(&self) -> Arc<MetadataImage> {
+        let image = (self.image)();
+        if image.access().shares_rules_with(&self.index.read().indexed) {
+            return image;
+        }
+        let _refreshing = self.refreshing.lock();
+        let image = (self.image)();
+        let Index { authorizer, indexed } = &mut *self.index.write();
+        for (removed, added) in image.access().changed_rules(indexed) {
+            removed.into_iter().for_each(|acl| authorizer.remove(acl));
+            added.into_iter().for_each(|acl| authorizer.insert(acl));
+        }
+        indexed.rules = image.access().rules.clone();
+        image
+    }
+}
+
+impl fmt::Debug for Authorization {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Authorization").field("is_enabled", &self.is_enabled()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,62 @@
+//! The authorization step between decoding a request and its handler.
+
+use futures::FutureExt;
+use kafka_protocol::protocol::Request;
+
+use super::{Answer, RequestContext};
+
+/// The authorization rule of a request type on the service `S`. A dispatch table takes only types that have
+/// one.
+pub(crate) trait Policy<S>: Request {
+    /// Removes the parts of the request that its sender may not ask for.
+    fn screen(&mut self, service: &S, context: &RequestContext) -> Screening<Self::Response>;
+}
+
+/// The outcome of a [`Policy`] for a request whose response is `T`.
+pub(crate) enum Screening<T> {
+    /// The handler's answer is sent as it is.
+    Allow,
+    /// The handler is not called.
+    Refuse(Answer<T>),
+    /// The handler serves what is left of the request, and its response is changed before it is sent.
+    Amend(Box<dyn FnOnce(&mut T) + Send>),
+    /// The handler serves what is left of the request, and then the connection is closed for this reason.
+    Disconnect(&'static str),
+}
+
+impl<T: Send + 'static> Screening<T> {
+    pub(crate) fn amend(change: impl FnOnce(&mut T) + Send + 'static) -> Self {
+        Self::Amend(Box::new(change))
+    }
+
+    /// Turns the handler's answer into the one that is sent.
+    pub(crate) fn finish(self, answer: Answer<T>) -> Answer<T> {
+        let amended = |change: Box<dyn FnOnce(&mut T) + Send>, mut response| {
+            change(&mut response);
+            response
+        };
+        match (self, answer) {
+            (Self::Refuse(refusal), _) => refusal,
+            (Self::Disconnect(reason), _) => Answer::Disconnect(reason.to_owned()),
+            (Self::Amend(change), Answer::Now(response)) => Answer::Now(amended(change, response)),
+            (Self::Amend(change), Answer::Later(response)) => {
+                Answer::Later(response.map(move |response| amended(change, response)).boxed())
+            }
+            // It could hold what the change was to hide.
+            (Self::Amend(_), Answer::Encoded(_)) => {
+                Answer::Disconnect("an encoded response cannot be filtered".to_owned())
+            }
+            (Self::Allow, answer) | (Self::Amend(_), answer @ (Answer::None | Answer::Disconnect(_))) => {
+                answer
+            }
+        }
+    }
+}
+
+/// Reads the JSON response of one of Plimsoll's own APIs, or its refusal in the form `{"Err": "reason"}`.
+pub(crate) fn from_json<T: serde::de::DeserializeOwned>(json: &[u8]) -> Result<T, serde_json::Error> {
+    match serde_json::from_slice::<Result<(), String>>(json) {
+        Ok(Err(reason)) => Err(serde::de::Error::custom(reason)),
+        _ => serde_json::from_slice(json),
+    }
+}

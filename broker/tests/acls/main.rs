@@ -1,0 +1,82 @@
+//! Authorization beyond the comparison with Apache Kafka in system-tests/conformance-acls: Plimsoll's own APIs,
+//! start-up, replication and full disks. Clients and nodes are all User:ANONYMOUS, and a resource is open until
+//! it has an ACL.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+#[path = "../cluster/mod.rs"]
+mod cluster;
+mod limits;
+#[allow(dead_code, reason = "each test uses its part")]
+#[path = "../one_node/mod.rs"]
+mod one_node;
+mod own_apis;
+mod replicas;
+mod start_up;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use security::acl::Permission::{Allow, Deny};
+use security::acl::{AclFilter, Operation, Permission, Resource};
+use wire::client::Client;
+
+use cluster::until;
+
+const AUTHORIZER: [(&str, &str); 2] = [
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("allow.everyone.if.no.acl.found", "true"),
+];
+
+fn acl(permission: Permission, operation: Operation, resource: Resource<'_>) -> AclCreation {
+    AclCreation::default()
+        .with_resource_type(resource.kind.code())
+        .with_resource_name(resource.name.to_owned().into())
+        .with_principal("User:ANONYMOUS".into())
+        .with_host("*".into())
+        .with_operation(operation.code())
+        .with_permission_type(permission.code())
+}
+
+/// The error code of each ACL.
+async fn try_create(client: &Client, acls: Vec<AclCreation>) -> Vec<i16> {
+    let response = client.call(CreateAclsRequest::default().with_creations(acls)).await.unwrap();
+    response.results.iter().map(|result| result.error_code).collect()
+}
+
+async fn create(client: &Client, acls: Vec<AclCreation>) {
+    assert_eq!(try_create(client, acls.clone()).await, vec![0; acls.len()]);
+}
+
+/// The number of deleted ACLs, or the error code.
+async fn delete_all(client: &Client, permission: Permission) -> Result<usize, i16> {
+    let filter = DeleteAclsFilter::default()
+        .with_resource_type_filter(AclFilter::ANY)
+        .with_resource_name_filter(None)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(AclFilter::ANY)
+        .with_permission_type(permission.code());
+    let response = client.call(DeleteAclsRequest::default().with_filters(vec![filter])).await.unwrap();
+    let result = &response.filter_results[0];
+    if result.error_code == 0 { Ok(result.matching_acls.len()) } else { Err(result.error_code) }
+}
+
+fn describe_all() -> DescribeAclsRequest {
+    DescribeAclsRequest::default()
+        .with_resource_type_filter(AclFilter::ANY)
+        .with_resource_name_filter(None)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(AclFilter::ANY)
+        .with_permission_type(AclFilter::ANY)
+}
+
+/// Waits until the client's broker has `count` ACLs.
+async fn await_acls(client: &Client, count: usize) {
+    until("the broker has the ACLs", async || {
+        let resources = client.call(describe_all()).await.unwrap().resources;
+        resources.iter().map(|resource| resource.acls.len()).sum::<usize>() == count
+    })
+    .await;
+}

@@ -1,0 +1,13 @@
+//! With an authorizer, Plimsoll responds to every API as Apache Kafka did when the cases were recorded.
+
+use std::process::Command;
+
+const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/conformance-acls");
+
+#[test]
+fn plimsoll_authorizes_as_the_recordings_show() -> anyhow::Result<()> {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_system-tests"));
+    let output = command.args(["conformance", "--recorded", "--directory", DIRECTORY]).output()?;
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stderr, output.stdout].concat()));
+    Ok(())
+}
