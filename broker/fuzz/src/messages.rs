@@ -31,6 +31,7 @@ pub fn run(input: &[u8]) {
     let (is_request, version, frame) =
         (is_request & 1 == 1, i16::from(*version), Bytes::copy_from_slice(frame));
     // The broker's own definitions take the place of kafka-protocol's.
+    use wire::messages::streams::*;
     use wire::messages::*;
     macro_rules! dispatch {
         ($($request:ident)*) => {$(

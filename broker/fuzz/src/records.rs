@@ -1,8 +1,9 @@
 //! Metadata and coordinator records. An input is a key after its length in one byte, and a value.
 
-use wire::records::group::GroupRecord;
+use wire::records::group::{GroupRecord, ObsoleteGroupRecord};
 use wire::records::metadata::MetadataRecord;
 use wire::records::share_state::ShareStateRecord;
+use wire::records::streams_group::StreamsGroupRecord;
 use wire::records::transaction::TransactionRecord;
 
 /// The start of every type and version, and then short lengths.
@@ -33,5 +34,5 @@ pub fn run(input: &[u8]) {
             }
         )*};
     }
-    check!(GroupRecord ShareStateRecord TransactionRecord);
+    check!(GroupRecord ObsoleteGroupRecord ShareStateRecord StreamsGroupRecord TransactionRecord);
 }
