@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use metadata::pressure::Level;
-use storage::{DirectoryStatus, State, Steering};
+use storage::{DirectoryStatus, LogManager, State, Steering};
 use wire::ids::{DirectoryId, TopicName};
 
 use super::Pressure;
@@ -48,8 +48,13 @@ impl Pressure {
             let is_usable = matches!(status.state, State::Online | State::Saturated) && !status.stalled;
             let Some(id) = status.id.filter(|_| is_usable) else { continue };
             let topic_bytes = topic_bytes.remove(&id).unwrap_or_default();
-            let (history, return_bytes) = (histories.entry(id).or_default(), self.logs.return_bytes(id));
-            directories.push(history.observe(config, id, status, topic_bytes, return_bytes));
+            directories.push(histories.entry(id).or_default().observe(
+                config,
+                &self.logs,
+                id,
+                status,
+                topic_bytes,
+            ));
         }
         let image = self.image();
         let reserved = self.reserve_space(config, &image, &mut directories);
@@ -65,14 +70,15 @@ impl History {
     fn observe(
         &mut self,
         config: &PressureConfig,
+        logs: &LogManager,
         id: DirectoryId,
         status: DirectoryStatus,
         topic_bytes: HashMap<TopicName, u64>,
-        return_bytes: u64,
     ) -> DirectoryPressure {
         let DirectoryStatus { total_bytes, usable_bytes, ballast_bytes, .. } = status;
         let (now, is_saturated) = (Instant::now(), status.state == State::Saturated);
-        let watermarks = Watermarks::new(config, total_bytes);
+        // The ratios are those that `df` shows.
+        let watermarks = Watermarks::new(config, total_bytes.saturating_sub(logs.privileged_bytes(id)));
         // The space that the released ballast has left takes no records.
         let level = watermarks.level(self.level, if is_saturated { 0 } else { usable_bytes });
         // Releasing and rewriting the ballast is not growth.
@@ -86,7 +92,7 @@ impl History {
         let warning = Duration::from_millis(config.fill_warning_ms.unsigned_abs());
         let is_full_soon = forecast.seconds_to_full.is_some_and(|left| Duration::from_secs(left) < warning);
         let exit_bytes = if level >= Level::High { watermarks.exit_bytes(Level::High) } else { 0 };
-        let wanted_bytes = if is_saturated { exit_bytes + return_bytes } else { exit_bytes };
+        let wanted_bytes = if is_saturated { exit_bytes + logs.return_bytes(id) } else { exit_bytes };
         let directory = DirectoryPressure {
             path: status.path,
             id,

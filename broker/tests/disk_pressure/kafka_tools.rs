@@ -99,14 +99,18 @@ async fn reassign(cluster: &Cluster, entry: &Value) {
     assert_eq!(cluster.client(1).await.call(request).await.unwrap().responses[0].partitions[0].error_code, 0);
     let paths: Vec<String> = serde_json::from_value(entry["log_dirs"].clone()).unwrap();
     for (broker, path) in brokers.into_iter().zip(paths).filter(|(_, path)| path != "any") {
-        let topic = AlterReplicaLogDirTopic::default().with_name(name(entry)).with_partitions(vec![0]);
-        let directory = AlterReplicaLogDir::default().with_path(path.into()).with_topics(vec![topic]);
-        let request = AlterReplicaLogDirsRequest::default().with_dirs(vec![directory]);
         until("the directory is accepted", async || {
-            cluster.client(broker).await.call(request.clone()).await.unwrap().results[0].partitions[0]
-                .error_code
-                == 0
+            alter_log_dir(cluster, broker, &name(entry), &path).await == 0
         })
         .await;
     }
+}
+
+/// Requests a directory for a topic's only partition, and returns the error code.
+pub(crate) async fn alter_log_dir(cluster: &Cluster, broker: i32, topic: &str, path: &str) -> i16 {
+    let topic = AlterReplicaLogDirTopic::default().with_name(StrBytes::from_string(topic.to_owned()).into());
+    let directory = AlterReplicaLogDir::default().with_path(path.to_owned().into());
+    let request = AlterReplicaLogDirsRequest::default()
+        .with_dirs(vec![directory.with_topics(vec![topic.with_partitions(vec![0])])]);
+    cluster.client(broker).await.call(request).await.unwrap().results[0].partitions[0].error_code
 }

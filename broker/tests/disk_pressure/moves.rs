@@ -1,12 +1,15 @@
 //! Automatic moves out of a directory that is past its high watermark.
 
+use kafka_protocol::ResponseError;
 use serde_json::json;
 
 use crate::cluster::{Cluster, until};
+use crate::kafka_tools::alter_log_dir;
 use crate::support::*;
 
 const SCOPE: &str = "log.dir.pressure.move.scope";
 const RATE: &str = "log.dir.pressure.move.bytes.per.second";
+const KAFKA_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
 async fn until_replicas(cluster: &Cluster, topic: &str, replicas: &[i32]) {
     cluster
@@ -19,6 +22,8 @@ async fn a_replica_moves_to_another_broker_with_a_reservation_and_a_rate_but_not
     let cluster = start(2).await;
     write(&cluster, "small", &[1], 1).await;
     write(&cluster, "t", &[1], 8).await;
+    // A topic that grows faster than the rate is not moved.
+    until_directory(&cluster, 1, 0, "fill_bytes_per_second", 0).await;
     for (key, value) in [("movements.held", "reassignment"), (RATE, "1"), (SCOPE, "cluster")] {
         cluster.configure(ALL_BROKERS, key, value).await;
     }
@@ -87,10 +92,9 @@ async fn a_replica_moves_to_another_directory_while_it_is_written() {
     let source = begin_slow_move(&cluster, &disks).await;
     cluster.produce("t", "32", 1).await.unwrap();
     // The copy waits for each of these in turn.
-    let kafka_rate = "replica.alter.log.dirs.io.max.bytes.per.second";
     for changes in [
         [("movements.held", "reassignment"), (RATE, "100000000")],
-        [(kafka_rate, "1"), ("movements.held", "balancing")],
+        [(KAFKA_RATE, "1"), ("movements.held", "balancing")],
     ] {
         for (key, value) in changes {
             cluster.configure(ALL_BROKERS, key, value).await;
@@ -98,7 +102,7 @@ async fn a_replica_moves_to_another_directory_while_it_is_written() {
         }
         assert!(has_copy(&disks[1 - source]));
     }
-    cluster.configure(ALL_BROKERS, kafka_rate, "100000000").await;
+    cluster.configure(ALL_BROKERS, KAFKA_RATE, "100000000").await;
     until_directory(&cluster, 1, 1 - source, "replicas", 1).await;
     until_directory(&cluster, 1, source, "watermark_level", "low").await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..33));
@@ -113,5 +117,28 @@ async fn a_move_between_directories_is_cancelled_when_the_target_passes_its_mark
     until("the copy is removed", async || !has_copy(&disks[1 - source])).await;
     until_directory(&cluster, 1, source, "replicas", 1).await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..32));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_requested_move_can_be_repeated_cancelled_and_requested_again() {
+    let (cluster, disks) = start_with_two_disks().await;
+    write(&cluster, "t", &[1], 4).await;
+    let source = disks.iter().position(|disk| disk.path().join("t-0").exists()).unwrap();
+    let request = async |topic, index: usize| {
+        alter_log_dir(&cluster, 1, topic, disks[index].path().to_str().unwrap()).await
+    };
+    assert_eq!(request("unknown", source).await, ResponseError::UnknownTopicOrPartition.code());
+    cluster.configure(ALL_BROKERS, KAFKA_RATE, "1").await;
+    assert_eq!(consume(&cluster, "t").await.len(), 16);
+    assert_eq!(request("t", 1 - source).await, 0);
+    until("the copy has begun", async || has_copy(&disks[1 - source])).await;
+    assert_eq!(request("t", 1 - source).await, 0);
+    assert_eq!(request("t", source).await, 0);
+    assert!(!has_copy(&disks[1 - source]) && disks[source].path().join("t-0").exists());
+    assert_eq!(request("t", 1 - source).await, 0);
+    cluster.configure(ALL_BROKERS, KAFKA_RATE, "100000000").await;
+    until_directory(&cluster, 1, 1 - source, "replicas", 1).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..16));
     cluster.stop().await;
 }

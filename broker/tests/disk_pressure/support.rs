@@ -39,6 +39,7 @@ pub(crate) fn settings() -> Settings {
         ("log.dir.watermark.low.max.free.bytes", 32 * MIB),
         ("log.dir.watermark.high.max.free.bytes", 24 * MIB),
         ("log.dir.watermark.critical.max.free.bytes", 16 * MIB),
+        ("log.dir.fill.window.ms", 1000),
         ("log.segment.bytes", MIB),
         ("log.segment.delete.delay.ms", 0),
         ("log.retention.check.interval.ms", 200),

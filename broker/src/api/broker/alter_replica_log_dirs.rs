@@ -2,17 +2,23 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
-use storage::RelocateError;
+use storage::{Pace, PartitionLog, RelocateError};
+use tokio::time::Instant;
 use wire::ids::{DirectoryId, TopicPartition};
 
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
+
+/// The time for which a request waits for a cancelled move to end.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(10);
+const CANCEL_CHECK: Duration = Duration::from_millis(10);
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
@@ -23,13 +29,13 @@ pub(super) async fn handle(
     for asked in request.dirs {
         let directory = find_directory(broker, Path::new(asked.path.as_str()));
         for topic in asked.topics {
-            let relocate = |index: i32| {
-                let error = directory
-                    .and_then(|to| relocate(broker, &TopicPartition::new(topic.name.0.as_str(), index), to));
+            let mut partitions = Vec::with_capacity(topic.partitions.len());
+            for index in topic.partitions {
+                let name = TopicPartition::new(topic.name.0.as_str(), index);
+                let error = async { relocate(broker, &name, directory?).await }.await.err();
                 let result = AlterReplicaLogDirPartitionResult::default().with_partition_index(index);
-                result.with_error_code(error.err().map_or(0, |error| error.code()))
-            };
-            let partitions = topic.partitions.iter().copied().map(relocate).collect();
+                partitions.push(result.with_error_code(error.map_or(0, |error| error.code())));
+            }
             let result = AlterReplicaLogDirTopicResult::default().with_topic_name(topic.name.clone());
             results.push(result.with_partitions(partitions));
         }
@@ -42,7 +48,20 @@ fn find_directory(broker: &Broker, path: &Path) -> Result<DirectoryId, ResponseE
     found.ok_or(ResponseError::LogDirNotFound)?.id.ok_or(ResponseError::KafkaStorageError)
 }
 
-fn relocate(broker: &Broker, partition: &TopicPartition, to: DirectoryId) -> Result<(), ResponseError> {
+/// A running move continues if it has the same target, and is cancelled otherwise. So the replica's current
+/// directory only cancels it, which is how Kafka's tool does that.
+async fn relocate(broker: &Broker, partition: &TopicPartition, to: DirectoryId) -> Result<(), ResponseError> {
+    let is_copy = |log: &PartitionLog| log.topic_partition() == partition && log.directory() == to;
+    if broker.logs.futures().iter().any(is_copy) {
+        return Ok(());
+    }
+    let deadline = Instant::now() + CANCEL_TIMEOUT;
+    while broker.logs.pace_relocation(partition, Pace::Cancelled) {
+        if Instant::now() >= deadline {
+            return Err(ResponseError::ReassignmentInProgress);
+        }
+        tokio::time::sleep(CANCEL_CHECK).await;
+    }
     broker.logs.relocate(partition, to).map_err(|error| match error {
         RelocateError::UnknownPartition(_) if !exists(broker, partition) => {
             ResponseError::UnknownTopicOrPartition

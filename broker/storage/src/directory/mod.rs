@@ -20,7 +20,7 @@ mod tests;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{oneshot, watch};
@@ -68,6 +68,8 @@ pub(crate) struct LogDirectory {
     pub(crate) is_closing: AtomicBool,
     /// Whether it stays saturated although it has space.
     pub(crate) is_return_held: AtomicBool,
+    /// The free space that only a privileged user can allocate.
+    pub(crate) privileged_bytes: AtomicU64,
     changing: Mutex<()>,
     /// Its `meta.properties`, as long as a new directory that is full has no room for it.
     unwritten: Mutex<Option<MetaProperties>>,

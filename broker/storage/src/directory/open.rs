@@ -109,6 +109,7 @@ impl LogDirectory {
             is_impaired: AtomicBool::new(state != State::Online),
             is_closing: AtomicBool::new(false),
             is_return_held: AtomicBool::new(false),
+            privileged_bytes: 0.into(),
             changing: Mutex::new(()),
             unwritten: Mutex::new(unwritten),
             ballast,
@@ -124,6 +125,7 @@ impl LogDirectory {
             restoring: Mutex::new(()),
         };
         directory.look();
+        directory.measure_privileged_space();
         Ok(directory)
     }
 }

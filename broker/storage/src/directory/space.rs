@@ -1,11 +1,12 @@
 //! Is the filesystem full? The filesystem is asked, never the error's text.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use rustix::fs::StatVfs;
 use rustix::io::Errno;
 
-use super::Event;
+use super::{Event, LogDirectory};
 use crate::FileError;
 use crate::log::io;
 
@@ -46,6 +47,16 @@ impl From<StatVfs> for Space {
             total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
             usable_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
             free_inodes: (stat.f_files > 0).then_some(stat.f_favail),
+        }
+    }
+}
+
+impl LogDirectory {
+    /// Measures the reserved blocks of the filesystem, which change only when it is resized or tuned.
+    pub(crate) fn measure_privileged_space(&self) {
+        if let Ok(stat) = self.stall.activity.track(|| rustix::fs::statvfs(&self.path)) {
+            let bytes = stat.f_bfree.saturating_sub(stat.f_bavail).saturating_mul(stat.f_frsize);
+            self.privileged_bytes.store(bytes, Ordering::Relaxed);
         }
     }
 }

@@ -93,6 +93,7 @@ impl FileWatcher {
         }
         if changed_paths.all {
             self.check_metadata_files(state);
+            self.directory.measure_privileged_space();
             state.files_left = self.files_max();
         }
         let current = self.logs.current.within(&self.directory);

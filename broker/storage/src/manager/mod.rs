@@ -114,8 +114,13 @@ impl LogManager {
     /// The free bytes that a directory needs to come back online once it is saturated.
     #[must_use]
     pub fn return_bytes(&self, directory: DirectoryId) -> u64 {
-        let found = self.directories.iter().find(|found| found.id == Some(directory));
-        found.map_or(0, |directory| directory.return_bytes())
+        self.directory(directory).map_or(0, |directory| directory.return_bytes())
+    }
+
+    /// The part of a directory's total size that is free, but only for a privileged user.
+    #[must_use]
+    pub fn privileged_bytes(&self, directory: DirectoryId) -> u64 {
+        self.directory(directory).map_or(0, |directory| directory.privileged_bytes.load(Ordering::Relaxed))
     }
 
     /// Keeps full directories from returning although they have space, or lets them.
@@ -136,6 +141,10 @@ impl LogManager {
     #[must_use]
     pub fn last_epoch(&self) -> Option<BrokerEpoch> {
         self.last_epoch
+    }
+
+    fn directory(&self, id: DirectoryId) -> Option<&Arc<LogDirectory>> {
+        self.directories.iter().find(|directory| directory.id == Some(id))
     }
 
     fn has(&self, state: State) -> bool {

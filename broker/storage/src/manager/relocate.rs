@@ -112,8 +112,10 @@ impl Moves {
         }
         running.retain_mut(|running| matches!(running.try_recv(), Err(TryRecvError::Empty)));
         let work = move || {
-            let _claim = claim;
             relocation.run();
+            // Once its pace is gone the move counts as ended, and another may claim the partition.
+            drop(claim);
+            drop(relocation);
         };
         running.push(parallel::start("relocate", work).map_err(RelocateError::Thread)?);
         Ok(())
@@ -222,7 +224,7 @@ struct Relocation {
 }
 
 impl Relocation {
-    fn run(self) {
+    fn run(&self) {
         let (partition, to) = (self.log.topic_partition(), self.target.path.display());
         tracing::info!(%partition, %to, "moving a log to another directory");
         let moved = self.copy_and_swap();

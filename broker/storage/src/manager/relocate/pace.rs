@@ -61,9 +61,14 @@ impl Paces {
         self.0.lock().shared_bytes_per_second = Some(bytes_per_second);
     }
 
-    /// Returns whether the partition is moving.
+    /// Returns whether the partition is moving. A cancellation is final.
     pub(super) fn set(&self, partition: &TopicPartition, pace: Pace) -> bool {
-        self.0.lock().moves.get_mut(partition).map(|current| *current = pace).is_some()
+        let mut limits = self.0.lock();
+        let Some(current) = limits.moves.get_mut(partition) else { return false };
+        if *current != Pace::Cancelled {
+            *current = pace;
+        }
+        true
     }
 }
 
