@@ -18,8 +18,8 @@ use wire::ids::{BrokerId, TopicName};
 
 use super::loggers::{BROKER_LOGGER, check_node};
 use crate::config::{
-    BROKER, CLIENT_METRICS, Entry, GROUP, INERT, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey,
-    Update,
+    BROKER, CLIENT_METRICS, Entry, GROUP, GROUP_UNLISTED, INERT, Key, Kind, Levels, Properties, Setting,
+    Source, TOPIC, TopicKey, Update,
 };
 use crate::log_levels;
 
@@ -87,7 +87,10 @@ impl View<'_> {
         let own = |key: &TopicKey| self.image.config(&resource, key.key.name);
         Ok(match &resource {
             ConfigResource::Topic(_) => self.each(TOPIC, |key| self.levels.topic_entry(key, own(key))),
-            ConfigResource::Group(_) => self.each(GROUP, |key| self.levels.group_entry(key, own(key))),
+            ConfigResource::Group(_) => {
+                let keys = GROUP.iter().chain(GROUP_UNLISTED.iter().filter(|key| own(key).is_some()));
+                self.each(keys, |key| with_own_default(key, self.levels.group_entry(key, own(key))))
+            }
             ConfigResource::ClientMetrics(_) => {
                 as_subscription(self.each(CLIENT_METRICS, |key| self.levels.group_entry(key, own(key))))
             }
@@ -129,10 +132,10 @@ impl View<'_> {
 
     fn each(
         &self,
-        keys: &'static [TopicKey],
+        keys: impl IntoIterator<Item = &'static TopicKey>,
         entry: impl Fn(&'static TopicKey) -> Entry,
     ) -> Vec<DescribeConfigsResourceResult> {
-        keys.iter().map(|key| self.result(&key.key, entry(key))).collect()
+        keys.into_iter().map(|key| self.result(&key.key, entry(key))).collect()
     }
 
     /// The default of all brokers has only the keys that are set for it, and no other level.
@@ -168,10 +171,20 @@ impl View<'_> {
     }
 }
 
-/// A subscription's levels are those of a group, under another source, and without defaults as synonyms.
+/// A group key that inherits from no broker key has its own default as a synonym.
+fn with_own_default(key: &TopicKey, mut entry: Entry) -> Entry {
+    let value = key.key.default.map(str::to_owned);
+    entry.settings.extend(key.synonyms.is_empty().then_some(Setting {
+        key: key.key.name,
+        value,
+        source: Source::Default,
+    }));
+    entry
+}
+
+/// A subscription's levels are those of a group, under another source.
 fn as_subscription(mut results: Vec<DescribeConfigsResourceResult>) -> Vec<DescribeConfigsResourceResult> {
     for result in &mut results {
-        result.synonyms.retain(|synonym| synonym.source == Source::Group as i8);
         let synonyms = result.synonyms.iter_mut().map(|synonym| &mut synonym.source);
         let own =
             synonyms.chain([&mut result.config_source]).filter(|source| **source == Source::Group as i8);

@@ -52,7 +52,7 @@ keys! {
     /// Client tags that members are expected to have. Those that lack one are told so.
     "streams.rack.aware.assignment.tags", List, "", &[("group.streams.rack.aware.assignment.tags", 1)];
     /// Task assignor of a streams group. The only one is sticky.
-    "streams.assignor.name", OneOf(&["sticky"]), "", &[];
+    "streams.assignor.name", OneOf(&["sticky"]), "sticky", &[];
 }
 
 keys! {

@@ -105,7 +105,8 @@ impl Key {
                 value.parse().ok().map(|number: i64| number.to_string())
             }
             Kind::Ratio => value.parse().ok().map(|number: f64| format!("{number:?}")),
-            Kind::List | Kind::SomeOf(_) => {
+            Kind::List => Some(items(value).collect::<Vec<_>>().join(",")),
+            Kind::SomeOf(_) => {
                 let mut seen = BTreeSet::new();
                 Some(items(value).filter(|item| seen.insert(*item)).collect::<Vec<_>>().join(","))
             }

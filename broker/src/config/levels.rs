@@ -42,7 +42,7 @@ pub struct Setting {
 pub struct Entry {
     /// The value in effect.
     pub value: Option<String>,
-    /// Every place that sets it; never empty.
+    /// Every place that sets it, and the defaults of the broker keys that it can be set by.
     pub settings: Vec<Setting>,
 }
 
@@ -92,15 +92,13 @@ impl Levels {
     /// One of the broker's keys.
     #[must_use]
     pub fn broker_entry(&self, key: &'static Key) -> Entry {
-        let mut settings = self.settings(key);
-        if let Some(default) = key.default {
-            settings.push(Setting {
-                key: key.name,
-                value: Some(default.to_owned()),
-                source: Source::Default,
-            });
-        }
-        Entry { value: settings.first().and_then(|setting| setting.value.clone()), settings }
+        let value = self.settings(key).into_iter().next().and_then(|setting| setting.value);
+        // A time can have keys in several units, which are synonyms of each other.
+        let units = TOPIC.iter().find(|topic| topic.synonyms.iter().any(|(name, _)| *name == key.name));
+        let keys = units.map_or_else(|| vec![key], |topic| synonyms(topic).map(|(key, _)| key).collect());
+        let set = keys.iter().flat_map(|key| self.settings(key));
+        let settings = set.chain(keys.iter().filter_map(|key| default(key))).collect();
+        Entry { value: value.or_else(|| key.default.map(str::to_owned)), settings }
     }
 
     /// One of a topic's keys, where the topic itself has `own`.
@@ -116,10 +114,10 @@ impl Levels {
     }
 
     fn entry(&self, key: &'static TopicKey, own: Option<Setting>) -> Entry {
-        let own = own.map(|setting| (1, setting));
-        let inherited = key.synonyms.iter().filter_map(|(name, factor)| Some((*factor, broker_key(name)?)));
-        let inherited = inherited
-            .flat_map(|(factor, key)| self.settings(key).into_iter().map(move |setting| (factor, setting)));
+        let own =
+            own.map(|own| (1, Setting { value: own.value.map(|value| key.key.canonical(&value)), ..own }));
+        let inherited = synonyms(key)
+            .flat_map(|(key, factor)| self.settings(key).into_iter().map(move |setting| (factor, setting)));
         let settings: Vec<(i64, Setting)> = own.into_iter().chain(inherited).collect();
         let value = match settings.first() {
             Some((factor, setting)) => {
@@ -128,10 +126,7 @@ impl Levels {
             None => key.key.default.map(str::to_owned),
         };
         let mut settings: Vec<Setting> = settings.into_iter().map(|(_, setting)| setting).collect();
-        if let Some(default) = key.key.default {
-            let name = key.synonyms.first().map_or(key.key.name, |(name, _)| name);
-            settings.push(setting(name, default, Source::Default));
-        }
+        settings.extend(synonyms(key).filter_map(|(key, _)| default(key)));
         Entry { value, settings }
     }
 
@@ -156,6 +151,15 @@ impl Levels {
             .filter_map(|(level, source)| Some(setting(key.name, level.get(key.name)?, source)))
             .collect()
     }
+}
+
+/// The broker keys that a key inherits from, each with the factor to its unit.
+fn synonyms(key: &TopicKey) -> impl Iterator<Item = (&'static Key, i64)> {
+    key.synonyms.iter().filter_map(|(name, factor)| Some((broker_key(name)?, *factor)))
+}
+
+fn default(key: &'static Key) -> Option<Setting> {
+    Some(setting(key.name, key.default?, Source::Default))
 }
 
 fn setting(key: &'static str, value: &str, source: Source) -> Setting {
@@ -191,7 +195,7 @@ mod tests {
             [
                 ("log.retention.ms", Source::Cluster),
                 ("log.retention.hours", Source::File),
-                ("log.retention.ms", Source::Default)
+                ("log.retention.hours", Source::Default)
             ]
         );
         assert_eq!(levels.topic_entry(retention, Some("1")).value.as_deref(), Some("1"));

@@ -22,10 +22,8 @@ async fn value(client: &Client, of: (i8, &str), key: &str) -> Option<String> {
 async fn a_bad_change_gets_kafkas_error() {
     let server = Server::start(&[]).await;
     one_node::create(&server.client, "t").await;
-    let long = "1:1,".repeat(10_000);
     for (resource, key, value, expected) in [
         ((TOPIC, "t"), "leader.replication.throttled.replicas", "1", InvalidConfig),
-        ((TOPIC, "t"), "leader.replication.throttled.replicas", &long, InvalidConfig),
         ((TOPIC, "t"), "cleanup.policy", "delete,,compact", InvalidConfig),
         ((TOPIC, "t"), "remote.storage.enable", "true", InvalidConfig),
         ((TOPIC, "missing"), "retention.ms", "soon", InvalidConfig),
@@ -36,6 +34,7 @@ async fn a_bad_change_gets_kafkas_error() {
         ((BROKER, "1"), "num.io.threads", "0", InvalidRequest),
         ((BROKER, "1"), "listeners", "CONTROLLER://127.0.0.1:0", InvalidRequest),
         ((BROKER, "1"), "listener.security.protocol.map", "PLAINTEXT:SSL", InvalidRequest),
+        ((BROKER, ""), "log.dir.watermark.low.ratio", "0.99", InvalidRequest),
         ((BROKER, "9"), "message.max.bytes", "1", InvalidRequest),
         ((CLIENT_METRICS, "s"), "interval.ms", "99", InvalidRequest),
         ((CLIENT_METRICS, "s"), "colour", "red", InvalidRequest),
@@ -43,6 +42,16 @@ async fn a_bad_change_gets_kafkas_error() {
         ((CLIENT_METRICS, "s"), "match", "colour=red", InvalidConfig),
     ] {
         assert_eq!(set(&server.client, resource, key, value).await, Some(expected), "{resource:?} {key}");
+    }
+    let half = ["1:1,", "2:2,"]
+        .map(|replica| (0..3_000).map(|index| format!("{index}{replica}")).collect::<String>());
+    for (replicas, expected) in half.iter().zip([None, Some(InvalidConfig)]) {
+        let appended = [("leader.replication.throttled.replicas", replicas.as_str())];
+        assert_eq!(
+            alter(&server.client, (TOPIC, "t"), 2, &appended).await,
+            expected,
+            "too long after APPEND"
+        );
     }
     let change = async |operation, configs| alter(&server.client, (TOPIC, "t"), operation, configs).await;
     assert_eq!(change(2, &[("retention.ms", "1")]).await, Some(InvalidConfig));

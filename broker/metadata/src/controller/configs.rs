@@ -45,6 +45,8 @@ impl Draft<'_> {
         value: Option<String>,
     ) -> Result<(), ApiError> {
         if key == MIN_ISR {
+            // Kafka reports a bad value before a place that takes none.
+            self.validate_only(true, |draft| draft.set_config(resource, key, value.clone()))?;
             self.check_min_isr(resource, value.is_none())?;
         }
         let before = self.image().clone();

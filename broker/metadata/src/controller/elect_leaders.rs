@@ -16,7 +16,7 @@ pub fn elect_leaders(draft: &mut Draft<'_>, request: ElectLeadersRequest) -> Ele
     let election = match request.election_type {
         0 => Election::Preferred,
         1 => Election::Unclean,
-        _ => return ElectLeadersResponse::default().with_error_code(ResponseError::InvalidRequest.code()),
+        _ => return invalid(request),
     };
     let results = match request.topic_partitions {
         Some(topics) => topics
@@ -32,10 +32,21 @@ pub fn elect_leaders(draft: &mut Draft<'_>, request: ElectLeadersRequest) -> Ele
             let results = topics
                 .into_iter()
                 .map(|(name, partitions)| result(draft, name, &partitions, election, false));
-            results.filter(|result| !result.partition_result.is_empty()).collect()
+            results.collect()
         }
     };
     ElectLeadersResponse::default().with_replica_election_results(results)
+}
+
+fn invalid(request: ElectLeadersRequest) -> ElectLeadersResponse {
+    let code = ResponseError::InvalidRequest.code();
+    let topics = request.topic_partitions.into_iter().flatten().map(|topic| {
+        let refused = |index| PartitionResult::default().with_partition_id(index).with_error_code(code);
+        ReplicaElectionResult::default()
+            .with_topic(topic.topic)
+            .with_partition_result(topic.partitions.into_iter().map(refused).collect())
+    });
+    ElectLeadersResponse::default().with_error_code(code).with_replica_election_results(topics.collect())
 }
 
 fn result(

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
 };
@@ -10,7 +11,7 @@ use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersRespon
 use kafka_protocol::protocol::StrBytes;
 use storage::Producer;
 use uuid::Uuid;
-use wire::ids::{LeaderEpoch, ProducerId};
+use wire::ids::{LeaderEpoch, ProducerId, TopicName};
 
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
@@ -33,6 +34,9 @@ pub(super) async fn handle(
             let response = PartitionResponse::default().with_partition_index(index);
             partitions.push(match producers(broker, &topic.name.0, index).await {
                 Ok(producers) => response.with_active_producers(producers),
+                Err(_) if !TopicName::is_valid(&topic.name) => {
+                    response.with_error_code(ResponseError::InvalidTopicException.code())
+                }
                 Err(error) => response
                     .with_error_code(error.response_error().code())
                     .with_error_message(Some(StrBytes::from_string(error.to_string()))),

@@ -41,6 +41,7 @@ fn end(
 ) -> Result<(LeaderEpoch, Offset), ReplicaError> {
     let partition = broker.replicas.find(topic, Uuid::nil(), asked.partition)?;
     partition.check_epoch(LeaderEpoch(asked.current_leader_epoch), true)?;
-    let found = partition.log().end_offset_for_epoch(LeaderEpoch(asked.leader_epoch));
+    let epoch = Some(LeaderEpoch(asked.leader_epoch)).filter(|epoch| *epoch != LeaderEpoch::NONE);
+    let found = epoch.and_then(|epoch| partition.log().end_offset_for_epoch(epoch));
     Ok(found.unwrap_or((LeaderEpoch::NONE, Offset(-1))))
 }

@@ -1,5 +1,6 @@
 //! Checks the broker configs that depend on a broker's own directories and listeners.
 
+use kafka_protocol::ResponseError;
 use metadata::controller::ApiError;
 use metadata::image::ConfigResource;
 
@@ -38,7 +39,8 @@ pub(super) fn check<'a>(
     }
     let mut cordoned = added.iter().filter(|(key, ..)| *key == CORDONED);
     if let Some(unknown) = cordoned.find_map(|(_, value, _)| not_a_directory(&broker.config, value)) {
-        return Err(invalid(format!("{CORDONED} takes entries of log.dirs, or *: {unknown} is neither")));
+        let message = format!("{CORDONED} takes entries of log.dirs, or *: {unknown} is neither");
+        return Err(ApiError::new(ResponseError::InvalidConfig, message));
     }
     if !changes_listeners {
         return Ok(());

@@ -30,7 +30,7 @@ pub(super) struct Observer {
     caught_up_at_ms: i64,
 }
 
-const METADATA_TOPIC: StrBytes = StrBytes::from_static_str("__cluster_metadata");
+pub(super) const METADATA_TOPIC: StrBytes = StrBytes::from_static_str("__cluster_metadata");
 
 pub(super) async fn handle(
     node: &Arc<ControllerNode>,
@@ -56,7 +56,7 @@ pub(super) async fn handle(
         .with_leader_id(leader.0.into())
         .with_leader_epoch(leadership.epoch.0)
         .with_high_watermark(end)
-        .with_current_voters(known(voters.iter().map(|state| voter(state, end)).collect()))
+        .with_current_voters(known(voters.iter().map(|state| voter(state, leader, end)).collect()))
         .with_observers(known(node.observers(&voters)));
     let topics =
         vec![TopicData::default().with_topic_name(METADATA_TOPIC.into()).with_partitions(vec![partition])];
@@ -86,12 +86,16 @@ fn known_in(version: i16, mut state: ReplicaState) -> ReplicaState {
 }
 
 /// A voter is behind by as many entries as it lacks, each of which has at least one record.
-fn voter(state: &VoterState, end: i64) -> ReplicaState {
+fn voter(state: &VoterState, leader: BrokerId, end: i64) -> ReplicaState {
+    // The quorum does not record when it last heard from a follower.
+    let time_ms = if state.id == leader { now_ms() } else { -1 };
     let behind = i64::try_from(state.entries_behind.unwrap_or_default()).unwrap_or(end);
     ReplicaState::default()
         .with_replica_id(state.id.0.into())
         .with_replica_directory_id(state.voter.directory)
         .with_log_end_offset(end.saturating_sub(behind).max(0))
+        .with_last_fetch_timestamp(time_ms)
+        .with_last_caught_up_timestamp(time_ms)
 }
 
 fn described(state: VoterState) -> Node {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::fetch_request::FetchPartition;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::{
     EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData, SnapshotId,
 };
@@ -15,8 +15,10 @@ use metadata::quorum::{Leadership, Read};
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::ControllerNode;
+use super::describe_quorum::METADATA_TOPIC;
 use crate::network::{Answer, RequestContext};
 
+const METADATA_TOPIC_ID: uuid::Uuid = uuid::Uuid::from_u128(1);
 /// The longest time that a response is held back while there is nothing new.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -34,8 +36,11 @@ async fn fetch(node: &ControllerNode, request: FetchRequest) -> FetchResponse {
     if request.cluster_id.as_ref().is_some_and(|cluster| **cluster != *node.cluster_id) {
         return FetchResponse::default().with_error_code(ResponseError::InconsistentClusterId.code());
     }
-    let Some((topic, partition)) =
-        request.topics.first().and_then(|topic| Some((topic, topic.partitions.first()?)))
+    let Some((topic, partition)) = request
+        .topics
+        .first()
+        .and_then(|topic| Some((topic, topic.partitions.first()?)))
+        .filter(is_metadata_log)
     else {
         return FetchResponse::default().with_error_code(ResponseError::InvalidRequest.code());
     };
@@ -51,6 +56,13 @@ async fn fetch(node: &ControllerNode, request: FetchRequest) -> FetchResponse {
         .with_topic_id(topic.topic_id)
         .with_partitions(vec![data]);
     FetchResponse::default().with_responses(vec![topic]).with_node_endpoints(endpoints(&leadership))
+}
+
+/// A request has the topic's id or its name, depending on its version, and may have neither.
+fn is_metadata_log((topic, partition): &(&FetchTopic, &FetchPartition)) -> bool {
+    partition.partition == 0
+        && (topic.topic_id.is_nil() || topic.topic_id == METADATA_TOPIC_ID)
+        && (topic.topic.is_empty() || *topic.topic == METADATA_TOPIC)
 }
 
 /// The leader's endpoint, for a client that contacted another controller.

@@ -120,7 +120,7 @@ impl Rules for ConfigRules {
     fn error_for(&self, resource: &ConfigResource, key: &str, value: &str) -> ResponseError {
         let is_out_of_range = key == "interval.ms" && value.trim().parse::<i32>().is_ok();
         match resource {
-            ConfigResource::Broker(_) => ResponseError::InvalidRequest,
+            ConfigResource::Broker(_) if key != Holds::KEY => ResponseError::InvalidRequest,
             ConfigResource::ClientMetrics(_) if is_out_of_range || client_metrics_key(key).is_none() => {
                 ResponseError::InvalidRequest
             }
@@ -139,6 +139,11 @@ impl Rules for ConfigRules {
         let mut checked = Ok(());
         if changed.iter().any(|key| COMPACTION_LAGS.contains(key)) {
             checked = check_compaction_lags(&Levels::of(&self.file, image, node), image, resource);
+        }
+        if changed.iter().any(|key| key.starts_with("log.dir.watermark.")) {
+            let config = Levels::of(&self.file, image, node).effective();
+            checked = checked
+                .and(config.and_then(|config| config.pressure.check()).map_err(|error| error.to_string()));
         }
         if let ConfigResource::Group(_) = resource {
             let own =

@@ -341,7 +341,9 @@ impl LogReader {
             } else {
                 continue;
             };
-            let found = self.search(&view, near, |time| time >= timestamp_ms)?;
+            let found = self.search(&view, near.max(self.start_offset()), self.start_offset(), |time| {
+                time >= timestamp_ms
+            })?;
             if found.is_some() {
                 return Ok(found);
             }
@@ -373,7 +375,8 @@ impl LogReader {
             }
         }
         let Some((segment, timestamp_ms)) = latest else { return Ok(None) };
-        self.search(&segment, segment.bounds.offsets.start, |time| time == timestamp_ms)
+        // As in Kafka, the record may be before the log start offset.
+        self.search(&segment, segment.bounds.offsets.start, Offset(0), |time| time == timestamp_ms)
     }
 
     /// The aborted transactions that have records from `from` up to `upto`.
@@ -388,15 +391,15 @@ impl LogReader {
         Ok(aborted::between(&self.0, from, upto)?)
     }
 
-    /// The first record whose time is `wanted`, in the batch at `near` or after it.
+    /// The first record from `start_offset` on whose time is `wanted`, in the batch at `near` or after it.
     fn search(
         &self,
         view: &SegmentView,
         near: Offset,
+        start_offset: Offset,
         wanted: impl Fn(i64) -> bool,
     ) -> Result<Option<TimedOffset>, ReadError> {
-        let start_offset = self.start_offset();
-        view.visit(&self.0, near.max(start_offset), |verified| {
+        view.visit(&self.0, near, |verified| {
             let (_, batch) = verified?;
             let leader_epoch = batch.header.leader_epoch;
             // The latest time tells whether it is worth to inflate the batch.

@@ -59,8 +59,10 @@ fn boundaries(field: &Field, current: &Value) -> Vec<Value> {
     }
     let elements = current.as_array().cloned().unwrap_or_default();
     let extended = |extra: Value| elements.iter().cloned().chain([extra]).collect();
-    // Kafka never responds to an AlterConfigs that repeats a resource.
-    let repeated = elements.first().filter(|_| field.name != "Resources").cloned();
+    // Kafka never responds to an AlterConfigs that repeats a resource. It drops a batch of a Produce that repeats
+    // a partition, after which every offset differs.
+    let may_repeat = !["Resources", "TopicData", "PartitionData"].contains(&field.name);
+    let repeated = elements.first().filter(|_| may_repeat).cloned();
     let extras = repeated.into_iter().chain(element_boundaries(field));
     extras.map(extended).chain([json!([])]).collect()
 }
