@@ -121,7 +121,7 @@ fn properties(listen: &str, directory: &Path) -> Properties {
         ("share.coordinator.state.topic.replication.factor", "1"),
         ("share.coordinator.state.topic.min.isr", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
-        ("log.dir.ballast.bytes", "0"),
+        ("log.dir.ballast.bytes", "4194304"),
         // A workstation's disk is often nearly full, and other programs write to it in bursts.
         ("log.dir.watermark.low.max.free.bytes", "2147483648"),
         ("log.dir.watermark.high.max.free.bytes", "1073741824"),
