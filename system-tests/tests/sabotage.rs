@@ -39,7 +39,7 @@ fn soak_a_broker_that_halts_is_caught() -> anyhow::Result<()> {
 
 #[test]
 fn soak_a_broker_that_never_returns_is_caught() -> anyhow::Result<()> {
-    catches(Sabotage::NeverReturns, "quota-flaps", "flood has a leader again: timed out")
+    catches(Sabotage::NeverReturns, "quota-flaps", "flood has space again: timed out")
 }
 
 fn catches(sabotage: Sabotage, name: &str, reason: &str) -> anyhow::Result<()> {

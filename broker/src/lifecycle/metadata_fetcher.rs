@@ -355,6 +355,7 @@ mod tests {
             cluster_id: String::new(),
             client_id: String::new(),
             bootstrap: Vec::new(),
+            connector: Connector::default(),
             active: watch::Sender::new(None),
             metadata: published,
             replay: Replay::default(),

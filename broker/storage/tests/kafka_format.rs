@@ -2,6 +2,8 @@
 //! them.
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
+mod support;
+
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -170,6 +172,35 @@ fn with_java_kafka_finds_no_fault_in_a_randomized_log() {
         log.close().unwrap();
         assert_eq!(dump(&[folder]), expected);
     }
+}
+
+#[tokio::test]
+#[ignore = "needs Apache Kafka: run system-tests/compat/kafka-format"]
+async fn with_java_kafka_finds_no_fault_in_logs_that_were_split_on_a_full_disk() {
+    let disk = quotafs::QuotaDir::builder().quota(16 * support::MIB).build().unwrap();
+    let manager = support::start(&[disk.path()]).await;
+    manager.hold_return(true);
+    let trimmed = support::create(&manager, "trimmed", LogConfig::default()).await;
+    let compacted =
+        support::create(&manager, "compacted", LogConfig { compact: true, ..LogConfig::default() }).await;
+    const KEYS: i64 = 100;
+    'filling: for number in 0.. {
+        let mut batch = BatchBuilder::new(Offset(0));
+        batch.append(now_ms(), Some(&(number % KEYS).to_be_bytes()), Some(&[7; 20_000]));
+        let batch = batch.build();
+        for log in [&trimmed, &compacted] {
+            if log.append_leader(batch.clone(), LeaderEpoch(0), Origin::Client).await.is_err() {
+                break 'filling;
+            }
+        }
+    }
+    [&trimmed, &compacted].iter().for_each(|log| log.set_high_watermark(log.end_offset()));
+    trimmed.set_start_offset(trimmed.end_offset().plus(-KEYS)).await.unwrap();
+    support::wait_until("space is freed", || trimmed.size_bytes().max(compacted.size_bytes()) < 2_020_000)
+        .await;
+    manager.stop(None).await;
+    let folders = ["trimmed-0", "compacted-0"].map(|name| disk.path().join(name));
+    assert_eq!(dump(&folders), 2 * KEYS as usize);
 }
 
 fn reader_count(reader: &LogReader) -> usize {
