@@ -12,6 +12,7 @@ pub mod network;
 pub mod node;
 mod pressure;
 pub mod program_files;
+pub mod quotas;
 pub mod replica;
 pub mod share;
 mod telemetry;

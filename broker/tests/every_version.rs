@@ -15,6 +15,8 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use uuid::Uuid;
 use wire::client::{CallError, Client};
 use wire::messages::streams::{
@@ -53,6 +55,17 @@ impl Caller {
             }
         }
         self.covered.insert(R::KEY);
+    }
+
+    /// Sends an empty request of one of Plimsoll's own APIs whose type is private.
+    async fn private(&mut self, key: i16) {
+        let mut stream = TcpStream::connect(self.address).await.unwrap();
+        let frame = [&10_i32.to_be_bytes()[..], &key.to_be_bytes(), &[0; 6], &[0xff; 2]].concat();
+        stream.write_all(&frame).await.unwrap();
+        if let Err(error) = stream.read_i32().await {
+            self.failed.push(format!("API {key}: {error}"));
+        }
+        self.covered.insert(key);
     }
 }
 
@@ -129,11 +142,15 @@ async fn every_version_is_answered() {
         ReadShareGroupStateRequest WriteShareGroupStateRequest DeleteShareGroupStateRequest
         ReadShareGroupStateSummaryRequest AddRaftVoterRequest RemoveRaftVoterRequest
         UnregisterControllerRequest GetTelemetrySubscriptionsRequest PushTelemetryRequest
+        DescribeClientQuotasRequest AlterClientQuotasRequest
         StreamsGroupHeartbeatRequest StreamsGroupDescribeRequest StreamsGroupTopologyDescriptionUpdateRequest
         DescribeAclsRequest CreateAclsRequest DeleteAclsRequest DescribeUserScramCredentialsRequest
         AlterUserScramCredentialsRequest CreateDelegationTokenRequest RenewDelegationTokenRequest
         ExpireDelegationTokenRequest DescribeDelegationTokenRequest
         LogDirsReportRequest RestoreLogDirsRequest DropDamagedRequest StraysRequest
+    }
+    for key in [10_003, 10_030, 10_031] {
+        caller.private(key).await;
     }
     assert_eq!(caller.failed, [""; 0]);
     let served: BTreeSet<i16> = Broker::APIS.iter().map(|api| api.key).collect();

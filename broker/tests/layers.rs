@@ -16,6 +16,7 @@ const LAYERS: &[&str] = &[
     "replica",
     "lifecycle",
     "network",
+    "quotas",
     "credentials",
     "config",
     "log_levels",

@@ -6,6 +6,7 @@ mod hold;
 pub mod image;
 pub mod pressure;
 pub mod quorum;
+pub mod quota;
 
 pub use features::{KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES};
 pub use hold::{HoldError, Holds, Movement};

@@ -170,7 +170,7 @@ keys! {
 
     /// Maximum request size. A larger request closes its connection.
     socket_request_max_bytes: i32 = "socket.request.max.bytes", Int(1), Some("104857600"), ReadOnly;
-    /// Maximum bytes of in-flight requests over all connections; -1 for no limit.
+    /// Memory for in-flight requests and unsent responses over all connections; -1 for no limit.
     queued_max_request_bytes: i64 = "queued.max.request.bytes", Long(-1), Some("536870912"), ReadOnly;
     /// SO_SNDBUF of each connection; -1 lets the operating system size it.
     socket_send_buffer_bytes: i32 = "socket.send.buffer.bytes", Int(-1), Some("-1"), ReadOnly;
@@ -200,6 +200,15 @@ keys! {
     client_telemetry_otlp_endpoint: Option<String> = "client.telemetry.otlp.endpoint", Text, None, ReadOnly;
     /// Maximum size of the metrics that a client pushes at once, before and after decompression.
     telemetry_max_bytes: i32 = "telemetry.max.bytes", Int(1), Some("1048576"), ReadOnly;
+
+    /// Number of windows for which a client can save unused byte, request time and connection quota.
+    quota_window_num: i32 = "quota.window.num", Int(1), Some("11"), ReadOnly;
+    /// Length of each of those windows.
+    quota_window_size_seconds: i32 = "quota.window.size.seconds", Int(1), Some("1"), ReadOnly;
+    /// Number of windows for which a client can save unused controller mutation quota.
+    controller_quota_window_num: i32 = "controller.quota.window.num", Int(1), Some("11"), ReadOnly;
+    /// Length of each of those windows.
+    controller_quota_window_size_seconds: i32 = "controller.quota.window.size.seconds", Int(1), Some("1"), ReadOnly;
 
     /// Interval between a broker's heartbeats to the controller.
     broker_heartbeat_interval_ms: i32 = "broker.heartbeat.interval.ms", Int(1), Some("2000"), ReadOnly;

@@ -74,7 +74,7 @@ impl Collector for BrokerCollector {
         gauge("under_replicated_partitions", help, partitions.under_replicated)?;
         gauge("offline_partitions", "Partitions in the cluster without a leader", partitions.offline)?;
         gauge("connections", "Open connections", count(self.admission.connections()))?;
-        let help = "Bytes of requests in flight";
+        let help = "Memory of requests in flight and of unsent responses";
         gauge("queued_request_bytes", help, count(self.admission.queued_bytes()))?;
         let strays = self.broker.logs.strays(|_| true);
         gauge("stray_logs", "Logs kept on disk that the metadata does not account for", count(strays.len()))?;

@@ -23,6 +23,7 @@ use super::peer::Peer;
 use super::sender::{SendError, Sender};
 use super::service::{Api, Frame, Principal, Reply, RequestContext, Service};
 use super::session::{Outcome, SASL_APIS, Session};
+use super::throttle::{Throttle, timed};
 use super::transport::Transport;
 
 /// Answers that may wait for those before them: of a producer that pipelines, mostly.
@@ -138,6 +139,7 @@ async fn read_requests<'a, S: Service>(
     begun: mpsc::Sender<Begun<'a>>,
     stop: &CancellationToken,
 ) -> Result<(), ConnectionError> {
+    let throttle = Throttle::default();
     let respond = |outcome| send_outcome(outcome, peer, &server.admission, &begun);
     loop {
         let length = tokio::select! {
@@ -147,6 +149,7 @@ async fn read_requests<'a, S: Service>(
         };
         let Ok(length) = length else { return Ok(()) };
         let Some(length) = length? else { return Ok(()) };
+        let Some(()) = stop.run_until_cancelled(throttle.wait()).await else { return Ok(()) };
         if let Some(refusal) = session.refuse_frame(length) {
             respond(refusal).await;
             return Ok(());
@@ -182,8 +185,13 @@ async fn read_requests<'a, S: Service>(
             api_key: header.api_key,
             api_version: header.api_version,
             correlation_id: header.correlation_id,
+            throttle: throttle.with_meter(server.service.meter()),
         };
-        let reply = answer(&server.service, context, frame).await?;
+        let account = context.admit(length);
+        let reply = match (timed(account.clone(), answer(&server.service, context, frame)).await?, account) {
+            (Reply::Later(frame), account @ Some(_)) => Reply::Later(Box::pin(timed(account, frame))),
+            (reply, _) => reply,
+        };
         let _response = match &reply {
             Reply::Now(Ok(frame)) => Some(backlog.hold(frame.memory_bytes())),
             _ => None,

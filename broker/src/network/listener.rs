@@ -131,6 +131,14 @@ impl Listener {
             if !delay.is_zero() {
                 stop.run_until_cancelled(tokio::time::sleep(delay)).await;
             }
+            let delay = server
+                .service
+                .meter()
+                .map_or(Some(Duration::ZERO), |meter| meter.connection_delay(address.ip()));
+            let Some(delay) = delay else {
+                tracing::debug!(listener = %self.name, peer = %address, "closed a connection: connection_creation_rate exceeded");
+                continue;
+            };
             let Some(place) = server.admission.admit(&self.name, address.ip()) else {
                 tracing::warn!(listener = %self.name, peer = %address, "closed a connection: connection limit reached");
                 continue;
@@ -139,6 +147,9 @@ impl Listener {
                 Peer { address, listener: Arc::clone(&self.name), security: Arc::clone(&self.security) };
             let served = connection::serve(stream, peer, Arc::clone(&server), stop.clone());
             connections.spawn(async move {
+                if !delay.is_zero() {
+                    tokio::time::sleep(delay).await;
+                }
                 served.await;
                 drop(place);
             });

@@ -18,6 +18,8 @@ mod service;
 mod session;
 #[cfg(test)]
 mod tests;
+mod throttle;
+mod throttle_time;
 mod transport;
 
 use std::sync::Arc;
@@ -35,6 +37,8 @@ pub(crate) use secure::{ListenerSecurity, NodeSecurity, SecurityCollector};
 pub(crate) use service::apis;
 pub use service::{Answer, Api, Authentication, Frame, Principal, Reply, RequestContext, Service};
 pub use session::SASL_APIS;
+pub use throttle::Throttle;
+pub(crate) use throttle::timed;
 
 /// The state shared by all listeners of one service.
 #[derive(Debug)]

@@ -11,6 +11,9 @@ pub use security::Principal;
 use storage::StoredRecords;
 use wire::request::{CodecError, encode_response, encode_spliced};
 
+use super::{Throttle, throttle_time};
+use crate::quotas::Meter;
+
 /// The way in which a request's principal was established.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Authentication {
@@ -39,6 +42,8 @@ pub struct RequestContext {
     pub api_version: i16,
     /// Goes back with the response.
     pub correlation_id: i32,
+    /// The client quotas in force, and their effect on the connection.
+    pub throttle: Throttle,
 }
 
 /// An API and the versions that are served, hence advertised.
@@ -150,8 +155,13 @@ impl Reply {
         R::Response: Send,
     {
         let (correlation_id, version) = (context.correlation_id, context.api_version);
-        let encode =
-            move |response| encode_response::<R>(correlation_id, version, &response).map(Frame::Whole);
+        let throttle = context.throttle.clone();
+        let encode = move |mut response: R::Response| {
+            if let time_ms @ 1.. = throttle.time_ms() {
+                throttle_time::set(&mut response, time_ms);
+            }
+            encode_response::<R>(correlation_id, version, &response).map(Frame::Whole)
+        };
         match answer {
             Answer::Now(response) => Self::Now(encode(response)),
             Answer::Later(response) => Self::Later(response.map(encode).boxed()),
@@ -171,6 +181,11 @@ pub trait Service: Send + Sync + 'static {
     /// the resources are known.
     fn permits(&self, context: &RequestContext) -> bool;
 
+    /// The client quotas in force, if there are any.
+    fn meter(&self) -> Option<Meter> {
+        None
+    }
+
     /// Releases the state of a closed connection.
     fn left(self: &Arc<Self>, _peer: SocketAddr) {}
 
@@ -187,11 +202,12 @@ pub trait Service: Send + Sync + 'static {
 
 /// Implements [`Service`] by a table: one line for each API, with its request type, the versions served and
 /// the module whose `handle(service: &Arc<Self>, context: &RequestContext, request)` returns the response or
-/// an [`Answer`]. The paths after the service are its [`permits`](Service::permits) and
-/// [`left`](Service::left). Each request type must have a [`Policy`](super::Policy) for the service, which runs
+/// an [`Answer`]. The paths after the service are its [`permits`](Service::permits),
+/// [`left`](Service::left) and [`meter`](Service::meter).
+/// Each request type must have a [`Policy`](super::Policy) for the service, which runs
 /// before the handler.
 macro_rules! apis {
-    ($service:ty, $permits:path $(, $left:path)?: $($request:ident $min:literal..=$max:literal => $module:path,)*) => {
+    ($service:ty, $permits:path $(, $left:path, $meter:path)?: $($request:ident $min:literal..=$max:literal => $module:path,)*) => {
         $(const _: () = {
             let known = <$request as kafka_protocol::protocol::Message>::VERSIONS;
             assert!(known.min <= $min && $max <= known.max, "an advertised API version cannot be decoded");
@@ -210,6 +226,10 @@ macro_rules! apis {
 
             $(fn left(self: &std::sync::Arc<Self>, peer: std::net::SocketAddr) {
                 $left(self, peer);
+            }
+
+            fn meter(&self) -> Option<$crate::quotas::Meter> {
+                $meter(self)
             })?
 
             async fn call(

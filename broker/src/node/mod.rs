@@ -34,6 +34,7 @@ use crate::network::{
     Admission, Listener, ListenerError, NodeSecurity, SecurityCollector, Server, ServerMetrics, Service as _,
 };
 use crate::pressure::Pressure;
+use crate::quotas::Quotas;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
 use crate::telemetry::Telemetry;
@@ -299,6 +300,7 @@ impl RunningBroker {
             controllers: running.lifecycle.controllers(),
             fetch_sessions: Sessions::new(sessions),
             authorization: Authorization::of_broker(&config, running.lifecycle.metadata()),
+            quotas: Quotas::new(&config),
             telemetry: Telemetry::start(&config),
             config,
             node,

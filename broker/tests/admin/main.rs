@@ -7,6 +7,7 @@ mod connections;
 mod controllers;
 #[path = "../one_node/mod.rs"]
 mod one_node;
+mod quotas;
 mod topics;
 
 use std::net::SocketAddr;

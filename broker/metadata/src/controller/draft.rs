@@ -7,6 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::Offset;
 use wire::records::metadata::MetadataRecord;
 
+use super::mutations::MutationBudget;
 use super::sessions::Sessions;
 use crate::hold::{Holds, Movement};
 use crate::image::{ConfigResource, MetadataImage};
@@ -114,6 +115,8 @@ pub struct Draft<'a> {
     image: MetadataImage,
     base: Offset,
     records: Vec<MetadataRecord>,
+    /// The partitions that the current request may still create or delete, if a quota applies to it.
+    pub(super) mutations: Option<MutationBudget>,
     pub(super) sessions: &'a mut Sessions,
     pub(super) rules: &'a dyn Rules,
     pub(super) now: Duration,
@@ -128,7 +131,7 @@ impl<'a> Draft<'a> {
         rules: &'a dyn Rules,
         now: Duration,
     ) -> Self {
-        Self { image, base, records: Vec::new(), sessions, rules, now }
+        Self { image, base, records: Vec::new(), mutations: None, sessions, rules, now }
     }
 
     /// The metadata with all records so far.

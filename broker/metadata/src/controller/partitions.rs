@@ -80,6 +80,7 @@ fn create(draft: &mut Draft<'_>, wanted: &CreatePartitionsTopic) -> Result<(), A
             chosen
         }
     };
+    draft.mutate(partitions.len())?;
     (present..)
         .zip(partitions)
         .try_for_each(|(index, replicas)| draft.add_partition(topic.id, index, replicas))

@@ -28,12 +28,20 @@ pub fn delete_topics(draft: &mut Draft<'_>, request: DeleteTopicsRequest) -> Del
     let mut responses: Vec<_> = refused.collect();
     for ((name, topic_id), is_repeated) in distinct(found.into_iter().flatten().collect(), |(_, id)| *id) {
         let name = Some(StrBytes::from_string(name).into());
-        responses.push(if is_repeated {
-            let topic = DeleteTopicState::default().with_name(name).with_topic_id(topic_id.0);
-            failure(topic, &invalid("the request has both the name and the id of this topic"))
+        let partitions = draft.image().topic_by_id(topic_id).map_or(0, |topic| topic.partitions.len());
+        let allowed = if is_repeated {
+            Err(invalid("the request has both the name and the id of this topic"))
         } else {
-            draft.push(RemoveTopicRecord { topic_id });
-            DeletableTopicResult::default().with_name(name).with_topic_id(topic_id.0)
+            draft.mutate(partitions)
+        };
+        responses.push(match allowed {
+            Ok(()) => {
+                draft.push(RemoveTopicRecord { topic_id });
+                DeletableTopicResult::default().with_name(name).with_topic_id(topic_id.0)
+            }
+            Err(refusal) => {
+                failure(DeleteTopicState::default().with_name(name).with_topic_id(topic_id.0), &refusal)
+            }
         });
     }
     DeleteTopicsResponse::default().with_responses(responses)

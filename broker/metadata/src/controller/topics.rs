@@ -60,6 +60,7 @@ fn create(draft: &mut Draft<'_>, topic: &CreatableTopic) -> Result<CreatableTopi
     // Kafka reports a bad config before a bad size or assignment.
     configure(draft, &ConfigResource::Topic(name.clone()), topic)?;
     let partitions = partitions?;
+    draft.mutate(partitions.len())?;
     let replication_factor =
         partitions.first().map_or(-1, |replicas| i16::try_from(replicas.len()).unwrap_or(i16::MAX));
     let num_partitions = i32::try_from(partitions.len()).unwrap_or(i32::MAX);

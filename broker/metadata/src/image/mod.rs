@@ -303,7 +303,10 @@ impl MetadataImage {
     }
 
     fn set_quota(&mut self, record: ClientQuotaRecord) {
-        let entity = record.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect();
+        let mut entity: QuotaTarget =
+            record.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect();
+        // Kafka writes the parts in any order.
+        entity.sort();
         if record.remove {
             self.access.quotas.remove(&(entity, record.key));
         } else {

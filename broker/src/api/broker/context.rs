@@ -13,6 +13,7 @@ use crate::coordinators::Coordinators;
 use crate::lifecycle::{Controllers, Metadata};
 use crate::network::NodeSecurity;
 use crate::pressure::Pressure;
+use crate::quotas::Quotas;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
 use crate::telemetry::Telemetry;
@@ -45,6 +46,8 @@ pub struct Broker {
     pub shares: Arc<Shares>,
     /// The authorizer, if one is configured.
     pub(crate) authorization: Authorization,
+    /// The clients' use of their quotas.
+    pub(crate) quotas: Quotas,
     /// The metrics that clients push.
     pub(crate) telemetry: Telemetry,
     /// The forecasts and watermarks of the log directories.

@@ -16,7 +16,8 @@ use wire::ids::{BrokerEpoch, BrokerId};
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::api::policy::refusal::refused_partition;
-use crate::network::{Answer, Frame, Reply, RequestContext};
+use crate::network::{Answer, Frame, Reply, RequestContext, timed};
+use crate::quotas::Quota;
 use crate::replica::DEBUGGING_REPLICA;
 use crate::replica::fetch::{Fetch, Follower, Reader, Responses, Wanted};
 
@@ -29,7 +30,7 @@ pub(super) async fn handle(
     request: FetchRequest,
 ) -> Answer<FetchResponse> {
     let now = Instant::now();
-    let fetch = Fetch {
+    let mut fetch = Fetch {
         reader: reader(&request),
         deadline: now + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or_default()),
         bytes_min: usize::try_from(request.min_bytes).unwrap_or_default(),
@@ -39,6 +40,16 @@ pub(super) async fn handle(
     };
     if let Reader::Follower(follower) = fetch.reader {
         return follow(broker, asked, fetch, follower, request);
+    }
+    let request_time = asked.request_time();
+    if let Some(account) = asked.account(Quota::Fetch) {
+        asked.charge(Quota::Fetch, 0);
+        // A new connection must not escape the quota. An incremental fetch has waited on its old one.
+        if let (throttle_time_ms @ 1.., ..=0) = (asked.throttle.time_ms(), request.session_epoch) {
+            return FetchResponse::default().with_throttle_time_ms(throttle_time_ms).into();
+        }
+        fetch.bytes_max = fetch.bytes_max.min(account.per_second() as usize);
+        fetch.bytes_min = fetch.bytes_min.min(fetch.bytes_max);
     }
     let mut context = match broker.fetch_sessions.begin(request, fetch.uses_topic_ids, now) {
         Ok(context) => context,
@@ -51,12 +62,16 @@ pub(super) async fn handle(
         responses.extend(refused);
         broker.fetch_sessions.responses(&context, &mut responses);
         let (topics, records) = by_topic(responses);
-        let response = FetchResponse::default().with_session_id(context.session_id).with_responses(topics);
+        asked.charge(Quota::Fetch, records.iter().map(StoredRecords::size_bytes).sum());
+        let response = FetchResponse::default()
+            .with_session_id(context.session_id)
+            .with_throttle_time_ms(asked.throttle.time_ms())
+            .with_responses(topics);
         Frame::spliced::<FetchRequest>(&asked, &response, records)
     };
     // Begun only when its turn has come: half done behind a response that a slow client does not take, it
     // would keep its place in the queue of a directory's reads from others.
-    Answer::Encoded(Reply::Later(frame.boxed()))
+    Answer::Encoded(Reply::Later(timed(request_time, frame).boxed()))
 }
 
 /// Removes the partitions that the client may not read, and returns their errors.

@@ -20,6 +20,7 @@ use self::log_dirs::{
 };
 use self::strays::StraysRequest;
 use crate::network::{RequestContext, apis};
+use crate::quotas::Meter;
 
 mod alter_configs;
 mod alter_replica_log_dirs;
@@ -27,6 +28,7 @@ mod api_versions;
 mod context;
 mod delete_records;
 mod describe_acls;
+mod describe_client_quotas;
 mod describe_cluster;
 mod describe_configs;
 mod describe_log_dirs;
@@ -57,7 +59,7 @@ mod transaction;
 
 pub use context::Broker;
 
-apis! { Broker, permits, left:
+apis! { Broker, permits, left, meter:
     ProduceRequest 3..=13 => produce,
     FetchRequest 4..=18 => fetch,
     ListOffsetsRequest 1..=11 => list_offsets,
@@ -137,6 +139,8 @@ apis! { Broker, permits, left:
     UpdateFeaturesRequest 0..=2 => forward,
     UnregisterBrokerRequest 0..=0 => forward,
     UnregisterControllerRequest 0..=0 => forward,
+    AlterClientQuotasRequest 0..=1 => forward,
+    DescribeClientQuotasRequest 0..=1 => describe_client_quotas,
 
     ConfirmRemovalRequest 0..=0 => log_dirs::removal,
     DropDamagedRequest 0..=0 => log_dirs::damage,
@@ -156,4 +160,8 @@ fn permits(_broker: &Broker, _context: &RequestContext) -> bool {
 fn left(broker: &Arc<Broker>, peer: SocketAddr) {
     broker.telemetry.disconnected(peer);
     share::left(broker, peer);
+}
+
+fn meter(broker: &Broker) -> Option<Meter> {
+    broker.quotas.meter(&broker.metadata.borrow().image)
 }

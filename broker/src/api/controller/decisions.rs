@@ -34,10 +34,22 @@ pub(super) async fn handle<R: Decision>(
 where
     R::Response: Send,
 {
+    handle_with(node, request, R::decide).await
+}
+
+/// As [`handle`], with `decide` in place of the request's own decision.
+pub(super) async fn handle_with<R: Decision>(
+    node: &ControllerNode,
+    request: R,
+    decide: impl FnOnce(R, &mut Draft<'_>) -> R::Response + Send + 'static,
+) -> Answer<R::Response>
+where
+    R::Response: Send,
+{
     if !node.member.leadership().borrow().active {
         return Answer::Now(request.elsewhere());
     }
-    match node.controller.decide(|draft| request.decide(draft)).await {
+    match node.controller.decide(|draft| decide(request, draft)).await {
         Ok(response) => Answer::Now(response),
         Err(error) => R::interrupted().map_or_else(|| Answer::Disconnect(error.to_string()), Answer::Now),
     }
@@ -97,6 +109,8 @@ by_part! {
         controller::alter_configs, not_controller::alter_configs;
     IncrementalAlterConfigsRequest -> IncrementalAlterConfigsResponse:
         controller::incremental_alter_configs, not_controller::incremental_alter_configs;
+    AlterClientQuotasRequest -> AlterClientQuotasResponse:
+        controller::alter_client_quotas, not_controller::alter_client_quotas;
     ElectLeadersRequest -> ElectLeadersResponse:
         controller::elect_leaders, |_| refused!(ElectLeadersResponse);
     AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse:

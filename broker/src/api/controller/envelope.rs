@@ -12,7 +12,7 @@ use kafka_protocol::protocol::Decodable;
 use wire::request::{CodecError, RequestHeader};
 
 use super::ControllerNode;
-use crate::network::{Authentication, Frame, Principal, Reply, RequestContext, Service};
+use crate::network::{Authentication, Frame, Principal, Reply, RequestContext, Service, Throttle};
 
 /// The keys of the APIs that an Envelope may carry, as in Kafka. Envelope itself is not among them.
 const FORWARDABLE: [i16; 22] =
@@ -51,6 +51,8 @@ async fn open(
         api_key: header.api_key,
         api_version: header.api_version,
         correlation_id: header.correlation_id,
+        // A client's throttle must not pause the connection of the broker that forwards for it.
+        throttle: Throttle::default(),
     };
     if ApiKey::try_from(header.api_key).is_ok() && !FORWARDABLE.contains(&header.api_key) {
         return Err(ResponseError::InvalidRequest);

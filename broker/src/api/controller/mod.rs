@@ -17,6 +17,7 @@ mod fetch;
 mod fetch_snapshot;
 mod health;
 mod incremental_alter_configs;
+mod mutations;
 mod not_controller;
 mod own_address;
 mod own_registration;
@@ -48,6 +49,7 @@ use crate::config::{BrokerConfig, Levels, Properties, metadata_dir};
 use crate::credentials::bootstrap;
 use crate::lifecycle::heartbeat::BrokerHeartbeat;
 use crate::network::{Connector, NodeSecurity, RequestContext, apis};
+use crate::quotas::Quotas;
 pub(crate) use bootstrap_servers::other_controllers;
 use describe_quorum::Observer;
 pub(crate) use health::ControllerCollector;
@@ -75,9 +77,9 @@ apis! { ControllerNode, permits:
     UnregisterBrokerRequest 0..=0 => decisions,
     ControllerRegistrationRequest 0..=0 => decisions,
     UnregisterControllerRequest 0..=0 => decisions,
-    CreateTopicsRequest 2..=7 => decisions,
-    DeleteTopicsRequest 1..=6 => decisions,
-    CreatePartitionsRequest 0..=3 => decisions,
+    CreateTopicsRequest 2..=7 => mutations,
+    DeleteTopicsRequest 1..=6 => mutations,
+    CreatePartitionsRequest 0..=3 => mutations,
     AlterConfigsRequest 0..=2 => decisions,
     IncrementalAlterConfigsRequest 0..=1 => incremental_alter_configs,
     DescribeConfigsRequest 1..=4 => describe_configs,
@@ -93,6 +95,7 @@ apis! { ControllerNode, permits:
     ElectLeadersRequest 0..=2 => decisions,
     AlterPartitionReassignmentsRequest 0..=1 => decisions,
     ListPartitionReassignmentsRequest 0..=0 => decisions,
+    AlterClientQuotasRequest 0..=1 => decisions,
     UpdateFeaturesRequest 0..=2 => update_features,
     DescribeClusterRequest 0..=2 => describe_cluster,
     DescribeQuorumRequest 0..=2 => describe_quorum,
@@ -113,6 +116,7 @@ pub struct ControllerNode {
     /// The static configuration.
     properties: Properties,
     has_dynamic_quorum: bool,
+    quotas: Quotas,
     replica_key: ReplicaKey,
     /// For connections to the other controllers.
     connector: Connector,
@@ -214,6 +218,7 @@ impl ControllerNode {
             id: NodeId(config.node_id),
             cluster_id,
             properties: settings.properties,
+            quotas: Quotas::new(config),
             has_dynamic_quorum: settings.own.is_some(),
             replica_key,
             connector,

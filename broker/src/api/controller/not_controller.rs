@@ -5,6 +5,7 @@ use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicR
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::*;
+use metadata::controller::refuse_quotas;
 
 fn code() -> i16 {
     ResponseError::NotController.code()
@@ -27,6 +28,10 @@ pub(super) fn create_partitions(request: &CreatePartitionsRequest) -> CreatePart
     let refused = CreatePartitionsTopicResult::default().with_error_code(code());
     let topics = request.topics.iter().map(|topic| refused.clone().with_name(topic.name.clone()));
     CreatePartitionsResponse::default().with_results(topics.collect())
+}
+
+pub(super) fn alter_client_quotas(request: &AlterClientQuotasRequest) -> AlterClientQuotasResponse {
+    refuse_quotas(request, ResponseError::NotController)
 }
 
 macro_rules! by_resource {

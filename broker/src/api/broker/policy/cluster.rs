@@ -56,6 +56,14 @@ impl BrokerPolicy for ListConfigResourcesRequest {
     }
 }
 
+impl BrokerPolicy for DescribeClientQuotasRequest {
+    fn screen(&mut self, access: &Access) -> Screening<DescribeClientQuotasResponse> {
+        access.require(DescribeConfigs, Resource::CLUSTER, |error| {
+            DescribeClientQuotasResponse::default().with_error_code(error.code()).with_entries(None)
+        })
+    }
+}
+
 impl BrokerPolicy for DescribeConfigsRequest {
     fn screen(&mut self, access: &Access) -> Screening<DescribeConfigsResponse> {
         configs::describe(self, access)

@@ -72,6 +72,7 @@ by_controller! {
     CreateTopicsRequest,
     DeleteTopicsRequest,
     CreatePartitionsRequest,
+    AlterClientQuotasRequest,
     CreateAclsRequest,
     DeleteAclsRequest,
     AlterUserScramCredentialsRequest,

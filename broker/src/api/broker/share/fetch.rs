@@ -23,6 +23,7 @@ use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::api::policy::refusal::extract;
 use crate::network::{Answer, RequestContext};
+use crate::quotas::Quota;
 use crate::share::{AcquiredBatches, SessionAction, Shared, Wanted};
 
 /// A member that names no limit gets so many records.
@@ -40,10 +41,17 @@ pub(in crate::api::broker) async fn handle(
     request: ShareFetchRequest,
 ) -> Answer<ShareFetchResponse> {
     let access = broker.authorization.access(context);
-    let (broker, peer, version) = (Arc::clone(broker), context.peer, context.api_version);
-    Answer::Later(
-        async move { ShareFetchResponse(fetch(&broker, peer, version, access, request).await) }.boxed(),
-    )
+    let (broker, context) = (Arc::clone(broker), context.clone());
+    let response = async move {
+        let response = fetch(&broker, context.peer, context.api_version, access, request).await;
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        context.charge(
+            Quota::Fetch,
+            partitions.filter_map(|it| it.records.as_ref()).map(bytes::Bytes::len).sum(),
+        );
+        ShareFetchResponse(response.with_throttle_time_ms(context.throttle.time_ms()))
+    };
+    Answer::Later(response.boxed())
 }
 
 /// The result for one partition.

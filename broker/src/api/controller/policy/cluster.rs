@@ -7,7 +7,7 @@ use kafka_protocol::messages::alter_partition_reassignments_response::{
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::*;
 use metadata::controller::ApiError;
-use security::acl::Operation::{Alter, ClusterAction};
+use security::acl::Operation::{Alter, AlterConfigs, ClusterAction};
 use security::acl::Resource;
 
 use super::ControllerPolicy;
@@ -107,6 +107,14 @@ impl ControllerPolicy for AlterPartitionReassignmentsRequest {
                 .with_error_code(error.code())
                 .with_error_message(message(error))
                 .with_responses(topics.collect())
+        })
+    }
+}
+
+impl ControllerPolicy for AlterClientQuotasRequest {
+    fn screen(&mut self, access: &Access) -> Screening<AlterClientQuotasResponse> {
+        access.require(AlterConfigs, Resource::CLUSTER, |error| {
+            metadata::controller::refuse_quotas(self, error)
         })
     }
 }

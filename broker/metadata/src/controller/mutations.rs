@@ -1,0 +1,37 @@
+//! Counts the partitions that a request creates or deletes against its sender's quota (KIP-599).
+
+use kafka_protocol::ResponseError;
+
+use super::draft::{ApiError, Draft};
+
+/// The remainder of a client's `controller_mutation_rate`.
+#[derive(Clone, Copy, Debug)]
+pub struct MutationBudget {
+    /// The partitions that are left. One topic may take more than that.
+    pub partitions: f64,
+    /// Whether topics are refused while it is negative. Older clients do not know the error.
+    pub is_strict: bool,
+}
+
+impl Draft<'_> {
+    /// Runs `action` under a budget, and also returns the partitions that it used.
+    pub fn with_budget<T>(
+        &mut self,
+        budget: MutationBudget,
+        action: impl FnOnce(&mut Self) -> T,
+    ) -> (T, f64) {
+        self.mutations = Some(budget);
+        let result = action(self);
+        (result, self.mutations.take().map_or(0.0, |left| budget.partitions - left.partitions))
+    }
+
+    pub(super) fn mutate(&mut self, partitions: usize) -> Result<(), ApiError> {
+        let Some(budget) = &mut self.mutations else { return Ok(()) };
+        if budget.is_strict && budget.partitions < 0.0 {
+            let message = "the client's controller_mutation_rate is exceeded";
+            return Err(ApiError::new(ResponseError::ThrottlingQuotaExceeded, message));
+        }
+        budget.partitions -= f64::from(u32::try_from(partitions).unwrap_or(u32::MAX));
+        Ok(())
+    }
+}

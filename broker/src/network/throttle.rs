@@ -1,0 +1,101 @@
+//! Throttles a connection that is over a quota. As KIP-219 has it, the response says for how long, and the
+//! connection's next request waits until then.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::messages::ApiKey;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::RequestContext;
+use crate::quotas::{Account, Meter, Quota};
+
+/// The throttle of a request's connection, and the quotas in force for the request.
+#[derive(Clone, Debug, Default)]
+pub struct Throttle {
+    until: Arc<Mutex<Option<Instant>>>,
+    meter: Option<Meter>,
+}
+
+impl Throttle {
+    /// The same connection's throttle under other quotas.
+    pub(crate) fn with_meter(&self, meter: Option<Meter>) -> Self {
+        Self { until: Arc::clone(&self.until), meter }
+    }
+
+    /// Delays the connection's next request for at least `time`.
+    pub(crate) fn extend(&self, time: Duration) {
+        if !time.is_zero() {
+            let mut until = self.until.lock();
+            *until = (*until).max(Some(Instant::now() + time));
+        }
+    }
+
+    fn remaining(&self) -> Duration {
+        self.until.lock().map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+    }
+
+    /// The remaining time, for a response.
+    pub(crate) fn time_ms(&self) -> i32 {
+        i32::try_from(self.remaining().as_millis()).unwrap_or(i32::MAX)
+    }
+
+    pub(super) async fn wait(&self) {
+        let remaining = self.remaining();
+        if !remaining.is_zero() {
+            tokio::time::sleep(remaining).await;
+        }
+    }
+}
+
+impl RequestContext {
+    /// The sender's share of a quota, if one applies to it.
+    pub(crate) fn account(&self, quota: Quota) -> Option<Account> {
+        let client_id = self.client_id.as_deref().unwrap_or_default();
+        self.throttle.meter.as_ref()?.account(quota, &self.principal.name, client_id)
+    }
+
+    /// Counts bytes against a quota, and throttles the connection if they exceed it.
+    pub(crate) fn charge(&self, quota: Quota, bytes: usize) {
+        if let Some(account) = self.account(quota) {
+            self.throttle.extend(account.charge(bytes as f64));
+        }
+    }
+
+    /// Throttles the connection for the request time that the sender has used, and returns its account.
+    pub(crate) fn request_time(&self) -> Option<Account> {
+        self.charge(Quota::RequestTime, 0);
+        self.account(Quota::RequestTime)
+    }
+
+    /// Applies the quotas that need only the request's header and size.
+    pub(super) fn admit(&self, request_bytes: usize) -> Option<Account> {
+        use ApiKey::*;
+        self.throttle.meter.as_ref()?;
+        match ApiKey::try_from(self.api_key) {
+            // Other brokers send these. The handler of Fetch tells consumers from followers.
+            Ok(ApiVersions | Fetch | WriteTxnMarkers) => return None,
+            Ok(InitializeShareGroupState | ReadShareGroupState | WriteShareGroupState) => return None,
+            Ok(DeleteShareGroupState | ReadShareGroupStateSummary) => return None,
+            Ok(AddPartitionsToTxn) if self.api_version >= 4 => return None,
+            Ok(Produce) => self.charge(Quota::Produce, request_bytes),
+            _ => {}
+        }
+        self.request_time()
+    }
+}
+
+/// Runs `work`, and counts the time for which it occupies a thread.
+pub(crate) async fn timed<T>(account: Option<Account>, work: impl Future<Output = T>) -> T {
+    let Some(account) = account else { return work.await };
+    let mut work = pin!(work);
+    let measured = std::future::poll_fn(|task| {
+        let began = Instant::now();
+        let polled = work.as_mut().poll(task);
+        account.charge(began.elapsed().as_secs_f64());
+        polled
+    });
+    measured.await
+}

@@ -1,0 +1,148 @@
+//! Client quotas: measures each client's use of this node, and says for how long to throttle it.
+
+mod bucket;
+mod table;
+
+use std::hash::{BuildHasher as _, Hash, RandomState};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use metadata::MetadataImage;
+use metadata::image::AccessImage;
+pub(crate) use metadata::quota::Quota;
+use parking_lot::{Mutex, RwLock};
+use quick_cache::sync::Cache;
+use tokio::time::Instant;
+
+use crate::config::BrokerConfig;
+use bucket::{Bucket, Rate};
+use table::Table;
+
+/// The buckets that are kept. The least used one is dropped first, and with it its debt.
+const BUCKETS_MAX: usize = 100_000;
+/// The longest throttle time for request time, and the longest delay of a new connection, as in Kafka.
+const WINDOW: Duration = Duration::from_secs(1);
+
+/// The quotas of one listener's service.
+#[derive(Debug)]
+pub(crate) struct Quotas {
+    /// The metadata that the table was built from.
+    table: RwLock<(AccessImage, Arc<Table>)>,
+    usage: Arc<Usage>,
+}
+
+#[derive(Debug)]
+struct Usage {
+    /// Keyed by a hash, because a client id can be 32 KiB long.
+    buckets: Cache<u64, Arc<Mutex<Bucket>>>,
+    hasher: RandomState,
+    burst: Duration,
+    mutation_burst: Duration,
+}
+
+/// The quotas in force at one time.
+#[derive(Clone, Debug)]
+pub struct Meter {
+    table: Arc<Table>,
+    usage: Arc<Usage>,
+}
+
+/// One client's share of one quota.
+#[derive(Clone, Debug)]
+pub(crate) struct Account {
+    bucket: Arc<Mutex<Bucket>>,
+    rate: Rate,
+    throttle_max: Duration,
+}
+
+impl Quotas {
+    pub(crate) fn new(config: &BrokerConfig) -> Self {
+        let burst = |count: i32, seconds: i32| {
+            Duration::from_secs(seconds.unsigned_abs().into()) * count.unsigned_abs()
+        };
+        let usage = Usage {
+            buckets: Cache::new(BUCKETS_MAX),
+            hasher: RandomState::new(),
+            burst: burst(config.quota_window_num, config.quota_window_size_seconds),
+            mutation_burst: burst(
+                config.controller_quota_window_num,
+                config.controller_quota_window_size_seconds,
+            ),
+        };
+        Self { table: RwLock::default(), usage: Arc::new(usage) }
+    }
+
+    /// `None` while the metadata has no quota.
+    pub(crate) fn meter(&self, image: &MetadataImage) -> Option<Meter> {
+        let access = image.access();
+        if access.quotas.is_empty() {
+            return None;
+        }
+        if !self.table.read().0.quotas.ptr_eq(&access.quotas) {
+            *self.table.write() = (access.clone(), Arc::new(Table::new(image)));
+        }
+        Some(Meter { table: Arc::clone(&self.table.read().1), usage: Arc::clone(&self.usage) })
+    }
+}
+
+impl Meter {
+    /// Request time is counted in seconds, mutations in partitions, and the others in bytes.
+    pub(crate) fn account(&self, quota: Quota, user: &str, client_id: &str) -> Option<Account> {
+        let applicable = self.table.of_client(quota, user, client_id)?;
+        let (key, burst) = ((quota, applicable.shared_by), self.usage.burst);
+        // Bytes and time start with one second's worth, so that a short run keeps to its quota too.
+        Some(match quota {
+            Quota::Mutations => {
+                let burst = self.usage.mutation_burst;
+                self.usage.account(key, Rate { per_second: applicable.value, burst }, burst)
+            }
+            Quota::RequestTime => {
+                let rate = Rate { per_second: applicable.value / 100.0, burst };
+                Account { throttle_max: WINDOW, ..self.usage.account(key, rate, WINDOW) }
+            }
+            _ => self.usage.account(key, Rate { per_second: applicable.value, burst }, WINDOW),
+        })
+    }
+
+    /// Counts a new connection. Returns its delay, or `None` if it is so far over the quota that it is refused.
+    pub(crate) fn connection_delay(&self, address: IpAddr) -> Option<Duration> {
+        let Some(per_second) = self.table.of_address(address) else { return Some(Duration::ZERO) };
+        let account = self.usage.account(address, Rate { per_second, burst: self.usage.burst }, WINDOW);
+        let delay = account.charge(1.0);
+        if delay > WINDOW {
+            account.charge(-1.0);
+        }
+        (delay <= WINDOW).then_some(delay)
+    }
+}
+
+impl Usage {
+    fn account(&self, key: impl Hash, rate: Rate, initial: Duration) -> Account {
+        let new =
+            || Arc::new(Mutex::new(Bucket::new(rate.per_second * initial.as_secs_f64(), Instant::now())));
+        // A changed quota gets a new bucket, so that debt under the old rate does not outlast it.
+        let key = self.hasher.hash_one((key, rate.per_second.to_bits()));
+        let Ok(bucket) = self.buckets.get_or_insert_with(&key, || Ok::<_, std::convert::Infallible>(new()));
+        Account { bucket, rate, throttle_max: Duration::MAX }
+    }
+}
+
+impl Account {
+    /// Counts usage, and returns the throttle time.
+    pub(crate) fn charge(&self, amount: f64) -> Duration {
+        self.rate
+            .throttle_time(self.bucket.lock().take(amount, self.rate, Instant::now()))
+            .min(self.throttle_max)
+    }
+
+    /// The amount that can be used before the client is throttled. It is negative while it is.
+    pub(crate) fn available(&self) -> f64 {
+        self.bucket.lock().take(0.0, self.rate, Instant::now())
+    }
+
+    /// The amount for one second.
+    pub(crate) fn per_second(&self) -> f64 {
+        self.rate.per_second
+    }
+}

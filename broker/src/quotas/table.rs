@@ -1,0 +1,122 @@
+//! The quotas in the metadata, indexed by the clients that they apply to.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+
+use metadata::MetadataImage;
+use metadata::quota::{CLIENT_ID, IP, Quota, USER};
+
+/// The quotas by name of one entity type: for named entities, for the default, and where the type is absent.
+#[derive(Debug, Default)]
+struct ByName<T> {
+    named: HashMap<String, T>,
+    default: T,
+    absent: T,
+}
+
+impl<T: Default> ByName<T> {
+    fn entry(&mut self, name: Option<&Option<String>>) -> &mut T {
+        match name {
+            Some(Some(name)) => self.named.entry(name.clone()).or_default(),
+            Some(None) => &mut self.default,
+            None => &mut self.absent,
+        }
+    }
+
+    /// The entries that apply to `name` by precedence, each with the name if the entry distinguishes names.
+    fn matching<'a, 'b>(&'a self, name: &'b str) -> impl Iterator<Item = (Option<&'b str>, &'a T)> {
+        let own = self.named.get(name).into_iter().chain([&self.default]);
+        own.map(move |entry| (Some(name), entry)).chain([(None, &self.absent)])
+    }
+}
+
+/// A quota's value, and the user and client id whose connections share it.
+#[derive(Debug, PartialEq)]
+pub(super) struct Applicable<'a> {
+    pub(super) value: f64,
+    pub(super) shared_by: (Option<&'a str>, Option<&'a str>),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    /// By user, then by client id.
+    clients: HashMap<Quota, ByName<ByName<Option<f64>>>>,
+    /// Connection rates. `None` is the default address.
+    addresses: HashMap<Option<IpAddr>, f64>,
+}
+
+impl Table {
+    pub(super) fn new(image: &MetadataImage) -> Self {
+        let mut table = Self::default();
+        for ((entity, key), value) in image.access().quotas.iter().filter(|(_, value)| **value > 0.0) {
+            let name = |kind: &str| entity.iter().find(|(own, _)| own == kind).map(|(_, name)| name);
+            match (Quota::from_key(key), name(IP)) {
+                (Some(Quota::Connections), Some(None)) => table.addresses.extend([(None, *value)]),
+                (Some(Quota::Connections), Some(Some(address))) => {
+                    let address = address.parse().ok().map(|address: IpAddr| address.to_canonical());
+                    table.addresses.extend(address.map(|address| (Some(address), *value)));
+                }
+                (Some(quota), None) => {
+                    *table.clients.entry(quota).or_default().entry(name(USER)).entry(name(CLIENT_ID)) =
+                        Some(*value);
+                }
+                _ => {}
+            }
+        }
+        table
+    }
+
+    /// The most specific quota for a client, in Kafka's order: the user decides before the client id.
+    pub(super) fn of_client<'a>(
+        &self,
+        quota: Quota,
+        user: &'a str,
+        client_id: &'a str,
+    ) -> Option<Applicable<'a>> {
+        self.clients.get(&quota)?.matching(user).find_map(|(user, clients)| {
+            let mut clients = clients.matching(client_id);
+            clients.find_map(|(client_id, value)| {
+                Some(Applicable { value: (*value)?, shared_by: (user, client_id) })
+            })
+        })
+    }
+
+    pub(super) fn of_address(&self, address: IpAddr) -> Option<f64> {
+        self.addresses.get(&Some(address.to_canonical())).or_else(|| self.addresses.get(&None)).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wire::records::metadata::{ClientQuotaRecord, QuotaEntity};
+
+    use super::*;
+
+    #[test]
+    fn each_of_kafkas_eight_levels_overrides_the_later_ones() {
+        let (named_user, default_user) = (Some(Some("u")), Some(None));
+        let (named_client, default_client) = (Some(Some("c")), Some(None));
+        let weakest_first = [
+            (None, default_client),
+            (None, named_client),
+            (default_user, None),
+            (default_user, default_client),
+            (default_user, named_client),
+            (named_user, None),
+            (named_user, default_client),
+            (named_user, named_client),
+        ];
+        let mut image = MetadataImage::default();
+        for (value, (user, client)) in (1..).map(f64::from).zip(weakest_first) {
+            let entity = [(USER, user), (CLIENT_ID, client)].into_iter().filter_map(|(kind, name)| {
+                Some(QuotaEntity { entity_type: kind.to_owned(), entity_name: name?.map(str::to_owned) })
+            });
+            let key = Quota::Produce.key().to_owned();
+            image.apply(ClientQuotaRecord { entity: entity.collect(), key, value, remove: false }.into());
+            let shared_by = (user.map(|_| "u"), client.map(|_| "c"));
+            let table = Table::new(&image);
+            assert_eq!(table.of_client(Quota::Produce, "u", "c"), Some(Applicable { value, shared_by }));
+            assert_eq!(table.of_client(Quota::Fetch, "u", "c"), None);
+        }
+    }
+}
