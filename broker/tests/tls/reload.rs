@@ -119,3 +119,21 @@ async fn an_added_listener_is_secured_and_its_secrets_are_not_described() {
         );
     }
 }
+
+#[tokio::test]
+async fn only_an_authorized_certificate_makes_the_node_read_a_store() {
+    let settings = "ssl.client.auth=requested
+                    ssl.principal.mapping.rules=RULE:CN=(.*)/$1/U
+                    authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+                    super.users=User:NODE;User:ADMIN";
+    let authority = Authority::new("ca");
+    let server = Server::started(&authority, &format!("{SSL}{settings}")).await;
+    for (name, is_authorized) in [(Some("admin"), true), (Some("app"), false), (None, false)] {
+        let store = name.map(|name| authority.issue(name, 2100));
+        let (client, _) =
+            authority.connect(&server.address("CLIENTS").await, store.as_deref()).await.unwrap();
+        let change = ("listener.name.clients.ssl.keystore.location", "missing.pem");
+        let message = alter(&client, &[change]).await.unwrap_err();
+        assert_eq!(message.contains("cannot read"), is_authorized, "{name:?}: {message}");
+    }
+}
