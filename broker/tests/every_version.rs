@@ -130,7 +130,9 @@ async fn every_version_is_answered() {
         ReadShareGroupStateSummaryRequest AddRaftVoterRequest RemoveRaftVoterRequest
         UnregisterControllerRequest GetTelemetrySubscriptionsRequest PushTelemetryRequest
         StreamsGroupHeartbeatRequest StreamsGroupDescribeRequest StreamsGroupTopologyDescriptionUpdateRequest
-        DescribeAclsRequest CreateAclsRequest DeleteAclsRequest
+        DescribeAclsRequest CreateAclsRequest DeleteAclsRequest DescribeUserScramCredentialsRequest
+        AlterUserScramCredentialsRequest CreateDelegationTokenRequest RenewDelegationTokenRequest
+        ExpireDelegationTokenRequest DescribeDelegationTokenRequest
         LogDirsReportRequest RestoreLogDirsRequest DropDamagedRequest StraysRequest
     }
     assert_eq!(caller.failed, [""; 0]);

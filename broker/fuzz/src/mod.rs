@@ -10,6 +10,7 @@ pub mod produce;
 pub mod properties;
 pub mod quorum;
 pub mod records;
+pub mod sasl;
 pub mod segments;
 pub mod snapshots;
 

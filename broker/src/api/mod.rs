@@ -8,6 +8,7 @@ mod describe_cluster;
 mod listener_configs;
 mod loggers;
 pub(crate) mod policy;
+mod tokens;
 mod versions;
 
 #[deprecated(note = "moved to `api::broker`")]

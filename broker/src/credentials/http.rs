@@ -9,6 +9,7 @@ use hyper::{Method, Request, Uri};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use security::sasl::{Http, HttpRequest};
+use security::tls::TlsContext;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -38,7 +39,9 @@ async fn send(request: &HttpRequest) -> io::Result<Vec<u8>> {
     if is_plain {
         return exchange(socket, message).await;
     }
-    let config: std::sync::Arc<rustls::ClientConfig> = Err(io::Error::other("https is not available"))?;
+    let settings = request.tls.iter().map(|(key, value)| (key.clone(), value.expose().to_owned())).collect();
+    let config =
+        TlsContext::load(&settings).and_then(|context| context.client()).map_err(io::Error::other)?;
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
     exchange(TlsConnector::from(config).connect(name, socket).await?, message).await
 }

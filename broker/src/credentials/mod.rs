@@ -5,6 +5,8 @@ mod http;
 mod login;
 mod steps;
 mod store;
+pub(crate) mod tokens;
+pub(crate) mod users;
 
 pub(crate) use login::{command_client, node_client, sasl_server};
 pub(crate) use steps::{client_step, server_step};

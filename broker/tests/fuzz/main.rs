@@ -66,7 +66,7 @@ macro_rules! fuzz {
     )*};
 }
 
-fuzz!(batches: 5000, checkpoints: 400, indexes: 400, messages: 10_000, produce: 1500, properties: 2000, quorum: 2000, records: 10_000, segments: 400, snapshots: 300);
+fuzz!(batches: 5000, checkpoints: 400, indexes: 400, messages: 10_000, produce: 1500, properties: 2000, quorum: 2000, records: 10_000, sasl: 2000, segments: 400, snapshots: 300);
 
 #[test]
 fn no_length_of_any_message_and_version_exhausts_the_address_space() {

@@ -45,10 +45,12 @@ mod offset_for_leader_epoch;
 mod own_configs;
 mod policy;
 mod produce;
+mod scram;
 mod share;
 mod share_state;
 pub mod strays;
 mod telemetry;
+mod tokens;
 pub mod topic_creation;
 mod topics;
 mod transaction;
@@ -68,6 +70,8 @@ apis! { Broker, permits, left:
     ApiVersionsRequest 0..=5 => api_versions,
     DescribeConfigsRequest 1..=4 => describe_configs,
     DescribeAclsRequest 1..=3 => describe_acls,
+    DescribeUserScramCredentialsRequest 0..=0 => scram,
+    DescribeDelegationTokenRequest 1..=3 => tokens::describe,
     DescribeClusterRequest 0..=2 => describe_cluster,
     ListConfigResourcesRequest 0..=1 => list_config_resources,
     DescribeTopicPartitionsRequest 0..=0 => describe_topic_partitions,
@@ -120,6 +124,10 @@ apis! { Broker, permits, left:
     CreatePartitionsRequest 0..=3 => forward,
     CreateAclsRequest 1..=3 => forward,
     DeleteAclsRequest 1..=3 => forward,
+    AlterUserScramCredentialsRequest 0..=0 => forward,
+    CreateDelegationTokenRequest 1..=3 => tokens::change,
+    RenewDelegationTokenRequest 1..=2 => tokens::change,
+    ExpireDelegationTokenRequest 1..=2 => tokens::change,
     ElectLeadersRequest 0..=2 => forward,
     AlterPartitionReassignmentsRequest 0..=1 => forward,
     ListPartitionReassignmentsRequest 0..=0 => forward,

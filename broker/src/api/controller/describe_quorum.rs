@@ -146,7 +146,7 @@ impl ControllerNode {
     }
 }
 
-fn now_ms() -> i64 {
+pub(super) fn now_ms() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis());
     i64::try_from(now).unwrap_or(i64::MAX)
 }

@@ -24,6 +24,8 @@ mod policy;
 mod prior_state;
 mod quorum_call;
 mod rules;
+mod scram;
+mod tokens;
 mod update_features;
 mod voters;
 
@@ -82,6 +84,12 @@ apis! { ControllerNode, permits:
     DescribeAclsRequest 1..=3 => acls::describe,
     CreateAclsRequest 1..=3 => acls::create,
     DeleteAclsRequest 1..=3 => acls::delete,
+    DescribeUserScramCredentialsRequest 0..=0 => scram,
+    AlterUserScramCredentialsRequest 0..=0 => decisions,
+    CreateDelegationTokenRequest 1..=3 => tokens::create,
+    RenewDelegationTokenRequest 1..=2 => tokens::renew,
+    ExpireDelegationTokenRequest 1..=2 => tokens::expire,
+    DescribeDelegationTokenRequest 1..=3 => tokens::describe,
     ElectLeadersRequest 0..=2 => decisions,
     AlterPartitionReassignmentsRequest 0..=1 => decisions,
     ListPartitionReassignmentsRequest 0..=0 => decisions,
@@ -224,8 +232,13 @@ impl ControllerNode {
             let tell = own_address::tell(Arc::clone(&node), NodeId(config.node_id), own);
             tokio::spawn(stop.clone().run_until_cancelled_owned(tell));
         }
+        tokio::spawn(stop.clone().run_until_cancelled_owned(tokens::sweep(Arc::clone(&node))));
         tokio::spawn(stop.run_until_cancelled_owned(failure_detector::watch(Arc::clone(&node))));
         Ok(node)
+    }
+
+    fn committed_image(&self) -> Arc<MetadataImage> {
+        Arc::clone(&self.member.log().committed().borrow().image)
     }
 
     /// A source of the metadata that logins are checked against, even before there is a quorum.

@@ -7,6 +7,7 @@ mod access;
 mod authorization;
 pub(super) mod configs;
 pub(super) mod refusal;
+pub(super) mod scram;
 
 pub(crate) use access::Access;
 pub(crate) use authorization::Authorization;

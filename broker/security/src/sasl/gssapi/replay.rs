@@ -73,3 +73,44 @@ fn take<'a>(input: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
     *input = rest;
     Some(content)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+        let content = parts.concat();
+        [&[tag, 0x81, content.len() as u8][..], &content].concat()
+    }
+
+    fn token(options: &[u8], cipher: &[u8], trailer: &[u8]) -> Vec<u8> {
+        let encrypted = element(0x30, &[&[0xa0, 0], &element(0xa2, &[&element(0x04, &[cipher])])]);
+        let fields: [&[u8]; 5] = [
+            &[0xa0, 0, 0xa1, 0],
+            &element(0xa2, &[options]),
+            &[0xa3, 0],
+            &element(0xa4, &[&encrypted]),
+            trailer,
+        ];
+        element(0x60, &[&[0x06, 0, 1, 0], &element(0x6e, &[&element(0x30, &fields)])])
+    }
+
+    #[test]
+    fn changing_the_unprotected_fields_does_not_hide_a_replay() {
+        let is_first_use = |token: Vec<u8>| Fingerprint::of(&token).unwrap().is_first_use();
+        assert!(is_first_use(token(b"a", b"one", b"")));
+        assert!(!is_first_use(token(b"b", b"one", b"more")));
+        assert!(is_first_use(token(b"a", b"two", b"")));
+    }
+
+    #[test]
+    fn a_truncated_or_changed_token_does_not_panic() {
+        let whole = token(b"a", b"one", b"");
+        for at in 0..whole.len() {
+            assert!(Fingerprint::of(&whole[..at]).is_none());
+            for byte in 0..=u8::MAX {
+                Fingerprint::of(&[&whole[..at], &[byte], &whole[at + 1..]].concat());
+            }
+        }
+    }
+}

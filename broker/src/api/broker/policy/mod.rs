@@ -17,7 +17,7 @@ use wire::messages::{
 };
 
 use super::Broker;
-use crate::api::policy::Access;
+use crate::api::policy::{Access, scram};
 use crate::network::{Policy, RequestContext, Screening};
 
 /// The authorization rule of a request type on a broker listener.
@@ -60,6 +60,7 @@ unrestricted! {
 }
 
 by_handler! {
+    DescribeDelegationTokenRequest,
     MetadataRequest,
     DescribeTopicPartitionsRequest,
     FindCoordinatorRequest,
@@ -73,6 +74,10 @@ by_controller! {
     CreatePartitionsRequest,
     CreateAclsRequest,
     DeleteAclsRequest,
+    AlterUserScramCredentialsRequest,
+    CreateDelegationTokenRequest,
+    RenewDelegationTokenRequest,
+    ExpireDelegationTokenRequest,
     ElectLeadersRequest,
     AlterPartitionReassignmentsRequest,
     ListPartitionReassignmentsRequest,
@@ -82,4 +87,10 @@ by_controller! {
     UpdateFeaturesRequest,
     UnregisterBrokerRequest,
     UnregisterControllerRequest,
+}
+
+impl BrokerPolicy for DescribeUserScramCredentialsRequest {
+    fn screen(&mut self, access: &Access) -> Screening<DescribeUserScramCredentialsResponse> {
+        scram::describe(self, access)
+    }
 }

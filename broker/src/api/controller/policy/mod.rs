@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
+use metadata::controller::ApiError;
 use metadata::quorum::Member;
 use security::acl::Operation::{Alter, AlterConfigs, ClusterAction, Describe};
 use security::acl::Resource;
@@ -18,8 +19,9 @@ use super::ControllerNode;
 use crate::api::describe_cluster::with_operations;
 use crate::api::loggers::BROKER_LOGGER;
 use crate::api::policy::refusal::{demand, with_error};
-use crate::api::policy::{Access, Authorization, configs};
+use crate::api::policy::{Access, Authorization, configs, scram};
 use crate::config::BrokerConfig;
+use crate::credentials::users;
 use crate::network::{Policy, RequestContext, Screening};
 
 /// The controller's authorizer. Its ACLs are loaded once it is active, or has applied the registration of this
@@ -72,6 +74,10 @@ macro_rules! on_cluster {
 
 by_handler! {
     ApiVersionsRequest,
+    CreateDelegationTokenRequest,
+    RenewDelegationTokenRequest,
+    ExpireDelegationTokenRequest,
+    DescribeDelegationTokenRequest,
 }
 
 on_cluster! {
@@ -117,6 +123,20 @@ impl ControllerPolicy for IncrementalAlterConfigsRequest {
         configs::alter_incrementally(self, |kind, name| {
             let operation = if kind == BROKER_LOGGER { ClusterAction } else { AlterConfigs };
             access.check(operation, configs::resource(kind, name))
+        })
+    }
+}
+
+impl ControllerPolicy for DescribeUserScramCredentialsRequest {
+    fn screen(&mut self, access: &Access) -> Screening<DescribeUserScramCredentialsResponse> {
+        scram::describe(self, access)
+    }
+}
+
+impl ControllerPolicy for AlterUserScramCredentialsRequest {
+    fn screen(&mut self, access: &Access) -> Screening<AlterUserScramCredentialsResponse> {
+        access.require(Alter, Resource::CLUSTER, |error| {
+            users::refuse_alter(self, &ApiError::new(error, "changing users needs Alter on the cluster"))
         })
     }
 }

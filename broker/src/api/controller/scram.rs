@@ -1,0 +1,30 @@
+//! The SCRAM credential APIs on a controller.
+
+use std::sync::Arc;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::*;
+use metadata::controller::{ApiError, Draft, NotController};
+
+use super::ControllerNode;
+use super::decisions::Decision;
+use crate::credentials::users;
+use crate::network::RequestContext;
+
+pub(super) async fn handle(
+    node: &Arc<ControllerNode>,
+    _context: &RequestContext,
+    request: DescribeUserScramCredentialsRequest,
+) -> DescribeUserScramCredentialsResponse {
+    users::describe(&node.committed_image(), &request)
+}
+
+impl Decision for AlterUserScramCredentialsRequest {
+    fn decide(self, draft: &mut Draft<'_>) -> AlterUserScramCredentialsResponse {
+        users::alter(draft, &self)
+    }
+
+    fn elsewhere(&self) -> AlterUserScramCredentialsResponse {
+        users::refuse_alter(self, &ApiError::new(ResponseError::NotController, NotController.to_string()))
+    }
+}

@@ -1,0 +1,53 @@
+//! The delegation token APIs on a controller, and the removal of expired tokens.
+
+pub(super) mod create;
+pub(super) mod describe;
+pub(super) mod expire;
+pub(super) mod renew;
+
+use std::sync::Arc;
+
+use kafka_protocol::ResponseError;
+use metadata::controller::Draft;
+use security::sasl::{TokenKey, TokenSettings};
+
+use super::ControllerNode;
+use super::describe_quorum::now_ms;
+use crate::api::tokens::{check_sender, enabled};
+use crate::credentials::tokens::{self, TokenOperation};
+use crate::network::RequestContext;
+
+/// Removes expired tokens from the metadata while this controller is active. They are refused even before.
+pub(super) async fn sweep(node: Arc<ControllerNode>) {
+    let Ok(settings) = TokenSettings::read(&node.properties) else { return };
+    loop {
+        tokio::time::sleep(settings.check_interval).await;
+        while node.controller.decide(|draft| tokens::sweep(draft, now_ms())).await == Ok(true) {}
+    }
+}
+
+fn begin(
+    node: &ControllerNode,
+    context: &RequestContext,
+) -> Result<(TokenKey, TokenOperation), ResponseError> {
+    check_sender(context)?;
+    let (key, settings) = enabled(&node.properties)?;
+    Ok((key, TokenOperation { settings, requester: context.principal.clone(), now_ms: now_ms() }))
+}
+
+/// Changes the expiry of the token whose secret is `hmac`.
+async fn change_expiry(
+    node: &ControllerNode,
+    context: &RequestContext,
+    hmac: &[u8],
+    change: impl FnOnce(&TokenOperation, &mut Draft<'_>, &str) -> Result<i64, ResponseError> + Send + 'static,
+) -> Result<i64, ResponseError> {
+    let (key, operation) = begin(node, context)?;
+    // The search computes an HMAC for each token, so it must not delay other decisions.
+    let image = node.committed_image();
+    let id = key.find(image.access().tokens.keys().map(String::as_str), hmac).map(str::to_owned);
+    let decide = move |draft: &mut Draft<'_>| {
+        change(&operation, draft, &id.ok_or(ResponseError::DelegationTokenNotFound)?)
+    };
+    node.controller.decide(decide).await.map_err(|_| ResponseError::NotController)?
+}

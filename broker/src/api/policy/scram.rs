@@ -1,0 +1,15 @@
+//! The permission to describe SCRAM users, on both listeners.
+
+use kafka_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
+use security::acl::{Operation, Resource};
+
+use super::Access;
+use crate::credentials::users::refuse_describe;
+use crate::network::Screening;
+
+pub(in crate::api) fn describe(
+    request: &DescribeUserScramCredentialsRequest,
+    access: &Access,
+) -> Screening<DescribeUserScramCredentialsResponse> {
+    access.require(Operation::Describe, Resource::CLUSTER, |error| refuse_describe(request, error))
+}
