@@ -169,9 +169,11 @@ fn pages(directory: &Path, found: &mut BTreeMap<PathBuf, String>) {
 #[test]
 fn every_relative_link_has_a_target() {
     let (mut found, link) = (BTreeMap::new(), Regex::new(r"\]\(([^):#]+)[)#]").unwrap());
+    let code_span = Regex::new(r"`[^`\n]+`").unwrap();
     pages(&root(), &mut found);
     assert!(found.contains_key(&root().join("README.md")));
     for (page, text) in found {
+        let text = code_span.replace_all(&text, "");
         for (_, [target]) in link.captures_iter(&text).map(|found| found.extract()) {
             assert!(page.with_file_name(target).exists(), "{} links to {target}", page.display());
         }

@@ -108,8 +108,11 @@ mod tests {
             pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect()
         };
         let changed: Vec<_> = own.iter().map(|(key, _)| *key).collect();
-        check_group_configs(&properties(own), &changed, &BrokerConfig::read(&properties(broker)).unwrap())
-            .is_ok()
+        let broker =
+            [broker, &[("node.id", "1"), ("process.roles", "broker"), ("controller.listener.names", "C")]]
+                .concat();
+        let broker = BrokerConfig::read(&properties(&broker)).unwrap();
+        check_group_configs(&properties(own), &changed, &broker).is_ok()
     }
 
     #[test]

@@ -156,7 +156,8 @@ async fn a_newer_client_learns_which_versions_are_served() {
     let mut answer = vec![0; u32::from_be_bytes(answer.try_into().unwrap()) as usize];
     stream.read_exact(&mut answer).await.unwrap();
     let read = wire::request::decode_response::<ApiVersionsRequest>(answer.into(), 0).unwrap();
-    assert_eq!((read.error_code, read.api_keys.len()), (35, 3));
+    let listed: Vec<_> = read.api_keys.iter().map(|api| api.api_key).collect();
+    assert_eq!((read.error_code, listed), (35, vec![18]));
     drop(client);
     served.stop.cancel();
     served.serving.await.unwrap();

@@ -70,6 +70,11 @@ async fn dev_works_and_warns_on_a_disk_that_is_96_percent_full() {
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
     let greeting = lines.next_line().await.unwrap().unwrap();
     let address = greeting.split(' ').nth(4).unwrap().trim_end_matches('.');
+    // The forecast needs a measurement from before the write.
+    until("the directory is measured", async || {
+        json(address, &[]).await["directories"][0]["watermark_level"] == "normal"
+    })
+    .await;
     std::fs::write(disk.path().join("photos"), vec![1; 64 * MIB as usize]).unwrap();
     disk.set_quota(used_bytes(&disk) * 100 / 96).unwrap();
     let logged = |text: &str| std::fs::read_to_string(&log).unwrap().contains(text);
