@@ -10,7 +10,7 @@ use super::listed::List;
 use super::protocol;
 use super::script::{Library, Listener, Sequence};
 
-/// The APIs that Plimsoll does not serve yet, as `intended-differences.md` says.
+/// The APIs that these cases send in one version only, because the nodes have no security settings.
 const SECURITY: [&str; 5] = ["Sasl", "Acls", "DelegationToken", "Scram", "ClientQuotas"];
 
 fn shipped() -> Library {
