@@ -1,5 +1,6 @@
 //! AlterReplicaLogDirs: moves replicas between this broker's log directories, also out of a full one.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,16 +17,16 @@ use wire::ids::{DirectoryId, TopicPartition};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
-/// The time for which a request waits for a cancelled move to end.
-const CANCEL_TIMEOUT: Duration = Duration::from_secs(10);
-const CANCEL_CHECK: Duration = Duration::from_millis(10);
+/// The time for which a request waits for a cancelled move to end, or for a future log to be created.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
     _context: &RequestContext,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    let mut results = Vec::new();
+    let (mut results, mut moving) = (Vec::new(), HashSet::new());
     for asked in request.dirs {
         let directory = find_directory(broker, Path::new(asked.path.as_str()));
         for topic in asked.topics {
@@ -33,6 +34,9 @@ pub(super) async fn handle(
             for index in topic.partitions {
                 let name = TopicPartition::new(topic.name.0.as_str(), index);
                 let error = async { relocate(broker, &name, directory?).await }.await.err();
+                if error.is_none() {
+                    moving.insert(name);
+                }
                 let result = AlterReplicaLogDirPartitionResult::default().with_partition_index(index);
                 partitions.push(result.with_error_code(error.map_or(0, |error| error.code())));
             }
@@ -40,7 +44,18 @@ pub(super) async fn handle(
             results.push(result.with_partitions(partitions));
         }
     }
+    wait_for_futures(broker, &moving).await;
     AlterReplicaLogDirsResponse::default().with_results(results)
+}
+
+/// Kafka's tool reports a move as failed if DescribeLogDirs shows neither a future log nor the new directory.
+async fn wait_for_futures(broker: &Broker, moving: &HashSet<TopicPartition>) {
+    let deadline = Instant::now() + TIMEOUT;
+    while broker.logs.relocations_without_future().iter().any(|partition| moving.contains(partition))
+        && Instant::now() < deadline
+    {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
 }
 
 fn find_directory(broker: &Broker, path: &Path) -> Result<DirectoryId, ResponseError> {
@@ -55,12 +70,12 @@ async fn relocate(broker: &Broker, partition: &TopicPartition, to: DirectoryId) 
     if broker.logs.futures().iter().any(is_copy) {
         return Ok(());
     }
-    let deadline = Instant::now() + CANCEL_TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     while broker.logs.pace_relocation(partition, Pace::Cancelled) {
         if Instant::now() >= deadline {
             return Err(ResponseError::ReassignmentInProgress);
         }
-        tokio::time::sleep(CANCEL_CHECK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
     broker.logs.relocate(partition, to).map_err(|error| match error {
         RelocateError::UnknownPartition(_) if !exists(broker, partition) => {

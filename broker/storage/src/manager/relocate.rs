@@ -144,6 +144,15 @@ impl LogManager {
         self.moves.paces.set(partition, pace)
     }
 
+    /// The moves that have begun, but that [`futures`](Self::futures) does not list.
+    #[must_use]
+    pub fn relocations_without_future(&self) -> Vec<TopicPartition> {
+        let mut moving = self.moves.paces.partitions();
+        let futures = self.logs.future.read();
+        moving.retain(|partition| !futures.contains_key(partition));
+        moving
+    }
+
     /// As [`relocate`](Self::relocate), at the given pace.
     ///
     /// # Errors

@@ -70,6 +70,10 @@ impl Paces {
         }
         true
     }
+
+    pub(super) fn partitions(&self) -> Vec<TopicPartition> {
+        self.0.lock().moves.keys().cloned().collect()
+    }
 }
 
 impl PaceGuard {
