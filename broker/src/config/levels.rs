@@ -93,8 +93,9 @@ impl Levels {
     #[must_use]
     pub fn broker_entry(&self, key: &'static Key) -> Entry {
         let value = self.settings(key).into_iter().next().and_then(|setting| setting.value);
-        // A time can have keys in several units, which are synonyms of each other.
-        let units = TOPIC.iter().find(|topic| topic.synonyms.iter().any(|(name, _)| *name == key.name));
+        // A time can have keys in several units. Only the preferred key lists the others as synonyms.
+        let units =
+            TOPIC.iter().find(|topic| topic.synonyms.first().is_some_and(|(name, _)| *name == key.name));
         let keys = units.map_or_else(|| vec![key], |topic| synonyms(topic).map(|(key, _)| key).collect());
         let set = keys.iter().flat_map(|key| self.settings(key));
         let settings = set.chain(keys.iter().filter_map(|key| default(key))).collect();
