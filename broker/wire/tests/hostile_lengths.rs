@@ -38,9 +38,9 @@ macro_rules! read_as_all {
 
         #[test]
         fn every_api_is_covered() {
-            let mut covered = [$(<$request as Request>::KEY),*];
-            covered.sort_unstable();
-            assert_eq!(covered.to_vec(), ApiKey::iter().map(|key| key as i16).collect::<Vec<_>>());
+            let covered = [$(<$request as Request>::KEY),*];
+            let missing: Vec<_> = ApiKey::iter().filter(|key| !covered.contains(&(*key as i16))).collect();
+            assert_eq!(missing, []);
         }
     };
 }
