@@ -33,6 +33,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_BYTES: i32 = 8 << 20;
 /// Between two attempts while no controller leads.
 const BACKOFF: Duration = Duration::from_millis(50);
+/// Between two attempts that are not authorized. Both nodes log each of them.
+const UNAUTHORIZED_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The metadata as far as this broker has applied it.
 #[derive(Clone, Debug, Default)]
@@ -114,6 +116,14 @@ impl MetadataFetcher {
             }
             match error {
                 FetchError::Moved(to) => next = to.filter(|to| *to != address),
+                FetchError::Refused(ResponseError::ClusterAuthorizationFailed) => {
+                    tracing::error!(
+                        controller = %address,
+                        "this broker is not authorized to fetch metadata; add its principal to the controllers' \
+                         super.users, or allow it ClusterAction on the cluster"
+                    );
+                    tokio::time::sleep(UNAUTHORIZED_BACKOFF).await;
+                }
                 error if !said.insert(error.to_string()) => {}
                 FetchError::OtherHistory => tracing::error!(controller = %address, "{error}"),
                 FetchError::OlderEpoch => tracing::warn!(controller = %address, "{error}"),

@@ -58,3 +58,26 @@ async fn a_setting_that_cannot_be_enforced_stops_start_up() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_that_is_not_authorized_logs_the_remedy() {
+    let (directory, home) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    one_node::format(directory.path());
+    let (file, log) = (home.path().join("server.properties"), home.path().join("log"));
+    let properties = format!(
+        "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER
+        listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\ncontroller.quorum.voters=1@127.0.0.1:0
+        log.dirs={}\nlog.dir.ballast.bytes=0\nauthorizer.class.name={}\nsuper.users=User:admin",
+        directory.path().display(),
+        AUTHORIZER[0].1
+    );
+    std::fs::write(&file, properties).unwrap();
+    let mut server = tokio::process::Command::new(env!("CARGO_BIN_EXE_plimsoll"));
+    server.arg("server").arg(file).stderr(std::fs::File::create(&log).unwrap()).kill_on_drop(true);
+    let mut server = server.spawn().unwrap();
+    until("the remedy is logged", async || {
+        std::fs::read_to_string(&log).unwrap().contains("add its principal to the controllers' super.users")
+    })
+    .await;
+    server.kill().await.unwrap();
+}
