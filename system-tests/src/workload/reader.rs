@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use rdkafka::Offset;
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
-use rdkafka::error::KafkaError;
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::Message as _;
 use rdkafka::topic_partition_list::TopicPartitionList;
 
@@ -87,12 +87,28 @@ pub fn read_all(
     // On the same connection a fetch that waits for records would block each question.
     consumer.unassign().context("ending the fetches")?;
     for partition in ends.keys().filter(|partition| !contents.unfinished.contains(partition)) {
-        let (start, _) = consumer
-            .fetch_watermarks(topic, *partition, patience)
+        let start = start_offset(&consumer, topic, *partition, patience)
             .context("asking where a partition begins")?;
         contents.starts.insert(*partition, start);
     }
     Ok(contents)
+}
+
+/// librdkafka retries a fetch while a partition's leadership moves, but leaves this request to its caller.
+fn start_offset(consumer: &BaseConsumer, topic: &str, partition: i32, timeout: Duration) -> KafkaResult<i64> {
+    let deadline = Instant::now() + timeout;
+    loop {
+        match consumer.fetch_watermarks(topic, partition, timeout) {
+            Err(KafkaError::MetadataFetch(
+                RDKafkaErrorCode::KafkaStorageError | RDKafkaErrorCode::NotLeaderForPartition,
+            )) if Instant::now() < deadline && !wait::is_interrupted() => {
+                std::thread::sleep(POLL);
+                // Finds the new leader.
+                consumer.fetch_metadata(Some(topic), timeout)?;
+            }
+            result => return result.map(|(start, _)| start),
+        }
+    }
 }
 
 /// Where the client reads on: past the markers of transactions, which it does not hand over.
