@@ -27,7 +27,10 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.progress("the producers continue", &orders, 300)?;
     context.step("fill node 2", || cluster.disk(2, 0)?.fill())?;
-    context.partitions("node 3 is left alone", &cluster, "orders", |partition| partition.in_sync == [3])?;
+    context.directory_state(&mut cluster, 2, "saturated")?;
+    context.partitions("node 3 leads every partition", &cluster, "orders", |partition| {
+        partition.leader == Some(3)
+    })?;
     context.step("the network partition heals", || cluster.split(&[]))?;
     context.progress("the producers continue", &orders, 300)?;
     context.step("node 2 has space again", || cluster.disk(2, 0)?.unfill())?;
