@@ -88,8 +88,11 @@ async fn soak_retention_relieves_a_full_disk_with_10000_partitions() {
     let is_scaled = |it: &Value| it["ballast_bytes"].as_u64() >= Some(PARTITIONS * 10 * 1024);
     until_reported(&node, "the ballast has grown", |it| it["replicas"] == PARTITIONS && is_scaled(it)).await;
 
-    // Nearly every partition gets records, and a producer whose state retention has to save.
-    let records: String = (0..5 * PARTITIONS).map(|key| format!("{key}:{key:05000}\n")).collect();
+    // A partition with records has a producer whose state retention has to save. It also has three open files
+    // in the broker and three in quotafs, so the file limit decides how many get records.
+    let keys = limit.maximum.unwrap_or(u64::MAX) / 8;
+    let records: String =
+        (0..5 * PARTITIONS).map(|index| format!("{}:{index:05000}\n", index % keys)).collect();
     let produce = ["-P", "-t", "t", "-K:", "-X", "enable.idempotence=true", "-X", "message.timeout.ms=0"];
     kcat(address, &produce, &records).await;
     leave_free(&disk, 0);
