@@ -133,6 +133,13 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
+        // A node that still runs would restore its files while the directory is being removed.
+        if let Some(process) = &mut self.process {
+            let _ = process.start_kill();
+            while matches!(process.try_wait(), Ok(None)) {
+                std::thread::sleep(Duration::from_millis(5));
+            }
+        }
         let log = self.log();
         if std::thread::panicking() {
             log.lines().filter(|line| !line.contains("DEBUG")).for_each(|line| eprintln!("{line}"));
