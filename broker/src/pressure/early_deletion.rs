@@ -46,8 +46,12 @@ impl Pressure {
             self.offer_oldest(log, &mut oldest).await;
         }
         while freed_bytes < directory.excess_bytes
-            && let Some(((_, partition), (log, start_offset))) = oldest.pop_first()
+            && let Some(((latest_ms, partition), (log, start_offset))) = oldest.pop_first()
         {
+            // The topic may have withdrawn its permission, or raised the age, since the segment was selected.
+            if !self.may_delete(&log, latest_ms) {
+                continue;
+            }
             // An error shows in the directory's state.
             let Ok(bytes @ 1..) = log.delete_segments_before(start_offset).await else { continue };
             tracing::warn!(
@@ -62,12 +66,20 @@ impl Pressure {
     }
 
     async fn offer_oldest(&self, log: PartitionLog, oldest: &mut Oldest) {
-        let Some(retention_ms) = pressure_retention_ms(&self.image(), &log) else { return };
+        if pressure_retention_ms(&self.image(), &log).is_none() {
+            return;
+        }
         let Ok(Some(segment)) = log.oldest_segment().await else { return };
-        let now_ms = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64);
-        if retention_ms == 0 || now_ms.saturating_sub(segment.latest_ms) > retention_ms {
+        if self.may_delete(&log, segment.latest_ms) {
             oldest.insert((segment.latest_ms, log.topic_partition().clone()), (log, segment.next_offset));
         }
+    }
+
+    /// Whether the topic's current setting allows deleting a segment whose latest record has this time.
+    fn may_delete(&self, log: &PartitionLog, latest_ms: i64) -> bool {
+        let now_ms = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64);
+        pressure_retention_ms(&self.image(), log)
+            .is_some_and(|retention_ms| retention_ms == 0 || now_ms.saturating_sub(latest_ms) > retention_ms)
     }
 }
 
