@@ -8,6 +8,7 @@ mod credentials;
 pub mod lifecycle;
 pub mod log_levels;
 pub mod metrics;
+mod migration;
 pub mod network;
 pub mod node;
 mod pressure;

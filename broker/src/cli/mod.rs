@@ -10,6 +10,7 @@ mod forecast;
 mod format;
 mod hold;
 mod log_dirs;
+mod migrate;
 mod rebuild;
 mod removal;
 mod server;
@@ -55,6 +56,8 @@ enum Command {
     Hold(hold::Hold),
     /// Register topics again from the stray logs on all brokers, after the cluster metadata was lost.
     RebuildTopics(rebuild::RebuildTopics),
+    /// Move a cluster from Apache Kafka to Plimsoll, or back.
+    Migrate(migrate::Migrate),
     /// Verify the files of a stopped node without changing them. Exits with 1 if any is damaged.
     Check(check::Check),
     /// Print the content of segments, indexes and producer snapshots. Exits with 1 if any is damaged.
@@ -83,6 +86,7 @@ pub fn run() -> ExitCode {
         Command::Server(server) => block_on(server.run()),
         Command::Format(format) => format.run(),
         Command::Check(check) => check.run(),
+        Command::Migrate(migrate) => migrate.run(),
         Command::DumpLog(dump_log) => dump_log.run(),
         Command::Hold(hold) => block_on(hold.run()),
         Command::LogDirs(log_dirs) => block_on(log_dirs.run()),

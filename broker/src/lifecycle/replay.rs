@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use metadata::MetadataImage;
+use metadata::image::ImageBuilder;
 use wire::batch::{Batch, BatchError, Batches, RecordError};
 use wire::ids::{LeaderEpoch, Offset};
 use wire::records::metadata::{MetadataRecord, VotersRecord};
@@ -39,10 +40,8 @@ pub(super) struct Position {
 /// Turns fetched batches into images. Only what a majority of the controllers holds is applied.
 #[derive(Debug, Default)]
 pub(super) struct Replay {
-    image: MetadataImage,
+    builder: ImageBuilder,
     applied: Position,
-    /// The image before an open metadata transaction (KIP-868), which may yet be aborted.
-    before_transaction: Option<MetadataImage>,
     /// Fetched, not yet known to be committed.
     pending: VecDeque<Batch>,
     voters: VotersRecord,
@@ -64,7 +63,7 @@ impl Replay {
 
     /// The image to show: that before an open transaction.
     pub(super) fn image(&self) -> Arc<MetadataImage> {
-        Arc::new(self.before_transaction.as_ref().unwrap_or(&self.image).clone())
+        Arc::new(self.builder.image().clone())
     }
 
     /// Where the log says that controllers are: `host:port`.
@@ -121,26 +120,13 @@ impl Replay {
                 let value = record.value.unwrap_or_default();
                 let record = MetadataRecord::decode(&value)
                     .map_err(|source| ReplayError::Record { offset: record.offset, source })?;
-                self.apply_record(record);
+                self.builder.apply(record);
             }
         } else if let Some(voters) = VotersRecord::in_batch(batch) {
             self.voters = voters;
         }
         self.applied = Position { offset: batch.header.next_offset(), epoch: batch.header.leader_epoch };
         Ok(())
-    }
-
-    fn apply_record(&mut self, record: MetadataRecord) {
-        match record {
-            MetadataRecord::BeginTransaction(_) => self.before_transaction = Some(self.image.clone()),
-            MetadataRecord::EndTransaction(_) => self.before_transaction = None,
-            MetadataRecord::AbortTransaction(_) => {
-                if let Some(before) = self.before_transaction.take() {
-                    self.image = before;
-                }
-            }
-            record => self.image.apply(record),
-        }
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use metadata::quorum::migration::lock_out_kafka;
 use metadata::quorum::{
     self, Folder, StartOptions, Voter, forced_quorum, has_begun, recorded_initial_voters,
 };
@@ -23,6 +24,7 @@ use crate::api::controller::{
 };
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties, log_dirs, metadata_dir};
 use crate::lifecycle::AdvertisedListener;
+use crate::migration::{self, MetadataDirectory};
 use crate::network::{Admission, NodeSecurity, Server, ServerMetrics, Service as _};
 
 /// A failure to determine the initial voters.
@@ -38,11 +40,12 @@ pub enum InitialVotersError {
         /// Where the controller's log is to be.
         directory: PathBuf,
     },
-    /// A controller of Apache Kafka was here. Its cluster would seem to be empty.
+    /// A controller of Apache Kafka was here, and its log has to be imported.
     #[error(
-        "{} has the metadata log of an Apache Kafka controller, which Plimsoll cannot continue, and a new quorum \
-         would know none of its topics. Leave the directory as it is: run this node with Apache Kafka, or with \
-         process.roles=broker under Apache Kafka's controllers",
+        "{} has the metadata log of an Apache Kafka controller, and a new quorum would know none of its topics. \
+         `plimsoll server` imports the log of a quorum's only controller, if it is in metadata.log.dir. For a larger \
+         quorum, stop all controllers and run `plimsoll migrate save` and `plimsoll migrate import` on each; see \
+         docs/operating/migration.md",
         folder.display()
     )]
     Kafkas {
@@ -101,6 +104,7 @@ impl RunningController {
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
         let directory = metadata_dir(config);
         let folder = quorum_folder(config);
+        rescue(config, node).await.map_err(|source| StartError::Folder { folder: folder.clone(), source })?;
         let found = MetaProperties::read(&directory)?.or_else(|| rebuild_identity(config, cluster_id));
         let identity = found.as_ref().and_then(|found| found.directory_id).unwrap_or_default();
         let mut options = start_options(config)?;
@@ -129,6 +133,9 @@ impl RunningController {
         }
         let made = Folder::create(folder.clone());
         made.map_err(|source| StartError::Folder { folder: folder.clone(), source })?;
+        if let Err(error) = lock_out_kafka(&folder) {
+            tracing::warn!(%error, "cannot create the file that keeps Apache Kafka from starting on this directory");
+        }
         let settings = ControllerSettings {
             cluster_id: cluster_id.to_owned(),
             folder,
@@ -180,6 +187,16 @@ impl RunningController {
         self.connections.wait().await;
         self.controller.stop().await;
     }
+}
+
+/// Imports Apache Kafka's log, if there is one and this node is its only voter.
+async fn rescue(config: &BrokerConfig, node: &NodeConfig) -> std::io::Result<()> {
+    let directory = MetadataDirectory::of(config, node);
+    tokio::task::spawn_blocking(move || migration::rescue(directory)).await?.map_err(|error| {
+        std::io::Error::other(format!(
+            "cannot import the metadata log of an Apache Kafka controller: {error}"
+        ))
+    })
 }
 
 /// Rebuilds the missing `meta.properties` of an initial voter that has its metadata. Peers address a voter by
@@ -252,14 +269,9 @@ fn initial_voters(
             return Err(InitialVotersError::Unfounded { directory: metadata_dir(config) });
         }
         None => {
-            let listener = addresses.first().map(|(name, _)| name.clone()).unwrap_or_default();
-            let configured = node.voters.iter().filter_map(|voter| {
-                let (host, port) = wire::address::split(&voter.address)?;
-                let directory = if voter.id == config.node_id { directory } else { Uuid::nil() };
-                let (listener, host) = (listener.clone(), host.to_owned());
-                Some((BrokerId(voter.id), Voter { directory, listener, host, port }))
-            });
-            configured.collect()
+            let mut configured = MetadataDirectory::of(config, node).static_voters;
+            configured.entry(BrokerId(config.node_id)).and_modify(|own| own.directory = directory);
+            configured
         }
     };
     if let (Some(own), Some((_, address))) =

@@ -74,7 +74,7 @@ pub enum StartError {
     #[error(transparent)]
     Storage(#[from] storage::StartError),
     /// The controller's log has no place.
-    #[error("cannot make {}: {source}", folder.display())]
+    #[error("cannot prepare {}: {source}", folder.display())]
     Folder {
         /// The directory.
         folder: PathBuf,
@@ -243,7 +243,9 @@ impl RunningBroker {
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let defaults = settings::log_defaults(&config, &levels)?;
         let listeners = listeners::bind_all(&node.listeners, &config, &security, &levels).await?;
-        let logs = LogManager::start(settings::storage(&config, &cluster_id, defaults.clone())).await?;
+        let storage = settings::storage(&config, &cluster_id, defaults.clone());
+        let with_logs = settings::ballast_failure_with_logs(&properties, &storage);
+        let logs = LogManager::start_with(storage, with_logs).await?;
         known_directories::record(&directories(&config));
         logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
         logs.scale_ballast(settings::ballast_bytes_per_log(&properties));

@@ -11,8 +11,8 @@ mod partition;
 
 pub use config::{BallastFailure, StorageConfig};
 pub use directory::{
-    DirectoryStatus, DirectoryUnavailable, Event, MetaProperties, MetaPropertiesError, OpenDirectoryError,
-    RestoreError, State,
+    DirectoryLock, DirectoryStatus, DirectoryUnavailable, Event, MetaProperties, MetaPropertiesError,
+    OpenDirectoryError, RestoreError, State, remove_ballast,
 };
 pub use file::FileError;
 pub use log::{
@@ -22,5 +22,6 @@ pub use log::{
 pub use manager::{
     CreateError, LogIdentity, LogManager, LogUsage, OldestSegment, Pace, Placement, Released, RelocateError,
     RemovalError, RestoredDirectory, SegmentUsage, StartError, Steering, Stray, StrayError, check,
+    spare_files,
 };
 pub use partition::{PartitionError, PartitionLog, Piece, Queued, Records, Repair, StoredRecords, Transfer};

@@ -16,6 +16,7 @@ use wire::records::schema::{Field, Layout};
 use super::draft::{ApiError, Draft};
 use super::eligibility::Loss;
 use super::partition::Election;
+use crate::features::{CORDON_LEVEL, METADATA_VERSION};
 use crate::image::{BrokerImage, PartitionImage};
 
 /// The lowest ids stand for states such as unassigned and lost (KIP-858).
@@ -276,7 +277,9 @@ impl Draft<'_> {
     /// Notes which directories take no new replicas; `None` when the broker does not say.
     fn cordon(&mut self, id: BrokerId, cordoned: Option<Vec<DirectoryId>>) {
         let Some(broker) = self.image().broker(id).cloned() else { return };
-        if cordoned.is_some() && cordoned != broker.cordoned {
+        // An older Kafka could not read the record.
+        let has_record = self.image().feature(METADATA_VERSION) >= CORDON_LEVEL;
+        if has_record && cordoned.is_some() && cordoned != broker.cordoned {
             self.change_registration(&broker, |change| change.cordoned_log_dirs = cordoned);
         }
     }

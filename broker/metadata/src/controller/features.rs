@@ -10,15 +10,16 @@ use wire::ids::BrokerId;
 use wire::records::metadata::{FeatureLevelRecord, SupportedFeature};
 
 use super::draft::{ApiError, Draft};
-use super::min_isr::ELR_FEATURE;
-use crate::features::{KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES};
+use crate::features::{
+    CORDON_LEVEL, ELR_FEATURE, ELR_LEVEL, KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES,
+};
 
 /// The upgrade type that may not lower a level.
 const UPGRADE: i8 = 1;
 /// The upgrade types that may not raise a level.
 const DOWNGRADES: [i8; 2] = [2, 3];
 /// The supported levels of `metadata.version` that changed the records. No downgrade may cross one.
-const RECORD_CHANGES: [i16; 3] = [30, 32, 33];
+const RECORD_CHANGES: [i16; 4] = [ELR_LEVEL, CORDON_LEVEL, 32, 33];
 
 /// The first records of a controller that has become active. A new cluster gets every feature at its highest
 /// level.
@@ -94,6 +95,9 @@ fn check_support(draft: &Draft<'_>, name: &str, level: i16) -> Result<(), String
     let (_, levels) = own.ok_or("there is no such feature")?;
     if !levels.contains(&level) {
         return Err(format!("the active controller supports levels {} to {}", levels.start(), levels.end()));
+    }
+    if name == ELR_FEATURE && level > 0 && draft.image().feature(METADATA_VERSION) < ELR_LEVEL {
+        return Err(format!("it needs {METADATA_VERSION} {ELR_LEVEL}"));
     }
     let supports = |features: &[SupportedFeature]| match features.iter().find(|feature| feature.name == name)
     {

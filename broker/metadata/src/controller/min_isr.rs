@@ -10,10 +10,10 @@ use wire::records::metadata::{ConfigRecord, PartitionChangeRecord};
 use super::draft::{ApiError, Draft};
 use super::eligibility::demote;
 use super::partition::Election;
+use crate::features::ELR_FEATURE;
 use crate::image::{ConfigResource, MetadataImage, PartitionImage, TopicImage};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
-pub(super) const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 const CLUSTER: ConfigResource = ConfigResource::Broker(None);
 
 pub(super) fn has_elr(image: &MetadataImage) -> bool {

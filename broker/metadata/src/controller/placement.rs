@@ -80,7 +80,10 @@ impl Draft<'_> {
         let takes = |broker: &&BrokerImage| {
             let cordoned = broker.cordoned.as_deref().unwrap_or_default();
             let all_cordoned = !broker.directories.is_empty()
-                && broker.directories.iter().all(|directory| cordoned.contains(directory));
+                && broker
+                    .directories
+                    .iter()
+                    .all(|directory| directory.is_reserve() || cordoned.contains(directory));
             is_meant(broker) && !broker.is_full() && !all_cordoned && !holds.keeps_from(broker.id, now)
         };
         let mut racks: BTreeMap<Option<&str>, Vec<BrokerId>> = BTreeMap::new();

@@ -2,6 +2,7 @@
 
 mod acls;
 mod broker;
+mod builder;
 mod config;
 mod removals;
 mod snapshot;
@@ -18,6 +19,7 @@ use wire::records::metadata::{
 };
 
 pub use broker::BrokerImage;
+pub use builder::ImageBuilder;
 pub use config::ConfigResource;
 pub use removals::Removals;
 pub use topic::{PartitionImage, TopicImage};

@@ -6,8 +6,8 @@ use wire::records::metadata::{
     RegisterBrokerRecord, TopicRecord,
 };
 
-use super::MetadataImage;
-use crate::features::METADATA_VERSION;
+use super::{MetadataImage, Removals};
+use crate::features::{ELR_FEATURE, METADATA_VERSION};
 
 impl MetadataImage {
     /// The records that make this image out of an empty one. The level of `metadata.version` comes first, as
@@ -27,6 +27,16 @@ impl MetadataImage {
             .chain(self.config_records())
             .chain(self.producer_id_record())
             .chain(self.access_records())
+    }
+
+    /// The image as Apache Kafka's controllers would hold it: without the evidence of deletions, and without
+    /// the ELR if that feature is off.
+    pub(crate) fn for_kafka(&self) -> Self {
+        let mut image = Self { removals: Removals::default(), ..self.clone() };
+        if image.feature(ELR_FEATURE) == 0 {
+            image.clear_eligible(&"".into());
+        }
+        image
     }
 
     fn topic_records(&self) -> impl Iterator<Item = MetadataRecord> {

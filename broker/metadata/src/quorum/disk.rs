@@ -154,10 +154,14 @@ impl Disk for Folder {
     }
 }
 
+pub(super) fn timestamped(label: &str) -> String {
+    let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string().replace([':', '-'], "");
+    format!("{label}-{time}")
+}
+
 /// Creates a new subdirectory, named after `label` and the time.
 pub(super) fn create_backup_directory(parent: &Path, label: &str) -> io::Result<PathBuf> {
-    let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string().replace([':', '-'], "");
-    let path = parent.join(format!("{label}-{time}"));
+    let path = parent.join(timestamped(label));
     std::fs::create_dir(&path)?;
     File::open(parent)?.sync_all()?;
     Ok(path)

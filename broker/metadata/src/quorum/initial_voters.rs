@@ -47,14 +47,18 @@ pub fn recorded_initial_voters(folder: &Path) -> io::Result<Option<BTreeMap<Brok
         Err(error) => return Err(error),
     };
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("{} is damaged", path.display()));
-    let record = voters_record(bytes).ok_or_else(damaged)?;
-    let initial_voters = record.voters.into_iter().map(|voter| {
+    voters_record(bytes).and_then(voters_of).ok_or_else(damaged).map(Some)
+}
+
+/// The voters of a control record; `None` if one has no endpoint.
+pub(super) fn voters_of(record: VotersRecord) -> Option<BTreeMap<BrokerId, Voter>> {
+    let voters = record.voters.into_iter().map(|voter| {
         let endpoint = voter.endpoints.into_iter().next()?;
         let directory = voter.voter_directory_id.0;
         let (listener, host, port) = (endpoint.name, endpoint.host, endpoint.port);
         Some((voter.voter_id, Voter { directory, listener, host, port }))
     });
-    initial_voters.collect::<Option<_>>().ok_or_else(damaged).map(Some)
+    voters.collect()
 }
 
 fn voters_record(bytes: Vec<u8>) -> Option<VotersRecord> {
@@ -74,8 +78,8 @@ pub fn has_begun(folder: &Path) -> bool {
     Kind::all_files().any(|name| folder.join(name).exists())
 }
 
-/// Whether a controller of Apache Kafka has kept its metadata log in this directory. It cannot be read here,
-/// and a quorum that is founded beside it would begin with an empty cluster.
+/// Whether a controller of Apache Kafka has kept its metadata log in this directory. It must be imported:
+/// a quorum that is bootstrapped beside it would begin with an empty cluster.
 #[must_use]
 pub fn has_kafkas_log(folder: &Path) -> bool {
     // Segments, indexes and snapshots all start with an offset of 20 digits. Formatting alone writes only

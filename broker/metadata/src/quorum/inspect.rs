@@ -7,6 +7,7 @@ use super::disk::{Disk, Folder};
 use super::format::pair::{HEADER_BYTES, Kind, Pair};
 use super::format::records::{Entry, LogId, Payload, StoredSnapshot, StoredVote};
 use super::format::{decode, frames};
+use super::migration::IMPORTED_SNAPSHOT;
 use super::slots::SlotError;
 use super::{Checkpoint, Voter, initial_voters};
 
@@ -42,6 +43,14 @@ pub fn verify(directory: &Path) -> Vec<Problem> {
 pub fn is_intact(directory: &Path) -> bool {
     let found = Inspection::read(&Folder::new(directory), Checkpoint::beside(directory).read());
     found.is_ok_and(|found| found.damage.is_empty() && !found.is_blank())
+}
+
+/// The room in the smallest of the log and snapshot files in `directory`; 0 if one is missing.
+#[must_use]
+pub fn capacity_bytes(directory: &Path) -> u64 {
+    let names = [Kind::Log, Kind::Snapshot].into_iter().flat_map(|kind| [kind.file(0), kind.file(1)]);
+    let lengths = names.map(|name| directory.join(name).metadata().map_or(0, |file| file.len()));
+    lengths.min().unwrap_or_default().saturating_sub(HEADER_BYTES)
 }
 
 /// The readable content of a member's files.
@@ -117,11 +126,18 @@ impl Inspection {
         newest.map(|membership| membership.nodes.clone()).unwrap_or_default()
     }
 
-    fn snapshot_last(&self) -> Option<LogId> {
+    /// The last entry of an imported snapshot, until this member has voted or stored anything else.
+    pub(super) fn unconfirmed_import(&self) -> Option<LogId> {
+        let has_voted = self.vote.is_some_and(|stored| stored.vote.voted_for.is_some());
+        let imported = self.snapshot.as_ref().filter(|snapshot| snapshot.meta.name == IMPORTED_SNAPSHOT)?;
+        imported.meta.last.filter(|_| !has_voted && self.entries.is_empty())
+    }
+
+    pub(super) fn snapshot_last(&self) -> Option<LogId> {
         self.snapshot.as_ref().and_then(|snapshot| snapshot.meta.last)
     }
 
-    fn last(&self) -> Option<LogId> {
+    pub(super) fn last(&self) -> Option<LogId> {
         self.entries.last().map(|entry| entry.id).or(self.purged).max(self.snapshot_last())
     }
 

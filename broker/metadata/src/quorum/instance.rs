@@ -171,6 +171,14 @@ impl Instance {
         }
     }
 
+    pub(super) async fn reserve(&self, file_bytes: u64, is_disk_slow: bool) {
+        let machine = self.machine.clone();
+        if let Ok(Err(error)) = unblock(is_disk_slow, move || machine.extend_files(file_bytes)).await {
+            tracing::debug!(%error, "no room for longer snapshot files");
+        }
+        self.store.reserve(file_bytes).await;
+    }
+
     /// Uses the disk regularly, so that a stall shows on an idle cluster. Never returns.
     pub(super) async fn probe_disk(&self, stall_timeout: Option<Duration>) {
         let Some(stall_timeout) = stall_timeout else { return std::future::pending().await };

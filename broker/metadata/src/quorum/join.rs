@@ -23,10 +23,15 @@ use super::{
 };
 
 /// The interval of log messages while the member waits for other voters.
-const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) enum Opened {
     Running(Arc<Instance>),
+    /// The member has imported a snapshot, and must compare it with the others' first.
+    Imported {
+        last: LogId,
+        members: BTreeMap<u64, Voter>,
+    },
     /// The member has no usable state, and must poll the others first.
     Stateless {
         /// The evidence that it had state; `None` if it may be new.
@@ -57,6 +62,10 @@ impl<T: Transport> Supervisor<T> {
             return Ok(Opened::Stateless { loss: Some(loss), members });
         }
         found.harmless.iter().for_each(|problem| tracing::warn!("{problem}"));
+        if let Some(last) = found.unconfirmed_import().filter(|_| members.len() > 1) {
+            self.member.storage.send_replace(StorageState::Bootstrapping);
+            return Ok(Opened::Imported { last, members });
+        }
         if !found.is_blank() || !self.initial_voters.contains_key(&self.id()) {
             return self.start_instance(found).await.map(Opened::Running);
         }
@@ -81,6 +90,10 @@ impl<T: Transport> Supervisor<T> {
     pub(super) async fn join(&self, opened: Opened) -> Result<Arc<Instance>, StartError> {
         let (loss, mut members) = match opened {
             Opened::Running(instance) => return Ok(instance),
+            Opened::Imported { last, mut members } => match self.confirm_import(last, &mut members).await? {
+                Some(instance) => return Ok(instance),
+                None => (Some("the quorum has started without this controller".to_owned()), members),
+            },
             Opened::Stateless { loss, members } => (loss, members),
         };
         let presumed_voters = members.keys().copied().collect();
@@ -110,7 +123,7 @@ impl<T: Transport> Supervisor<T> {
     }
 
     /// Requests every known controller's status, and adds the members that the responses name.
-    async fn poll(&self, members: &mut BTreeMap<u64, Voter>) -> Poll {
+    pub(super) async fn poll(&self, members: &mut BTreeMap<u64, Voter>) -> Poll {
         let known = members.iter().map(|(id, voter)| (broker_id(*id), voter));
         let servers = self.options.bootstrap_servers.iter().map(|server| (BrokerId::NONE, server));
         // The first request also has to connect.
@@ -139,7 +152,7 @@ impl<T: Transport> Supervisor<T> {
         self.start_instance(self.inspect().await?).await
     }
 
-    async fn start_instance(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
+    pub(super) async fn start_instance(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
         let vote = found.vote;
         let storage = self.load(found).await?;
         let instance = Instance::start(&self.member.config, storage, vote, Arc::clone(&self.transport));
@@ -149,7 +162,7 @@ impl<T: Transport> Supervisor<T> {
         Ok(instance)
     }
 
-    async fn inspect(&self) -> Result<Inspection, StartError> {
+    pub(super) async fn inspect(&self) -> Result<Inspection, StartError> {
         let applied = *self.member.applied_index.borrow();
         self.on_disk(move |disk, _| Inspection::read(disk, applied)).await
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::format::records::{Membership, StoredVote, Vote};
+use super::format::records::{LogId, Membership, StoredVote, Vote};
 use super::format::rpc::Status;
 
 /// The responses to one round of status requests.
@@ -30,6 +30,12 @@ impl Poll {
         let new = new.chain([self.own_id]).collect();
         let is_vetoed = !is_forced && self.responses.iter().any(|status| status.is_repairing);
         !self.shows_history() && !is_vetoed && 2 * voters.intersection(&new).count() > voters.len()
+    }
+
+    /// Whether a majority of `voters`, with this member, has the import that ends at `last`.
+    pub(super) fn confirms_import(&self, last: LogId, voters: &BTreeSet<u64>) -> bool {
+        let same = self.intact().filter(|status| status.last == Some(last)).map(|status| status.id);
+        2 * voters.intersection(&same.chain([self.own_id]).collect()).count() > voters.len()
     }
 
     fn intact(&self) -> impl Iterator<Item = &Status> {
@@ -79,7 +85,6 @@ impl Poll {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::quorum::format::records::LogId;
 
     /// Member 1 polls voters that follow voter 2 in term 7. Lower ids have longer logs.
     fn poll(ids: &[u64]) -> Poll {

@@ -6,7 +6,7 @@ use openraft::{EntryPayload, RaftLogReader as _};
 use wire::batch::Batch;
 
 use super::Member;
-use super::state_machine::records;
+use super::applied::records;
 use crate::image::MetadataImage;
 
 impl Member {

@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 use wire::ids::{BrokerId, LeaderEpoch, Offset, ProducerId};
 
 use super::disk::Disk;
+use super::format::records::LogId;
 use super::instance::Instance;
 use super::metadata_log::MetadataLog;
 use super::network::Transport;
@@ -131,6 +132,8 @@ pub struct Member {
     /// See [`StartOptions::first_producer_id`]. It spreads with status responses, since any initial voter may
     /// lead.
     pub(super) first_producer_id: AtomicI64,
+    /// The last entry of its imported snapshot, while it waits for the others to confirm that.
+    pub(super) import: Mutex<Option<LogId>>,
     /// None while the member is out of the quorum.
     instance: Mutex<Option<Arc<Instance>>>,
     /// Held while the voters are changed, which takes several entries of the log.
@@ -173,6 +176,7 @@ impl Member {
             storage: watch::Sender::new(StorageState::Bootstrapping),
             applied_index: watch::Sender::new(options.applied_index),
             first_producer_id: AtomicI64::new(options.first_producer_id.map_or(0, |id| id.0)),
+            import: Mutex::default(),
             instance: Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             resign: Notify::new(),
@@ -251,6 +255,13 @@ impl Member {
         tokio::select! {
             done = work => Some(done),
             _ = leadership.wait_for(|now| !now.active || now.epoch != epoch) => None,
+        }
+    }
+
+    /// Extends the log and snapshot files to `file_bytes`, as far as there is space.
+    pub async fn reserve(&self, file_bytes: u64) {
+        if let Some(instance) = self.instance() {
+            instance.reserve(file_bytes, self.disk.is_slow()).await;
         }
     }
 

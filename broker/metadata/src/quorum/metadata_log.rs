@@ -108,7 +108,8 @@ impl MetadataLog {
     #[must_use]
     pub fn read(&self, from: Offset, last: LeaderEpoch, bytes_max: usize) -> Read {
         let parts = self.parts();
-        if from < parts.start.end {
+        // Only an import lets a broker have an older epoch at or after the start.
+        if from < parts.start.end || (LeaderEpoch(0)..parts.start.epoch).contains(&last) {
             return Read::Snapshot(parts.snapshot.id);
         }
         let at = parts.batches.partition_point(|(header, _)| header.next_offset() <= from);

@@ -3,12 +3,14 @@
 //! The leader proposes batches of records; a batch that a majority has on disk is committed, and becomes the
 //! next part of `__cluster_metadata` on every controller.
 
+mod applied;
 mod checkpoint;
 mod disk;
 mod elections;
 mod forced;
 mod format;
 mod handler;
+mod imported;
 mod initial_voters;
 mod inspect;
 mod instance;
@@ -19,6 +21,7 @@ mod log_store;
 mod logged;
 mod member;
 mod metadata_log;
+pub mod migration;
 mod network;
 mod slots;
 mod stall;
@@ -37,7 +40,7 @@ pub use forced::{finish_forced_quorum, force_new_quorum, forced_quorum};
 pub use format::FORMAT_VERSION;
 pub use format::rpc::is_status_request;
 pub use initial_voters::{has_begun, has_kafkas_log, record_initial_voters, recorded_initial_voters};
-pub use inspect::{Problem, is_intact, verify};
+pub use inspect::{Problem, capacity_bytes, is_intact, verify};
 pub use log_store::LogStore;
 pub use member::{
     Leadership, Member, ProposeError, QuorumConfig, RECOVERY_ADVICE, StartError, StartOptions, StorageState,

@@ -4,30 +4,22 @@ use std::io::Cursor;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use bytes::Bytes;
 use openraft::storage::RaftStateMachine;
 use openraft::{
-    EntryPayload, LogId, OptionalSend, RaftSnapshotBuilder, SnapshotMeta, StorageError, StorageIOError,
-    StoredMembership,
+    LogId, OptionalSend, RaftSnapshotBuilder, SnapshotMeta, StorageError, StorageIOError, StoredMembership,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use wire::batch::{Batch, BatchBuilder, Batches};
-use wire::ids::{LeaderEpoch, Offset};
-use wire::records::metadata::MetadataRecord;
 
+use super::applied::AppliedState;
 use super::disk::{Disk, unblock};
 use super::format::encode;
 use super::format::records::StoredSnapshot;
 use super::inspect::Inspection;
-use super::metadata_log::{MetadataLog, Snapshot, SnapshotId};
+use super::metadata_log::{MetadataLog, Snapshot};
 use super::slots::{SlotError, Slots};
 use super::voters::voters_records;
-use super::{ApplyResult, Entry, Proposal, Types, Voter};
-use crate::image::MetadataImage;
-
-/// No batch of metadata inflates to more: ours are not compressed.
-const INFLATED_BYTES_MAX: usize = 256 << 20;
+use super::{ApplyResult, Entry, Types, Voter};
 
 /// The log position that the snapshot on disk covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,10 +32,7 @@ pub(super) enum Kept {
 /// The state from the committed entries. It is cheap to clone, so a snapshot is built while more is applied.
 #[derive(Clone)]
 pub struct StateMachine {
-    applied: Option<LogId<u64>>,
-    membership: StoredMembership<u64, Voter>,
-    image: Arc<MetadataImage>,
-    end: SnapshotId,
+    state: AppliedState,
     log: MetadataLog,
     /// Locked during I/O, so never by an async task.
     slots: Arc<Mutex<Slots>>,
@@ -72,10 +61,7 @@ impl StateMachine {
         let stored = found.snapshot.clone();
         let last = stored.as_ref().and_then(|stored| stored.meta.last).map(Into::into);
         let mut machine = Self {
-            applied: None,
-            membership: StoredMembership::default(),
-            image: Arc::default(),
-            end: SnapshotId::default(),
+            state: AppliedState::default(),
             log,
             slots: Arc::new(Mutex::new(slots)),
             newest: Arc::new(Mutex::new(stored.clone())),
@@ -98,43 +84,13 @@ impl StateMachine {
     }
 
     fn load(&mut self, stored: &StoredSnapshot) {
-        let meta = SnapshotMeta::from(stored.meta.clone());
-        self.applied = meta.last_log_id;
-        self.membership = meta.last_membership;
-        self.end = SnapshotId { end: Offset(stored.end), epoch: LeaderEpoch(stored.epoch) };
-        let mut image = MetadataImage::default();
-        let batches = Batches::new(stored.bytes.clone()).map_while(Result::ok);
-        batches.flat_map(|batch| records(&batch)).for_each(|record| image.apply(record));
-        self.image = Arc::new(image);
-        self.log.reset(Snapshot { id: self.end, bytes: stored.bytes.clone() }, Arc::clone(&self.image));
+        self.state = AppliedState::load(stored);
+        let snapshot = Snapshot { id: self.state.end, bytes: stored.bytes.clone() };
+        self.log.reset(snapshot, Arc::clone(&self.state.image));
     }
 
-    /// A proposal counts if it comes where it was meant to. Every controller comes to the same verdict.
-    fn judge(&mut self, log_id: LogId<u64>, proposal: &Proposal) -> ApplyResult {
-        if !proposal.fits(self.end.end) {
-            return ApplyResult::Void;
-        }
-        self.push(log_id, proposal.batch.clone())
-    }
-
-    /// Kafka's brokers find the controllers by control records in the log.
-    fn tell_voters(&mut self, log_id: LogId<u64>) -> ApplyResult {
-        let mut batch = BatchBuilder::new(self.end.end);
-        for (kind, value) in voters_records(&self.membership) {
-            batch.append_control(0, kind, value);
-        }
-        self.push(log_id, batch.build())
-    }
-
-    fn push(&mut self, log_id: LogId<u64>, mut batch: Bytes) -> ApplyResult {
-        let epoch = LeaderEpoch(i32::try_from(log_id.leader_id.term).unwrap_or(i32::MAX));
-        let Ok(mut batch) = Batch::split_from(&mut batch) else { return ApplyResult::Void };
-        batch.stamp(self.end.end, epoch, None);
-        let image = Arc::make_mut(&mut self.image);
-        records(&batch).for_each(|record| image.apply(record));
-        self.end = SnapshotId { end: batch.header.next_offset(), epoch };
-        self.log.push(batch.header, batch.to_stamped_bytes(), Arc::clone(&self.image));
-        ApplyResult::Committed(self.end.end.0)
+    pub(super) fn extend_files(&self, capacity_bytes: u64) -> Result<(), SlotError> {
+        self.slots.lock().reserve(capacity_bytes)
     }
 
     /// Makes room for the next snapshot, which is not larger than the last with all that was logged since.
@@ -157,7 +113,9 @@ impl StateMachine {
     /// The current size of a snapshot. A clone of the state machine does not follow the log.
     fn snapshot_bytes(&self) -> u64 {
         let committed = self.log.committed().borrow().clone();
-        Snapshot::new(self.end, &committed.image, &voters_records(&self.membership), 0).bytes.len() as u64
+        Snapshot::new(self.state.end, &committed.image, &voters_records(&self.state.membership), 0)
+            .bytes
+            .len() as u64
     }
 
     /// Keeps a snapshot, unless a newer one came from the leader while this one was built.
@@ -178,22 +136,13 @@ impl StateMachine {
     }
 }
 
-/// The metadata records of a batch. Damage was ruled out by checksums on the way here.
-pub(super) fn records(batch: &Batch) -> impl Iterator<Item = MetadataRecord> + use<> {
-    let records = match batch.header.attributes.is_control() {
-        true => Vec::new(),
-        false => batch.records(INFLATED_BYTES_MAX).unwrap_or_default(),
-    };
-    records.into_iter().filter_map(|record| MetadataRecord::decode(&record.value?).ok())
-}
-
 impl RaftStateMachine<Types> for StateMachine {
     type SnapshotBuilder = Self;
 
     async fn applied_state(
         &mut self,
     ) -> Result<(Option<LogId<u64>>, StoredMembership<u64, Voter>), StorageError<u64>> {
-        Ok((self.applied, self.membership.clone()))
+        Ok((self.state.last, self.state.membership.clone()))
     }
 
     async fn apply<I>(&mut self, entries: I) -> Result<Vec<ApplyResult>, StorageError<u64>>
@@ -202,15 +151,11 @@ impl RaftStateMachine<Types> for StateMachine {
         I::IntoIter: OptionalSend,
     {
         let apply = |entry: Entry| {
-            self.applied = Some(entry.log_id);
-            match entry.payload {
-                EntryPayload::Blank => ApplyResult::Committed(self.end.end.0),
-                EntryPayload::Membership(membership) => {
-                    self.membership = StoredMembership::new(Some(entry.log_id), membership);
-                    self.tell_voters(entry.log_id)
-                }
-                EntryPayload::Normal(proposal) => self.judge(entry.log_id, &proposal),
+            let (result, batch) = self.state.apply(entry);
+            if let Some(batch) = batch {
+                self.log.push(batch.header, batch.to_stamped_bytes(), Arc::clone(&self.state.image));
             }
+            result
         };
         Ok(entries.into_iter().map(apply).collect())
     }
@@ -257,17 +202,17 @@ impl StateMachine {
     fn build(&self) -> Result<openraft::Snapshot<Types>, SlotError> {
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis());
         let snapshot = Snapshot::new(
-            self.end,
-            &self.image,
-            &voters_records(&self.membership),
+            self.state.end,
+            &self.state.image,
+            &voters_records(&self.state.membership),
             i64::try_from(now_ms).unwrap_or_default(),
         );
         let meta = SnapshotMeta {
-            last_log_id: self.applied,
-            last_membership: self.membership.clone(),
-            snapshot_id: self.applied.map_or_else(String::new, |applied| applied.to_string()),
+            last_log_id: self.state.last,
+            last_membership: self.state.membership.clone(),
+            snapshot_id: self.state.last.map_or_else(String::new, |applied| applied.to_string()),
         };
-        let (end, epoch) = (self.end.end.0, self.end.epoch.0);
+        let (end, epoch) = (self.state.end.end.0, self.state.end.epoch.0);
         let stored = StoredSnapshot { meta: (&meta).into(), end, epoch, bytes: snapshot.bytes.clone() };
         self.store(stored.clone())?;
         self.log.set_snapshot(snapshot);

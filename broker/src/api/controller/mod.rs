@@ -6,6 +6,7 @@ mod api_versions;
 mod bootstrap_servers;
 mod broker_heartbeat;
 mod broker_registration;
+mod capacity;
 mod checkpoint;
 mod decisions;
 mod describe_cluster;
@@ -51,6 +52,7 @@ use crate::lifecycle::heartbeat::BrokerHeartbeat;
 use crate::network::{Connector, NodeSecurity, RequestContext, apis};
 use crate::quotas::Quotas;
 pub(crate) use bootstrap_servers::other_controllers;
+pub(crate) use capacity::{FILE_BYTES, free_bytes};
 use describe_quorum::Observer;
 pub(crate) use health::ControllerCollector;
 pub(crate) use prior_state::{PriorState, QUORUM_DIRECTORY};
@@ -58,8 +60,6 @@ use quorum_call::{Network, QuorumCallRequest, ReplicaKey};
 use rules::ConfigRules;
 pub(crate) use voters::VOTER_CHANGE_MAX;
 
-/// The initial size of the log and snapshot files. They grow with the metadata.
-const FILE_BYTES: u64 = 4 << 20;
 /// The number of leader heartbeats per election timeout.
 const HEARTBEATS: u32 = 10;
 
@@ -183,7 +183,7 @@ impl ControllerNode {
         let quorum = QuorumConfig {
             id: NodeId(config.node_id),
             disk: Arc::new(folder.clone()),
-            file_bytes: FILE_BYTES,
+            file_bytes: capacity::file_bytes(&settings.folder),
             heartbeat: (election / HEARTBEATS).max(Duration::from_millis(10)),
             seed: rand::random(),
         };
@@ -208,6 +208,8 @@ impl ControllerNode {
         tokio::spawn(
             stop.clone().run_until_cancelled_owned(checkpoint::maintain(Arc::clone(&member), checkpoint)),
         );
+        let grow = capacity::grow(Arc::clone(&member), settings.folder.clone());
+        tokio::spawn(stop.clone().run_until_cancelled_owned(grow));
         if is_forced {
             let finish = checkpoint::finish_forced(Arc::clone(&member), settings.folder);
             tokio::spawn(stop.clone().run_until_cancelled_owned(finish));

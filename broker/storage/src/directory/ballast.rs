@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `.plimsoll_ballast` | the directory was online; the file's blocks are the ballast |
 //! | `.plimsoll_saturated` | the directory is saturated; the file is empty |
+//! | `.plimsoll_no_ballast` | beside the marker: the directory was already full when it was first used |
 
 mod scale;
 
@@ -17,12 +18,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::space::Space;
 use crate::FileError;
 use crate::log::io::{self, DiskFile};
 use crate::log::presence::Identity;
 
 const BALLAST: &str = ".plimsoll_ballast";
 const MARKER: &str = ".plimsoll_saturated";
+const NO_BALLAST: &str = ".plimsoll_no_ballast";
 const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The ballast of one log directory.
@@ -35,12 +38,29 @@ pub(super) struct Ballast {
     bytes_per_log: AtomicU64,
     /// The size that all of them call for.
     scaled_bytes: AtomicU64,
+    /// The space that was free when the directory started without a ballast.
+    reserve_bytes_max: AtomicU64,
+}
+
+/// Removes the ballast of a log directory that no broker is using.
+///
+/// # Errors
+/// When the directory cannot be written.
+pub fn remove_ballast(directory: &Path) -> Result<(), FileError> {
+    io::remove(&directory.join(BALLAST))?;
+    Ballast::new(directory, 0).unmark()
 }
 
 impl Ballast {
     pub(super) fn new(directory: &Path, size_bytes: u64) -> Self {
         let (bytes_per_log, scaled_bytes) = Default::default();
-        Self { directory: directory.to_owned(), size_bytes, bytes_per_log, scaled_bytes }
+        Self {
+            directory: directory.to_owned(),
+            size_bytes,
+            bytes_per_log,
+            scaled_bytes,
+            reserve_bytes_max: u64::MAX.into(),
+        }
     }
 
     /// The size that it is to have: the configured one, or more for many logs.
@@ -78,8 +98,32 @@ impl Ballast {
 
     /// Takes the marker away: the directory is no longer saturated.
     pub(super) fn unmark(&self) -> Result<(), FileError> {
+        io::remove(&self.directory.join(NO_BALLAST))?;
         io::remove(&self.marker())?;
+        self.reserve_bytes_max.store(u64::MAX, Ordering::Relaxed);
         io::sync_folder(&self.directory)
+    }
+
+    /// Marks the directory as saturated without having had a ballast to release.
+    pub(super) fn mark_without(&self) -> Result<(), FileError> {
+        DiskFile::create(self.directory.join(NO_BALLAST))?;
+        self.release()
+    }
+
+    /// Whether [`Self::mark_without`] has marked it.
+    pub(super) fn is_marked_without(&self) -> bool {
+        self.directory.join(NO_BALLAST).exists()
+    }
+
+    /// Makes the free space the reserve, for a directory that had no ballast.
+    pub(super) fn limit_reserve(&self) {
+        let free_bytes = Space::of(&self.directory).map_or(0, |space| space.usable_bytes);
+        self.reserve_bytes_max.store(free_bytes, Ordering::Relaxed);
+    }
+
+    /// The size of the reserve, if that is less than a ballast.
+    pub(super) fn limited_reserve_bytes(&self) -> Option<u64> {
+        Some(self.reserve_bytes_max.load(Ordering::Relaxed)).filter(|bytes| *bytes < self.size_bytes())
     }
 
     /// Gives the ballast's space back, and leaves the marker.

@@ -60,6 +60,11 @@ pub(crate) fn exist(directory: &Path) -> bool {
     Checkpoint::RecoveryPoint.path(directory).exists()
 }
 
+/// The path of the checkpoint of the high watermarks.
+pub(crate) fn high_watermarks(directory: &Path) -> PathBuf {
+    Checkpoint::Replication.path(directory)
+}
+
 /// Kafka's name for each of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Checkpoint {

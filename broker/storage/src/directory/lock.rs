@@ -13,13 +13,16 @@ const FILE: &str = ".lock";
 
 /// Held for as long as a log directory is used: Kafka's `.lock` file, locked.
 #[derive(Debug)]
-pub(super) struct DirectoryLock {
+pub struct DirectoryLock {
     file: OwnedFd,
 }
 
 impl DirectoryLock {
     /// Locks a directory; `None` when another process has it.
-    pub(super) fn acquire(directory: &Path) -> Result<Option<Self>, FileError> {
+    ///
+    /// # Errors
+    /// When the lock file cannot be opened.
+    pub fn acquire(directory: &Path) -> Result<Option<Self>, FileError> {
         let path = directory.join(FILE);
         let file = rustix::fs::open(
             &path,

@@ -28,10 +28,11 @@ use wire::ids::DirectoryId;
 
 use crate::FileError;
 use ballast::Ballast;
+pub use ballast::remove_ballast;
 use checkpoint::Checkpointed;
 pub(crate) use health::Access;
 use io_pool::IoPool;
-use lock::DirectoryLock;
+pub use lock::DirectoryLock;
 pub use meta_properties::{MetaProperties, MetaPropertiesError};
 use metadata_files::MetadataFiles;
 pub use metadata_files::RestoreError;

@@ -241,15 +241,19 @@ fn hold_ballast(
 ) -> Result<Option<String>, PrepareError> {
     if ballast.is_marked_saturated()? {
         ballast.release()?;
+        if ballast.is_marked_without() {
+            ballast.limit_reserve();
+        }
         tracing::warn!(path = %path.display(), "log directory was full when the broker stopped, and starts saturated");
         return Ok(Some("it was full when the broker stopped".to_owned()));
     }
     let Err(error) = ballast.hold() else { return Ok(None) };
     match refuse(path, ballast, error) {
-        PrepareError::Fatal(error) if config.ballast_startup_failure == BallastFailure::Saturate => {
-            tracing::warn!(%error, "log directory starts saturated");
+        PrepareError::Fatal(_) if config.ballast_startup_failure == BallastFailure::Saturate => {
+            tracing::warn!(path = %path.display(), "log directory has no room for its ballast, and starts saturated");
             // Where there is no room for the marker, the next start finds the disk full by itself.
-            let _ = ballast.release();
+            let _ = ballast.mark_without();
+            ballast.limit_reserve();
             Ok(Some("there was no room for its ballast at start-up".to_owned()))
         }
         refusal => Err(refusal),

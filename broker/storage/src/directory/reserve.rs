@@ -10,6 +10,7 @@ use super::{DirectoryUnavailable, LogDirectory, State};
 
 /// The space left to deletion, however small the ballast is.
 const SHARE_BYTES_MIN: u64 = 256 << 10;
+const LIMITED_SHARE_BYTES_MIN: u64 = 8 << 10;
 
 /// The inodes left to deletion, which replaces small files.
 const INODES_MIN: u64 = 8;
@@ -32,6 +33,11 @@ struct Levels {
 impl Levels {
     fn of(ballast_bytes: u64) -> Self {
         Self { share_bytes: (ballast_bytes / 8).max(SHARE_BYTES_MIN) }
+    }
+
+    /// For a directory that had no ballast, and may have only a few blocks.
+    fn within(free_bytes: u64) -> Self {
+        Self { share_bytes: (free_bytes / 8).max(LIMITED_SHARE_BYTES_MIN) }
     }
 
     const fn floor_bytes(self, purpose: ReserveUse) -> u64 {
@@ -64,7 +70,9 @@ impl Reserve {
 
 impl LogDirectory {
     fn levels(&self) -> Levels {
-        Levels::of(self.ballast.size_bytes())
+        self.ballast
+            .limited_reserve_bytes()
+            .map_or_else(|| Levels::of(self.ballast.size_bytes()), Levels::within)
     }
 
     /// A filesystem that cannot be asked, or has no inodes left, has no space to offer.

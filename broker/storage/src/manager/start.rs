@@ -9,10 +9,11 @@ use super::load::{Loaded, Unopened, load};
 use super::logs::Logs;
 use super::maintenance::MaintenanceWorker;
 use super::relocate::Moves;
+use super::spare::holds_logs;
 use super::{LogManager, parallel};
 use crate::directory::{Access, LogDirectory, OpenDirectoryError, State, Statuses};
 use crate::log::partition_metadata;
-use crate::{DirectoryStatus, PartitionLog, StorageConfig};
+use crate::{BallastFailure, DirectoryStatus, PartitionLog, StorageConfig};
 
 /// Why the storage did not start. The broker shuts down with this message.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +41,18 @@ impl LogManager {
     /// # Errors
     /// When a directory belongs elsewhere or has no room for its ballast, or none can be used.
     pub async fn start(config: StorageConfig) -> Result<Arc<Self>, StartError> {
+        let failure = config.ballast_startup_failure;
+        Self::start_with(config, failure).await
+    }
+
+    /// Like [`Self::start`]. `with_logs` replaces `ballast_startup_failure` for directories that hold logs.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_with(
+        config: StorageConfig,
+        with_logs: BallastFailure,
+    ) -> Result<Arc<Self>, StartError> {
         if config.log_dirs.is_empty() {
             return Err(StartError::NoDirectories);
         }
@@ -47,8 +60,13 @@ impl LogManager {
         let unknown = config.log_dirs.iter().map(|path| DirectoryStatus::unknown(path)).collect();
         let statuses = Arc::new(Statuses::new(unknown));
         let open = |(index, path): (usize, PathBuf)| {
-            let (config, statuses) = (Arc::clone(&config), Arc::clone(&statuses));
-            move || LogDirectory::open(&config, index, &path, statuses).map(Arc::new)
+            let (mut config, statuses) = (StorageConfig::clone(&config), Arc::clone(&statuses));
+            move || {
+                if with_logs != config.ballast_startup_failure && holds_logs(&path) {
+                    config.ballast_startup_failure = with_logs;
+                }
+                LogDirectory::open(&config, index, &path, statuses).map(Arc::new)
+            }
         };
         let opened = each(config.log_dirs.iter().cloned().enumerate().map(open)).await?;
         let directories = opened.into_iter().collect::<Result<Vec<_>, _>>()?;

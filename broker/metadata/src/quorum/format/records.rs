@@ -128,7 +128,7 @@ pub(crate) struct SnapshotMeta {
     pub(crate) last: Option<LogId>,
     membership_id: Option<LogId>,
     pub(crate) membership: Membership,
-    name: String,
+    pub(crate) name: String,
 }
 
 impl From<&openraft::SnapshotMeta<u64, Voter>> for SnapshotMeta {

@@ -1,11 +1,14 @@
-//! Read-only inspection of log files, without a broker.
+//! Inspection of log files, without a broker.
 
 mod check;
 mod dump;
+mod spare;
 
 pub(crate) use check::check_partition;
 pub use check::{CheckReport, Finding};
 pub use dump::{DumpEntry, dump};
+pub(crate) use spare::spare_in_partition;
+pub use spare::{Spare, SpareKind};
 
 use super::index::Entry;
 

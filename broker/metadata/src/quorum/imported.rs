@@ -1,0 +1,49 @@
+//! The first start after `plimsoll migrate import`.
+//!
+//! An imported snapshot counts as committed, so voters that imported different logs must never share a quorum.
+//! A voter therefore takes part only once a majority has reported the same import. If a quorum exists
+//! already, the voter discards its import and fetches the metadata like one that lost its files.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::time::{Instant, sleep};
+
+use super::format::records::LogId;
+use super::instance::Instance;
+use super::join::REPORT_INTERVAL;
+use super::supervisor::Supervisor;
+use super::{StartError, Transport, Voter};
+
+impl<T: Transport> Supervisor<T> {
+    /// Starts an instance once the import is confirmed; `None` if the others have elected a leader.
+    pub(super) async fn confirm_import(
+        &self,
+        own: LogId,
+        members: &mut BTreeMap<u64, Voter>,
+    ) -> Result<Option<Arc<Instance>>, StartError> {
+        let (voters, mut reported) = (members.keys().copied().collect(), Instant::now());
+        *self.member.import.lock() = Some(own);
+        let instance = loop {
+            let poll = self.poll(members).await;
+            if poll.confirms_import(own, &voters) {
+                break self.start_instance(self.inspect().await?).await.map(Some);
+            }
+            if poll.responses.iter().any(|status| status.vote.elected) {
+                break Ok(None);
+            }
+            if reported.elapsed() > REPORT_INTERVAL {
+                reported = Instant::now();
+                let others =
+                    poll.responses.iter().map(|status| (status.id, status.last.map(|last| last.index)));
+                tracing::warn!(
+                    offset = own.index, others = ?others.collect::<BTreeMap<_, _>>(),
+                    "waiting for a majority of the controllers to have imported the same metadata log"
+                );
+            }
+            sleep(self.member.config.heartbeat).await;
+        };
+        *self.member.import.lock() = None;
+        instance
+    }
+}

@@ -1,0 +1,79 @@
+//! The quorum's files of a voter that starts from an imported snapshot.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use openraft::{Membership, SnapshotMeta, StoredMembership};
+use wire::ids::BrokerId;
+
+use crate::quorum::format::encode;
+use crate::quorum::format::pair::HEADER_BYTES;
+use crate::quorum::format::records::{LogId, StoredSnapshot, StoredVote, Vote};
+use crate::quorum::inspect::Inspection;
+use crate::quorum::journal::VOTE_BYTES;
+use crate::quorum::member::raft_id;
+use crate::quorum::slots::Slots;
+use crate::quorum::{Folder, Snapshot, Voter};
+
+/// The name that marks a snapshot as imported.
+pub(in crate::quorum) const IMPORTED_SNAPSHOT: &str = "import";
+
+/// The room that the log and snapshot files of an import need at least.
+#[derive(Clone, Copy, Debug)]
+pub struct Footprint {
+    log_bytes: u64,
+    snapshot_bytes: u64,
+}
+
+impl Footprint {
+    /// The size of all six files, if the log and the snapshots get room for at least `file_bytes`.
+    #[must_use]
+    pub fn total_bytes(self, file_bytes: u64) -> u64 {
+        let capacities = [VOTE_BYTES, self.log_bytes.max(file_bytes), self.snapshot_bytes.max(file_bytes)];
+        capacities.iter().map(|bytes| 2 * (HEADER_BYTES + bytes.next_multiple_of(HEADER_BYTES))).sum()
+    }
+}
+
+pub(super) struct Seed<'a> {
+    pub(super) snapshot: Snapshot,
+    pub(super) voters: &'a BTreeMap<BrokerId, Voter>,
+    pub(super) term: i32,
+}
+
+impl Seed<'_> {
+    /// The entry that the snapshot stands for. Voters with different imports have different ids.
+    fn last(&self) -> LogId {
+        let id = self.snapshot.id;
+        LogId { term: id.epoch.0.unsigned_abs().into(), index: id.end.0.unsigned_abs() }
+    }
+
+    fn stored_snapshot(&self) -> Vec<u8> {
+        let nodes: BTreeMap<_, _> =
+            self.voters.iter().map(|(id, voter)| (raft_id(*id), voter.clone())).collect();
+        let membership = Membership::new(vec![nodes.keys().copied().collect()], nodes);
+        let meta = SnapshotMeta {
+            last_log_id: Some(self.last().into()),
+            last_membership: StoredMembership::new(Some(self.last().into()), membership),
+            snapshot_id: IMPORTED_SNAPSHOT.to_owned(),
+        };
+        let Snapshot { id, bytes } = self.snapshot.clone();
+        encode(&StoredSnapshot { meta: (&meta).into(), end: id.end.0, epoch: id.epoch.0, bytes })
+    }
+
+    /// A broker's registration can change every partition, and a snapshot grows with it.
+    pub(super) fn footprint(&self) -> Footprint {
+        let bytes = self.stored_snapshot().len() as u64;
+        Footprint { log_bytes: bytes + bytes / 2, snapshot_bytes: bytes + bytes / 4 + 1024 }
+    }
+
+    pub(super) fn write(&self, directory: &Path, file_bytes: u64) -> io::Result<()> {
+        let (disk, Footprint { log_bytes, snapshot_bytes }) = (Folder::new(directory), self.footprint());
+        let blank = Inspection::read(&disk, None)?;
+        let vote = Vote { term: self.term.unsigned_abs().into(), voted_for: None, elected: false };
+        Slots::reset(&disk, &blank.vote_files, VOTE_BYTES, &encode(&StoredVote { vote, floor: None }))?;
+        Slots::reset(&disk, &blank.log_files, log_bytes.max(file_bytes), &encode(&Some(self.last())))?;
+        let capacity_bytes = snapshot_bytes.max(file_bytes);
+        Ok(Slots::reset(&disk, &blank.snapshot_files, capacity_bytes, &self.stored_snapshot())?)
+    }
+}

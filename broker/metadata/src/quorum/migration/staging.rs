@@ -1,0 +1,171 @@
+//! Replaces the files of a metadata log directory so that the process can be killed at any point.
+//!
+//! The new files are written to a subdirectory, whose suffix is the state. Kafka ignores subdirectories here,
+//! but refuses unknown ones in a log directory.
+//!
+//! | Suffix | Meaning |
+//! |---|---|
+//! | `.part` | Incomplete, and removed by the next attempt. The old files are in force |
+//! | `.ready` | Complete. The old files are being moved to `before-NAME` |
+//! | `.install` | The new files are being moved into place |
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::{MigrationError, Owner};
+use crate::quorum::Checkpoint;
+use crate::quorum::disk::timestamped;
+
+/// Kafka takes this empty file for a segment, fails to parse its name, and exits with the name in its error.
+const KAFKA_LOCKOUT: &str = "run-plimsoll-migrate-export-before-starting-kafka.log";
+const IMPORT: &str = "import";
+const EXPORT: &str = "export";
+
+/// Makes Apache Kafka refuse to start on `directory`. It would start with no topics otherwise.
+///
+/// # Errors
+/// When the directory cannot be written.
+pub fn lock_out_kafka(directory: &Path) -> io::Result<()> {
+    let path = directory.join(KAFKA_LOCKOUT);
+    if !path.exists() {
+        File::create(path)?.sync_all()?;
+    }
+    sync(directory)
+}
+
+/// Undoes [`lock_out_kafka`], for a directory that holds Kafka's files.
+///
+/// # Errors
+/// When the directory cannot be written.
+pub fn admit_kafka(directory: &Path) -> io::Result<()> {
+    match fs::remove_file(directory.join(KAFKA_LOCKOUT)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => sync(directory),
+    }
+}
+
+/// One import or export.
+struct Replacement<'a> {
+    directory: &'a Path,
+    name: String,
+}
+
+impl<'a> Replacement<'a> {
+    fn unfinished(directory: &'a Path) -> io::Result<Vec<Self>> {
+        let mut found = Vec::new();
+        for entry in fs::read_dir(directory)? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            if let Some((name, "part" | "ready" | "install")) = name.rsplit_once('.')
+                && matches!(name.split_once('-'), Some((IMPORT | EXPORT, _)))
+            {
+                found.push(Self { directory, name: name.to_owned() });
+            }
+        }
+        Ok(found)
+    }
+
+    fn staged(&self, state: &str) -> PathBuf {
+        self.directory.join(format!("{}.{state}", self.name))
+    }
+
+    fn backup(&self) -> PathBuf {
+        self.directory.join(format!("before-{}", self.name))
+    }
+
+    fn advance(&self, from: &str, to: &str) -> io::Result<()> {
+        fs::rename(self.staged(from), self.staged(to))?;
+        sync(self.directory)
+    }
+
+    fn stage(&self, write: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+        let part = self.staged("part");
+        fs::create_dir(&part)?;
+        fs::create_dir(self.backup())?;
+        write(&part)?;
+        sync(&part)?;
+        lock_out_kafka(self.directory)?;
+        self.advance("part", "ready")
+    }
+
+    /// Completes a replacement that was staged, and discards one that was not.
+    fn finish(&self) -> io::Result<()> {
+        let (backup, install) = (self.backup(), self.staged("install"));
+        if self.staged("part").exists() {
+            if backup.exists() {
+                fs::remove_dir(&backup)?;
+            }
+            return fs::remove_dir_all(self.staged("part"));
+        }
+        if self.staged("ready").exists() {
+            fs::create_dir_all(&backup)?;
+            let checkpoint = Checkpoint::beside(self.directory);
+            if checkpoint.path().exists() {
+                move_files(&[checkpoint.path().to_owned()], &backup)?;
+            }
+            move_files(&files(self.directory)?, &backup)?;
+            self.advance("ready", "install")?;
+        }
+        move_files(&files(&install)?, self.directory)?;
+        if self.name.starts_with(EXPORT) {
+            admit_kafka(self.directory)?;
+        }
+        fs::remove_dir(install)?;
+        sync(self.directory)
+    }
+}
+
+/// Whether an import or export in `directory` has begun and not ended.
+#[must_use]
+pub fn is_interrupted(directory: &Path) -> bool {
+    Replacement::unfinished(directory).is_ok_and(|all| !all.is_empty())
+}
+
+/// Completes or discards an import or export that was interrupted. The node must be stopped.
+///
+/// # Errors
+/// When the directory cannot be written.
+pub fn finish_interrupted(directory: &Path) -> Result<(), MigrationError> {
+    if !directory.is_dir() {
+        return Ok(());
+    }
+    Replacement::unfinished(directory)
+        .and_then(|all| all.iter().try_for_each(Replacement::finish))
+        .map_err(MigrationError::io("complete an import or export in", directory))
+}
+
+/// Puts the files that `write` creates in the place of those in `directory`, and returns where the old ones are.
+pub(super) fn replace_files(
+    directory: &Path,
+    owner: Owner,
+    write: impl FnOnce(&Path) -> io::Result<()>,
+) -> Result<PathBuf, MigrationError> {
+    let name = timestamped(if owner == Owner::Plimsoll { IMPORT } else { EXPORT });
+    let replacement = Replacement { directory, name };
+    let staged = replacement.stage(write);
+    let finished = replacement.finish();
+    staged.and(finished).map_err(MigrationError::io("replace the files in", directory))?;
+    Ok(replacement.backup())
+}
+
+fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if !entry.file_type()?.is_dir() && entry.file_name() != KAFKA_LOCKOUT {
+            files.push(entry.path());
+        }
+    }
+    Ok(files)
+}
+
+/// Moves files of one directory.
+fn move_files(files: &[PathBuf], to: &Path) -> io::Result<()> {
+    files.iter().try_for_each(|file| fs::rename(file, to.join(file.file_name().unwrap_or_default())))?;
+    sync(to)?;
+    files.first().and_then(|file| file.parent()).map_or(Ok(()), sync)
+}
+
+fn sync(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
+}

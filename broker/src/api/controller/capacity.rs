@@ -1,0 +1,41 @@
+//! The size of the quorum's log and snapshot files. An import on a full disk makes them as small as possible,
+//! and they get their usual size once there is space.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use metadata::quorum::{Member, capacity_bytes};
+use tokio::task::spawn_blocking;
+
+/// The usual size. The files grow beyond it with the metadata.
+pub(crate) const FILE_BYTES: u64 = 4 << 20;
+/// The free space from which the four files may grow. It leaves room for a default ballast.
+const AMPLE_BYTES: u64 = 20 * FILE_BYTES;
+const INTERVAL: Duration = Duration::from_secs(5);
+
+/// The space that this user may take on the filesystem of `path`; 0 if that is unknown.
+pub(crate) fn free_bytes(path: &Path) -> u64 {
+    rustix::fs::statvfs(path).map_or(0, |stat| stat.f_bavail.saturating_mul(stat.f_frsize))
+}
+
+/// The size that the files in `directory` must have now.
+pub(super) fn file_bytes(directory: &Path) -> u64 {
+    match capacity_bytes(directory) {
+        small @ 1..FILE_BYTES if free_bytes(directory) < AMPLE_BYTES => small,
+        _ => FILE_BYTES,
+    }
+}
+
+/// Runs until the files have their usual size.
+pub(super) async fn grow(member: Arc<Member>, directory: PathBuf) {
+    loop {
+        let path = directory.clone();
+        match spawn_blocking(move || (capacity_bytes(&path), free_bytes(&path))).await {
+            Ok((..FILE_BYTES, AMPLE_BYTES..)) => member.reserve(FILE_BYTES).await,
+            Ok((..FILE_BYTES, _)) => {}
+            _ => return,
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}

@@ -1,0 +1,135 @@
+//! The parts of a cluster's metadata that the other program cannot use, or uses differently.
+
+use std::fmt;
+
+use metadata::image::ConfigResource;
+use metadata::quorum::migration::Handover;
+use metadata::{METADATA_VERSION, MetadataImage, SUPPORTED_FEATURES};
+use wire::records::metadata::{ConfigRecord, FeatureLevelRecord};
+
+use super::MoveError;
+use crate::config::{TopicKey, broker_key, listener_key};
+
+/// Kafka refuses every change to a topic that has a key which it does not know.
+const OWN_TOPIC_KEY: &str = "disk.pressure.retention.ms";
+/// The highest `metadata.version` of each Kafka release.
+const RELEASES: [(i16, &str); 6] =
+    [(21, "3.9"), (25, "4.0"), (27, "4.1"), (29, "4.2"), (30, "4.3"), (33, "4.4")];
+
+/// A reason why a move is refused, or a difference after it.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+pub(crate) struct Finding {
+    /// The key, topic or feature.
+    pub(crate) subject: String,
+    pub(crate) blocks: bool,
+    pub(crate) message: String,
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.subject, self.message)
+    }
+}
+
+impl Finding {
+    pub(crate) fn blocker(subject: impl ToString, message: impl ToString) -> Self {
+        Self { subject: subject.to_string(), blocks: true, message: message.to_string() }
+    }
+
+    pub(crate) fn note(subject: impl ToString, message: impl ToString) -> Self {
+        Self { blocks: false, ..Self::blocker(subject, message) }
+    }
+
+    pub(crate) fn refuse_blockers(findings: &[Self]) -> Result<(), MoveError> {
+        let blockers: Vec<_> = findings.iter().filter(|it| it.blocks).map(ToString::to_string).collect();
+        if blockers.is_empty() { Ok(()) } else { Err(MoveError::Blocked(blockers.join("; "))) }
+    }
+
+    /// The findings in the metadata of an Apache Kafka cluster.
+    pub(crate) fn in_kafka_metadata(image: &MetadataImage) -> Vec<Self> {
+        let features = image.features().filter_map(|(name, level)| feature(name, level));
+        let configs = image.configured().flat_map(|resource| {
+            image.configs(resource).filter_map(move |(key, value)| config(resource, key, value))
+        });
+        features.chain(configs).collect()
+    }
+}
+
+fn lowest_metadata_version() -> i16 {
+    let own = SUPPORTED_FEATURES.iter().find(|(name, _)| *name == METADATA_VERSION);
+    own.map_or(0, |(_, levels)| *levels.start())
+}
+
+fn feature(name: &str, level: i16) -> Option<Finding> {
+    let Some((_, levels)) = SUPPORTED_FEATURES.iter().find(|(known, _)| *known == name) else {
+        return Some(Finding::blocker(name, "Plimsoll does not have this feature"));
+    };
+    let (lowest, highest) = (*levels.start(), *levels.end());
+    if level > highest {
+        return Some(Finding::blocker(
+            name,
+            format!("the level is {level}, and Plimsoll supports up to {highest}"),
+        ));
+    }
+    let message = format!(
+        "the level is {level}. An import raises it to {lowest}, after which Kafka before 3.9 cannot run the cluster. \
+         To replace brokers first, run `kafka-features upgrade --metadata 3.9`"
+    );
+    (level < lowest).then(|| Finding::note(name, message))
+}
+
+fn config(resource: &ConfigResource, key: &str, value: &str) -> Option<Finding> {
+    let name = resource.name();
+    match resource {
+        ConfigResource::Topic(_)
+            if key == "remote.storage.enable" && value.trim().eq_ignore_ascii_case("true") =>
+        {
+            Some(Finding::blocker(
+                format!("topic {name}"),
+                "it uses tiered storage, which Plimsoll cannot read",
+            ))
+        }
+        ConfigResource::Topic(_) if TopicKey::find(key).is_none() => {
+            Some(Finding::note(format!("topic {name}"), format!("{key} has no effect")))
+        }
+        ConfigResource::Broker(id) if broker_key(key).is_none() && listener_key(key).is_none() => {
+            let subject = id.map_or_else(|| "all brokers".to_owned(), |id| format!("broker {id}"));
+            Some(Finding::note(subject, format!("the dynamic config {key} has no effect")))
+        }
+        _ => None,
+    }
+}
+
+/// Adapts Kafka's metadata to Plimsoll.
+pub(crate) fn prepare_import(handover: &mut Handover) -> Vec<Finding> {
+    let findings = Finding::in_kafka_metadata(handover.image());
+    let feature_level = lowest_metadata_version();
+    if handover.image().feature(METADATA_VERSION) < feature_level {
+        handover.apply(FeatureLevelRecord { name: METADATA_VERSION.to_owned(), feature_level }.into());
+    }
+    findings
+}
+
+/// Adapts Plimsoll's metadata to Kafka.
+pub(crate) fn prepare_export(handover: &mut Handover) -> Vec<Finding> {
+    let image = handover.image().clone();
+    let topics = image.configured().filter(|it| matches!(it, ConfigResource::Topic(_)));
+    let remove = |resource: &ConfigResource| {
+        let (resource_type, resource_name) = (resource.kind(), resource.name());
+        let finding = Finding::note(
+            format!("topic {resource_name}"),
+            format!("Kafka has no {OWN_TOPIC_KEY}, so it is removed"),
+        );
+        handover.apply(
+            ConfigRecord { resource_type, resource_name, name: OWN_TOPIC_KEY.to_owned(), value: None }.into(),
+        );
+        finding
+    };
+    topics.filter(|topic| image.config(topic, OWN_TOPIC_KEY).is_some()).map(remove).collect()
+}
+
+/// The oldest release of Kafka that runs with this metadata.
+pub(crate) fn oldest_kafka(image: &MetadataImage) -> &'static str {
+    let level = image.feature(METADATA_VERSION);
+    RELEASES.iter().find(|(highest, _)| level <= *highest).map_or("4.4", |(_, release)| release)
+}

@@ -1,0 +1,79 @@
+//! A node's metadata directory, and the locks that keep the node from starting.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use metadata::quorum::Voter;
+use metadata::quorum::migration::{Owner, SavedLog};
+use storage::{DirectoryLock, MetaProperties};
+use uuid::Uuid;
+use wire::ids::BrokerId;
+
+use super::MoveError;
+use crate::api::controller::QUORUM_DIRECTORY;
+use crate::config::{BrokerConfig, NodeConfig, log_dirs, metadata_dir};
+
+/// The places and voters in a node's configuration.
+#[derive(Debug)]
+pub(crate) struct MetadataDirectory {
+    pub(crate) node_id: BrokerId,
+    pub(crate) path: PathBuf,
+    /// `__cluster_metadata-0` in it.
+    pub(crate) quorum: PathBuf,
+    /// Empty without the broker role.
+    pub(crate) log_dirs: Vec<PathBuf>,
+    /// Empty for a dynamic quorum.
+    pub(crate) static_voters: BTreeMap<BrokerId, Voter>,
+}
+
+impl MetadataDirectory {
+    pub(crate) fn of(config: &BrokerConfig, node: &NodeConfig) -> Self {
+        let listener = node.controller_listeners.first().map(|it| it.listener.clone()).unwrap_or_default();
+        let voters = node.voters.iter().filter_map(|voter| {
+            let (host, port) = wire::address::split(&voter.address)?;
+            let (listener, host) = (listener.clone(), host.to_owned());
+            Some((BrokerId(voter.id), Voter { directory: Uuid::nil(), listener, host, port }))
+        });
+        Self {
+            node_id: BrokerId(config.node_id),
+            path: metadata_dir(config),
+            quorum: metadata_dir(config).join(QUORUM_DIRECTORY),
+            log_dirs: if node.is_broker { log_dirs(config) } else { Vec::new() },
+            static_voters: voters.collect(),
+        }
+    }
+
+    pub(crate) fn owner(&self) -> Option<Owner> {
+        Owner::of(&self.quorum)
+    }
+
+    pub(crate) fn read(&self) -> Result<SavedLog, MoveError> {
+        let identity =
+            MetaProperties::read(&self.path)?.ok_or_else(|| MoveError::Unformatted(self.path.clone()))?;
+        if identity.node_id != self.node_id {
+            let (path, found) = (self.path.clone(), identity.node_id);
+            return Err(MoveError::OtherNode { path, found, configured: self.node_id });
+        }
+        let identity =
+            (identity.cluster_id.as_str(), self.node_id, identity.directory_id.unwrap_or_default());
+        Ok(SavedLog::read(&self.quorum, identity, &self.static_voters)?)
+    }
+}
+
+/// A node whose directories no other process uses.
+#[derive(Debug)]
+pub(crate) struct Stopped {
+    pub(crate) directory: MetadataDirectory,
+    _locks: Vec<DirectoryLock>,
+}
+
+impl Stopped {
+    pub(crate) fn lock(directory: MetadataDirectory) -> Result<Self, MoveError> {
+        let own = (!directory.log_dirs.contains(&directory.path)).then_some(&directory.path);
+        let lock = |path: &PathBuf| {
+            DirectoryLock::acquire(path)?.ok_or_else(|| MoveError::Running(path.display().to_string()))
+        };
+        let locks = directory.log_dirs.iter().chain(own).filter(|path| path.is_dir()).map(lock);
+        Ok(Self { _locks: locks.collect::<Result<_, _>>()?, directory })
+    }
+}

@@ -1,0 +1,126 @@
+//! Finds the bytes of a stopped broker's partition that hold no record and can be rebuilt or are not needed.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use wire::batch::BatchError;
+use wire::ids::Offset;
+
+use crate::FileError;
+use crate::log::LastStop;
+use crate::log::damage::DamageList;
+use crate::log::epochs::Epochs;
+use crate::log::evidence::{EndEvidence, complete_batch_end};
+use crate::log::io::{self, DiskFile};
+use crate::log::listing::Listing;
+use crate::log::names::{CLEANED, DELETED, EPOCHS, Kind, is_temporary};
+use crate::log::segment::Segment;
+use crate::log::walk::{Bounds, Entry, Fault};
+
+/// The kinds of spare bytes, from the most to the least dispensable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum SpareKind {
+    /// A deleted or unfinished file, or an incomplete last batch. The next start would discard it anyway.
+    Leftover,
+    /// An offset or time index. Lookups are slower until the scrubber has rebuilt it.
+    Index,
+    /// A leader epoch checkpoint or a producer snapshot that can be rebuilt from the batches.
+    State,
+    /// The checkpoint of the high watermarks. A leader learns them again from its followers.
+    HighWatermarks,
+}
+
+/// The end of a file that can be truncated without losing a record.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Spare {
+    /// The file.
+    pub path: PathBuf,
+    /// The reason why it is spare.
+    pub kind: SpareKind,
+    /// The space that truncating it frees.
+    pub bytes: u64,
+    /// The device of its filesystem.
+    pub device: u64,
+    kept_bytes: u64,
+}
+
+impl Spare {
+    /// `None` if nothing would be freed. A hard link shows that someone else uses the file.
+    pub(crate) fn of(path: PathBuf, kind: SpareKind, kept_bytes: u64) -> Option<Self> {
+        let file = path.symlink_metadata().ok().filter(|file| file.is_file() && file.nlink() == 1)?;
+        let used_bytes = (file.blocks() * 512).min(file.len().next_multiple_of(BLOCK_BYTES));
+        let bytes = used_bytes.saturating_sub(kept_bytes.next_multiple_of(BLOCK_BYTES));
+        (bytes > 0).then(|| Self { path, kind, bytes, device: file.dev(), kept_bytes })
+    }
+
+    /// Truncates the file. Its name stays, because recovery reads evidence from names.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn free(&self) -> Result<(), FileError> {
+        let file = DiskFile::open(self.path.clone())?;
+        file.truncate(self.kept_bytes)?;
+        file.sync()
+    }
+}
+
+const BLOCK_BYTES: u64 = 4096;
+
+pub(crate) fn spare_in_partition(folder: &Path, last_stop: LastStop) -> Result<Vec<Spare>, FileError> {
+    let listing = Listing::read(folder)?;
+    // An interrupted compaction needs its files.
+    if listing.has_swap() {
+        return Ok(Vec::new());
+    }
+    let is_leftover =
+        |name: &String| is_temporary(name) && (name.ends_with(DELETED) || name.ends_with(CLEANED));
+    let leftovers = io::list(folder)?.into_iter().filter(is_leftover);
+    let mut spare: Vec<_> =
+        leftovers.filter_map(|name| Spare::of(folder.join(name), SpareKind::Leftover, 0)).collect();
+    let (Some(&first), Some(&last)) = (listing.segments.first(), listing.segments.last()) else {
+        return Ok(spare);
+    };
+    if let Some(position) = torn_tail(folder, last, &listing, last_stop)? {
+        spare.extend(Spare::of(Kind::Log.path(folder, last), SpareKind::Leftover, position));
+    }
+    // An index without its segment is the evidence of a loss.
+    for base_offset in &listing.segments {
+        let paths = [Kind::OffsetIndex, Kind::TimeIndex].map(|kind| kind.path(folder, *base_offset));
+        spare.extend(paths.into_iter().filter_map(|path| Spare::of(path, SpareKind::Index, 0)));
+    }
+    // The first epoch also confirms a log start offset that is not the start of a segment.
+    if Epochs::load(folder)?.is_some_and(|epochs| epochs.starts().next() == Some(first)) {
+        spare.extend(Spare::of(folder.join(EPOCHS), SpareKind::State, 0));
+    }
+    // A log that has lost segments has producers that only its snapshots know.
+    let snapshots = listing.snapshots.iter().filter(|_| first == Offset(0));
+    spare.extend(snapshots.filter_map(|at| Spare::of(Kind::Snapshot.path(folder, *at), SpareKind::State, 0)));
+    Ok(spare)
+}
+
+/// The position of an incomplete last batch that recovery would truncate.
+fn torn_tail(
+    folder: &Path,
+    base_offset: Offset,
+    listing: &Listing,
+    last_stop: LastStop,
+) -> Result<Option<u64>, FileError> {
+    let evidence =
+        EndEvidence::read(folder, last_stop, &listing.snapshots, DamageList::load(folder)?.end_offset())?;
+    let segment = Segment::open(&Arc::from(folder), base_offset, false)?;
+    let bounds = Bounds { boundary: Some(evidence.synced), ..segment.bounds() };
+    segment.log.with(|file| {
+        let last = segment
+            .walk_from(file, &bounds, Offset(i64::MAX - 1))?
+            .try_fold(None, |_, entry| entry.map(Some))?;
+        let Some(Entry::Hole(hole)) = last else { return Ok(None) };
+        let is_torn = matches!(hole.fault, Fault::Batch(BatchError::Incomplete { .. }))
+            && hole.bytes.end == bounds.size_bytes
+            && evidence.lost_end(hole.offsets.start, true).is_none()
+            && complete_batch_end(file, &hole)?.is_none();
+        Ok(is_torn.then_some(hole.bytes.start))
+    })
+}

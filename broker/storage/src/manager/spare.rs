@@ -1,0 +1,41 @@
+//! Finds space in a full log directory that never had a ballast, before the broker starts.
+
+use std::path::Path;
+
+use super::directory_kind::{Content, DirectoryKind};
+use crate::FileError;
+use crate::directory::{checkpoint, clean_stop};
+use crate::log::offline::{Spare, SpareKind, spare_in_partition};
+use crate::log::{LastStop, io};
+
+/// Lists what can be freed in a log directory without losing a record. Changes nothing.
+///
+/// # Errors
+/// When the directory cannot be read. A partition that cannot be read is skipped.
+pub fn spare_files(path: &Path) -> Result<Vec<Spare>, FileError> {
+    let (mut checkpointed, clean) = (checkpoint::read_with(path, |_, _| {})?, clean_stop::is_marked(path));
+    let mut spare =
+        Vec::from_iter(Spare::of(checkpoint::high_watermarks(path), SpareKind::HighWatermarks, 0));
+    for folder in io::list(path)?.into_iter().map(|name| path.join(name)).filter(|it| it.is_dir()) {
+        match DirectoryKind::of(&folder) {
+            DirectoryKind::Log(partition) => {
+                let offsets = checkpointed.remove(&partition).unwrap_or_default();
+                spare.extend(spare_in_partition(&folder, LastStop { clean, offsets }).unwrap_or_default());
+            }
+            DirectoryKind::Deleted => {
+                let files = io::list(&folder).unwrap_or_default().into_iter();
+                spare.extend(files.filter_map(|name| Spare::of(folder.join(name), SpareKind::Leftover, 0)));
+            }
+            _ => {}
+        }
+    }
+    Ok(spare)
+}
+
+/// Whether a log directory has a partition's log.
+pub(super) fn holds_logs(path: &Path) -> bool {
+    io::list(path).unwrap_or_default().into_iter().map(|name| path.join(name)).any(|folder| {
+        DirectoryKind::of(&folder) != DirectoryKind::Other
+            && Content::of(&folder).is_ok_and(|it| it == Content::Log)
+    })
+}
