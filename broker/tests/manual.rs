@@ -9,7 +9,10 @@ use std::path::{Path, PathBuf};
 
 use broker::api::broker::Broker;
 use broker::api::controller::ControllerNode;
-use broker::config::{BROKER, CLIENT_METRICS, GROUP, INERT, Key, Kind, LISTENER, TOPIC, TopicKey, Update};
+use broker::config::{
+    BROKER, CLIENT_METRICS, GROUP, INERT, IRRELEVANT, Key, KeyGroup, Kind, LISTENER, REFUSED, TOPIC,
+    TopicKey, UNSUPPORTED, Update,
+};
 use broker::network::{Api, Service as _};
 use regex::Regex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -69,6 +72,14 @@ fn the_configuration_reference_is_current() {
         let rows = keys.iter().map(|it| key_row(&it.key, code(it.synonyms.iter().map(|(name, _)| *name))));
         table(["Key", "Description", "Default", "Values", "Inherits from"], rows)
     };
+    let with_values = |groups: &[KeyGroup<(&str, &str)>]| {
+        let row = |group: &KeyGroup<(&str, &str)>| {
+            let keys = group.keys.iter().map(|(key, value)| format!("{key}={value}"));
+            let keys = Vec::from_iter(keys);
+            [group.reason.to_owned(), code(keys.iter().map(|key| key.trim_end_matches('=')))]
+        };
+        table(["Reason", "Keys"], groups.iter().map(row))
+    };
     check_page(
         "configuration.md",
         &[
@@ -88,6 +99,21 @@ fn the_configuration_reference_is_current() {
             &inheriting(GROUP),
             "## Client metrics subscription",
             &inheriting(CLIENT_METRICS),
+            "## Kafka's other broker keys",
+            "Every other broker key of Kafka 3.9 to 4.4 is in one of these classes. See also\n\
+             [server.properties](server-properties.md).",
+            "### Refused",
+            "Start-up stops, unless the key is empty or has the value shown.",
+            &with_values(REFUSED),
+            "### Unsupported",
+            "The key is ignored with a warning, unless it is empty or has the value shown.",
+            &with_values(UNSUPPORTED),
+            "### Irrelevant",
+            "The key is ignored quietly.",
+            &table(
+                ["Reason", "Keys"],
+                IRRELEVANT.iter().map(|group| [group.reason.to_owned(), code(group.keys.iter().copied())]),
+            ),
             "## Broker keys without effect",
             &format!(
                 "These can be set and described at run time: {}.",

@@ -1,5 +1,7 @@
 //! `plimsoll format`
 
+mod features;
+
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::TcpListener;
@@ -21,15 +23,17 @@ use crate::api::controller::PriorState;
 use crate::config::{self, BrokerConfig, NodeConfig, metadata_dir};
 use crate::credentials::bootstrap;
 use crate::node::{InitialVotersError, advertised_address, directories, quorum_folder};
+use features::Features;
 
 /// Prepares a node's log directories for a cluster, with the flags of `kafka-storage format`.
 #[derive(Debug, Args)]
+#[command(args_override_self = true, infer_long_args = true)]
 pub(super) struct Format {
     /// The node's server.properties.
     #[arg(short, long)]
     config: PathBuf,
     /// The cluster's id: the same for all its nodes.
-    #[arg(short = 't', long)]
+    #[arg(short = 't', long, allow_hyphen_values = true)]
     cluster_id: String,
     /// Skip directories that are already formatted.
     #[arg(short = 'g', long)]
@@ -42,6 +46,8 @@ pub(super) struct Format {
     /// Add a SCRAM user to a new cluster; repeat it for more. Give every initial controller the same users.
     #[arg(short = 'S', long, value_name = "SCRAM-SHA-256=[name=NAME,password=PASSWORD]")]
     add_scram: Vec<Secret>,
+    #[command(flatten)]
+    features: Features,
     #[command(flatten)]
     quorum: Quorum,
 }
@@ -74,6 +80,9 @@ impl Format {
         let node_id = BrokerId(config.node_id);
         let node = NodeConfig::read(&config)?;
         let initial_voters = self.quorum.initial_voters(node_id, &node)?;
+        // Brokers, and controllers that have metadata, get the feature levels from their cluster.
+        let is_new = node.is_controller && (self.force_new_quorum || !has_begun(&quorum_folder(&config)));
+        let levels = if is_new { self.features.levels(node.voters.is_empty())? } else { Vec::new() };
         let users = self.add_scram.iter().map(|argument| parse_scram_argument(argument.expose()));
         let users = users.collect::<Result<Vec<_>, _>>()?;
         // Nothing is written until every directory has been checked.
@@ -96,6 +105,11 @@ impl Format {
             check_bootstrap(&directories(&config), &quorum, is_alone)?;
         }
         add_users(&users, &config, &node)?;
+        if !levels.is_empty() {
+            let directory = metadata_dir(&config);
+            bootstrap::write_features(&directory, &levels)
+                .with_context(|| format!("cannot record the feature levels in {}", directory.display()))?;
+        }
         for (found, directory) in identities {
             let is_new = found.is_none();
             let mut identity = found.unwrap_or_else(|| MetaProperties {
@@ -115,6 +129,9 @@ impl Format {
                 identity.write(&directory)?;
                 println!("formatted {} for cluster {}", directory.display(), self.cluster_id);
             }
+        }
+        for finding in config::review(&self.config)?.iter().filter(|finding| finding.blocks) {
+            eprintln!("warning: the node will not start, because {finding}");
         }
         Ok(())
     }
@@ -142,7 +159,11 @@ impl Quorum {
     ) -> anyhow::Result<Option<BTreeMap<BrokerId, Voter>>> {
         let flag = match self {
             Self { standalone: true, .. } => "--standalone",
-            Self { no_initial_controllers: true, .. } => "--no-initial-controllers",
+            // With a static quorum, the flag matters only to a controller that is not one of the voters.
+            Self { no_initial_controllers: true, .. } => {
+                let is_voter = node.voters.iter().any(|voter| voter.id == node_id.0);
+                return Ok((node.is_controller && !is_voter).then(BTreeMap::new));
+            }
             Self { initial_controllers, .. } if !initial_controllers.is_empty() => "--initial-controllers",
             _ if node.is_controller && node.voters.is_empty() => bail!(
                 "controller.quorum.voters is not set: a controller needs --standalone, --initial-controllers or \
@@ -386,6 +407,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         format(folder.path(), "controller.quorum.voters=1@127.0.0.1:9093", &[]).unwrap();
         assert_eq!(recorded(folder.path()), None);
+
+        for (voter, expected) in [(1, None), (2, Some(BTreeMap::new()))] {
+            let folder = tempfile::tempdir().unwrap();
+            let voters = format!("controller.quorum.voters={voter}@127.0.0.1:9093");
+            format(folder.path(), &voters, &["-N", "-g", "--ignore"]).unwrap();
+            assert_eq!(recorded(folder.path()), expected);
+        }
     }
 
     #[test]

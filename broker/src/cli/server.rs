@@ -1,11 +1,12 @@
 //! `plimsoll server`
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
 use super::run_node;
-use crate::{config, program_files};
+use crate::config::{self, Finding, Properties};
+use crate::program_files;
 
 /// Runs a node as its server.properties says: Kafka's own file, names and defaults.
 #[derive(Debug, Args)]
@@ -19,12 +20,23 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let properties = config::load(&self.properties, &self.overrides)?;
-        let ignored: Vec<&str> = config::without_effect(&properties).collect();
-        if !ignored.is_empty() {
-            tracing::warn!(keys = ignored.join(", "), "these properties are unknown or have no effect here");
-        }
+        let properties = load_checked(&self.properties, &self.overrides)?;
         program_files::watch(&self.properties);
         run_node(properties, |_| {}).await
+    }
+}
+
+/// Logs the warnings about a configuration, and fails with all of its errors.
+fn load_checked(path: &Path, overrides: &[String]) -> anyhow::Result<Properties> {
+    let (properties, findings) = config::load_reviewed(path, overrides)?;
+    let (errors, warnings): (Vec<Finding>, Vec<_>) = findings.into_iter().partition(|finding| finding.blocks);
+    for warning in warnings {
+        tracing::warn!(key = warning.key, "{warning}");
+    }
+    let errors: Vec<_> = errors.into_iter().map(|error| error.message).collect();
+    match errors.as_slice() {
+        [] => Ok(properties),
+        [error] => anyhow::bail!("{error}"),
+        _ => anyhow::bail!("{} has {} errors:\n  {}", path.display(), errors.len(), errors.join("\n  ")),
     }
 }

@@ -43,20 +43,26 @@ impl AclsConfig {
 
 /// Refuses an authorizer that is not built in, and a super user that is no principal.
 pub(super) fn check(properties: &Properties) -> Result<(), ConfigError> {
-    let config = AclsConfig::read(properties)?;
-    if !config.is_enabled() {
-        return Ok(());
-    }
+    errors(properties).into_iter().next().map_or(Ok(()), Err)
+}
+
+/// Everything that [`check`] refuses.
+pub(super) fn errors(properties: &Properties) -> Vec<ConfigError> {
+    let config = match AclsConfig::read(properties) {
+        Ok(config) if config.is_enabled() => config,
+        other => return Vec::from_iter(other.err()),
+    };
+    let mut errors = Vec::new();
     if config.authorizer_class_name.trim() != STANDARD_AUTHORIZER {
         let reason = format!(
             "Plimsoll cannot load Java classes, and does not start with a security setting that it would not \
              enforce. The built-in authorizer is {STANDARD_AUTHORIZER}"
         );
-        return Err(ConfigError::new("authorizer.class.name", &config.authorizer_class_name, reason));
+        errors.push(ConfigError::new("authorizer.class.name", &config.authorizer_class_name, reason));
     }
-    let invalid = config.super_user_entries().find(|entry| parse_principal(entry).is_none());
-    invalid.map_or(Ok(()), |entry| {
+    if let Some(entry) = config.super_user_entries().find(|entry| parse_principal(entry).is_none()) {
         let reason = format!("`{entry}` is not a principal: write TYPE:NAME, separated by semicolons");
-        Err(ConfigError::new("super.users", &config.super_users, reason))
-    })
+        errors.push(ConfigError::new("super.users", &config.super_users, reason));
+    }
+    errors
 }

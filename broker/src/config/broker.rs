@@ -77,7 +77,7 @@ keys! {
     log_roll_delete_first: bool = "log.roll.delete.first", Boolean, Some("true"), ReadOnly;
     /// Bytes per second that the scrubber reads in each log directory to find damage. 0 turns it off.
     log_scrub_bytes_per_second: i64 = "log.scrub.bytes.per.second", Long(0), Some("8388608"), ClusterWide;
-    /// Milliseconds between the end of one scrubber skip a log directory and the start of the next.
+    /// Milliseconds between the end of one scrubber pass over a log directory and the start of the next.
     log_scrub_interval_ms: i64 = "log.scrub.interval.ms", Long(0), Some("86400000"), ClusterWide;
     /// Threads that open and recover the logs of one directory at start-up.
     num_recovery_threads_per_data_dir: i32 = "num.recovery.threads.per.data.dir", Int(1), Some("2"), ClusterWide;
@@ -171,15 +171,15 @@ keys! {
     /// Maximum request size. A larger request closes its connection.
     socket_request_max_bytes: i32 = "socket.request.max.bytes", Int(1), Some("104857600"), ReadOnly;
     /// Memory for in-flight requests and unsent responses over all connections; -1 for no limit.
-    queued_max_request_bytes: i64 = "queued.max.request.bytes", Long(-1), Some("536870912"), ReadOnly;
+    queued_max_request_bytes: i64 = "queued.max.request.bytes", Long(i64::MIN), Some("536870912"), ReadOnly;
     /// SO_SNDBUF of each connection; -1 lets the operating system size it.
     socket_send_buffer_bytes: i32 = "socket.send.buffer.bytes", Int(-1), Some("-1"), ReadOnly;
     /// SO_RCVBUF of each connection; -1 lets the operating system size it.
     socket_receive_buffer_bytes: i32 = "socket.receive.buffer.bytes", Int(-1), Some("-1"), ReadOnly;
     /// Maximum number of connections waiting to be accepted.
     socket_listen_backlog_size: i32 = "socket.listen.backlog.size", Int(1), Some("1024"), ReadOnly;
-    /// Time after which an idle connection is closed.
-    connections_max_idle_ms: i64 = "connections.max.idle.ms", Long(1), Some("600000"), ReadOnly;
+    /// Time after which an idle connection is closed; -1 for never.
+    connections_max_idle_ms: i64 = "connections.max.idle.ms", Long(i64::MIN), Some("600000"), ReadOnly;
     /// Maximum number of connections to this node.
     max_connections: i32 = "max.connections", Int(0), Some("2147483647"), ClusterWide;
     /// Maximum number of connections from one IP address.
@@ -252,7 +252,7 @@ keys! {
     /// Time that a new classic group waits for more members before its first rebalance.
     group_initial_rebalance_delay_ms: i32 = "group.initial.rebalance.delay.ms", Int(0), Some("3000"), ReadOnly;
     /// Minimum session timeout of a classic group member.
-    group_min_session_timeout_ms: i32 = "group.min.session.timeout.ms", Int(1), Some("6000"), ReadOnly;
+    group_min_session_timeout_ms: i32 = "group.min.session.timeout.ms", Int(0), Some("6000"), ReadOnly;
     /// Maximum session timeout of a classic group member.
     group_max_session_timeout_ms: i32 = "group.max.session.timeout.ms", Int(1), Some("1800000"), ReadOnly;
     /// Maximum number of members of a classic group.

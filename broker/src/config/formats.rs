@@ -9,6 +9,13 @@ pub(super) fn check(key: &str, value: &str) -> Result<(), String> {
         "leader.replication.throttled.replicas" | "follower.replication.throttled.replicas" => {
             (value == "*" || items(value).all(is_replica), "* or a list of partition:broker is expected")
         }
+        "connections.max.idle.ms" => (value.parse() != Ok(0), "a time, or -1 for no limit, is expected"),
+        "group.consumer.migration.policy" => (
+            ["bidirectional", "upgrade", "downgrade", "disabled"]
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(value)),
+            "one of bidirectional, upgrade, downgrade, disabled is expected",
+        ),
         "remote.storage.enable" => (value.eq_ignore_ascii_case("false"), "tiered storage is not implemented"),
         "max.connections.per.ip.overrides" => {
             (items(value).all(|item| host_limit(item).is_some()), "a list of host:count is expected")

@@ -14,6 +14,11 @@ keys! {
     []
     /// Time for which an offset commit waits for the replicas of its partition of __consumer_offsets.
     offsets_commit_timeout_ms: i32 = "offsets.commit.timeout.ms", Int(1), Some("5000"), ReadOnly;
+    /// Server-side assignors that consumer groups may use, of uniform and range. The first is the default.
+    consumer_assignors: Vec<String> = "group.consumer.assignors", List, Some("uniform,range"), ReadOnly;
+    /// Conversions of a group that has members: upgrade from the classic to the consumer protocol, downgrade,
+    /// bidirectional or disabled.
+    consumer_migration_policy: String = "group.consumer.migration.policy", Text, Some("bidirectional"), ReadOnly;
     /// Minimum time between two assignments of a consumer group.
     consumer_assignment_interval_ms: i32 = "group.consumer.assignment.interval.ms", Int(0), Some("1000"), ClusterWide;
     /// Lowest consumer.assignment.interval.ms that a group can set.
@@ -88,4 +93,13 @@ keys! {
     streams_rack_aware_assignment_tags: Vec<String> = "group.streams.rack.aware.assignment.tags", List, Some(""), ReadOnly;
     /// Set to Kafka's in-memory plugin to keep the topology descriptions of streams groups.
     streams_topology_description_plugin_class: Option<String> = "group.streams.topology.description.plugin.class", OneOf(&[IN_MEMORY_DESCRIPTIONS]), None, ReadOnly;
+}
+
+/// The short name of a built-in assignor, which `group.consumer.assignors` may also give by its Java class.
+pub(crate) fn assignor_name(given: &str) -> Option<&'static str> {
+    match given {
+        "uniform" | "org.apache.kafka.coordinator.group.assignor.UniformAssignor" => Some("uniform"),
+        "range" | "org.apache.kafka.coordinator.group.assignor.RangeAssignor" => Some("range"),
+        _ => None,
+    }
 }

@@ -19,7 +19,7 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// Kafka compares listener names in any letter case.
-    fn is_named(&self, name: &str) -> bool {
+    pub(super) fn is_named(&self, name: &str) -> bool {
         self.listener.eq_ignore_ascii_case(name)
     }
 
@@ -112,7 +112,7 @@ impl NodeConfig {
             .filter(|address| !address.ends_with(":0"))
             .collect();
         if voters.is_empty() {
-            controllers.clone_from(&config.controller_quorum_bootstrap_servers);
+            controllers = bootstrap_servers(config)?;
         }
         if controllers.is_empty() && !is_controller {
             let allowed = "a broker needs this or controller.quorum.voters to find its controllers";
@@ -150,6 +150,30 @@ impl NodeConfig {
     }
 }
 
+/// The malformed addresses in every key that has some. [`NodeConfig::read`] stops at the first.
+pub(super) fn listener_errors(config: &BrokerConfig) -> Vec<ConfigError> {
+    let errors = [
+        endpoints("listeners", &config.listeners).err(),
+        endpoints("advertised.listeners", config.advertised_listeners.as_deref().unwrap_or_default()).err(),
+        voters(&config.controller_quorum_voters).err(),
+        bootstrap_servers(config).err().filter(|_| config.controller_quorum_voters.is_empty()),
+    ];
+    errors.into_iter().flatten().collect()
+}
+
+/// `host:port` of a controller. Kafka ignores a listener name before it.
+fn controller_address(text: &str) -> Option<&str> {
+    let address = text.split_once("://").map_or(text, |(_, address)| address);
+    wire::address::split(address).map(|_| address)
+}
+
+fn bootstrap_servers(config: &BrokerConfig) -> Result<Vec<String>, ConfigError> {
+    let refused =
+        |text| ConfigError::new("controller.quorum.bootstrap.servers", text, "host:port is expected");
+    let servers = config.controller_quorum_bootstrap_servers.iter();
+    servers.map(|text| controller_address(text).map(str::to_owned).ok_or_else(|| refused(text))).collect()
+}
+
 fn endpoints(key: &str, given: &[String]) -> Result<Vec<Endpoint>, ConfigError> {
     let mut endpoints: Vec<Endpoint> = Vec::with_capacity(given.len());
     for text in given {
@@ -173,8 +197,7 @@ fn endpoint(text: &str) -> Option<Endpoint> {
 fn voters(given: &[String]) -> Result<Vec<Voter>, ConfigError> {
     let voter = |text: &String| {
         let (id, address) = text.split_once('@')?;
-        wire::address::split(address)?;
-        Some(Voter { id: id.parse().ok()?, address: address.to_owned() })
+        Some(Voter { id: id.parse().ok()?, address: controller_address(address)?.to_owned() })
     };
     let refused = |text| ConfigError::new("controller.quorum.voters", text, "id@host:port is expected");
     given.iter().map(|text| voter(text).ok_or_else(|| refused(text))).collect()
@@ -198,7 +221,7 @@ fn inter_broker_listener(
     };
     let Some(listeners) = listeners else { return Ok(name) };
     let Some(found) = listeners.iter().find(|endpoint| endpoint.is_named(&name)) else {
-        // A single broker without security has always started without an inter-broker listener.
+        // A single node without security can run without one; see `consistency`.
         let mut protocols = SecurityProtocol::in_use(config).chain(protocol);
         if key == PROTOCOL && protocols.all(|protocol| protocol == SecurityProtocol::Plaintext) {
             return Ok(name);

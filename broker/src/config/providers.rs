@@ -13,28 +13,29 @@ const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 static VARIABLE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}").expect("a valid pattern"));
 
-/// Replaces every variable of a provider in `config.providers`. An unresolved one is an error, because its
-/// text would otherwise serve as a password.
-pub(super) fn resolve(properties: &Properties) -> Result<Properties, String> {
-    let names: Vec<&str> =
-        properties.get("config.providers").map(|names| items(names).collect()).unwrap_or_default();
-    let mut resolved = properties.clone();
-    for (key, value) in properties {
-        let (mut text, mut copied) = (String::new(), 0);
-        for found in VARIABLE.captures_iter(value) {
-            let part = |group| found.get(group).map_or("", |part| part.as_str());
-            let Some(whole) = found.get(0).filter(|_| names.contains(&part(1))) else { continue };
-            let replacement = look_up(properties, part(1), part(2), part(3));
-            text.push_str(value.get(copied..whole.start()).unwrap_or_default());
-            text.push_str(
-                &replacement
-                    .map_err(|cause| format!("cannot resolve {} in {key}: {cause}", whole.as_str()))?,
-            );
-            copied = whole.end();
-        }
-        resolved.insert(key.clone(), text + value.get(copied..).unwrap_or_default());
+/// Replaces every variable of a provider in `config.providers`, if the value has any. An unresolved one is an
+/// error, because its text would otherwise serve as a password.
+pub(super) fn resolve(properties: &Properties, key: &str, value: &str) -> Result<Option<String>, String> {
+    let names = properties.get("config.providers").map_or("", String::as_str);
+    let (mut text, mut copied) = (String::new(), 0);
+    for found in VARIABLE.captures_iter(value) {
+        let part = |group| found.get(group).map_or("", |part| part.as_str());
+        let Some(whole) = found.get(0).filter(|_| items(names).any(|name| name == part(1))) else { continue };
+        let replacement = look_up(properties, part(1), part(2), part(3));
+        text.push_str(value.get(copied..whole.start()).unwrap_or_default());
+        text.push_str(
+            &replacement.map_err(|cause| format!("cannot resolve {} in {key}: {cause}", whole.as_str()))?,
+        );
+        copied = whole.end();
     }
-    Ok(resolved)
+    text.push_str(value.get(copied..).unwrap_or_default());
+    // Kafka trims every value, so the line ending of a file that holds a password is no part of it.
+    Ok((copied > 0).then(|| text.trim().to_owned()))
+}
+
+/// Whether a value has the form of a provider's variable.
+pub(super) fn has_variable(value: &str) -> bool {
+    VARIABLE.is_match(value)
 }
 
 fn look_up(properties: &Properties, provider: &str, path: &str, key: &str) -> Result<String, String> {
@@ -53,6 +54,9 @@ fn look_up(properties: &Properties, provider: &str, path: &str, key: &str) -> Re
         Some("FileConfigProvider") => wire::properties::parse(&read(Path::new(path))?)
             .remove(key)
             .ok_or_else(|| "the file has no such key".to_owned()),
+        Some("DirectoryConfigProvider") if key.contains('/') => {
+            Err("the name of a file in the directory is expected".to_owned())
+        }
         Some("DirectoryConfigProvider") => {
             Ok(String::from_utf8_lossy(&read(&Path::new(path).join(key))?).into_owned())
         }

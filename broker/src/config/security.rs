@@ -1,44 +1,25 @@
-//! Refuses security settings that this broker would not enforce.
+//! Refuses security and safety settings that this broker would not enforce.
 
 use super::broker::BrokerConfig;
 use super::key::{ConfigError, Properties};
-use super::listener::{SecurityProtocol, split_prefix};
-
-/// Keys that restrict clients, each with the missing feature and the values that restrict nothing.
-const UNENFORCED: &[(&str, &str, &[&str])] = &[
-    ("security.providers", "Java security providers", &[]),
-    (
-        "ssl.engine.factory.class",
-        "custom SSL engines",
-        &["org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"],
-    ),
-    (
-        "principal.builder.class",
-        "custom principal builders",
-        &["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"],
-    ),
-    ("create.topic.policy.class.name", "topic creation policies", &[]),
-    ("alter.config.policy.class.name", "config change policies", &[]),
-    ("client.quota.callback.class", "client quotas", &[]),
-];
+use super::listener::SecurityProtocol;
+use super::support::{Support, is_harmless, support};
 
 /// Fails at the first restriction that would be ignored.
 pub(crate) fn check_enforced(properties: &Properties) -> Result<(), ConfigError> {
     super::acls::check(properties)?;
-    for (key, value) in properties.iter().filter(|(_, value)| !value.trim().is_empty()) {
-        let name = split_prefix(key).map_or(key.as_str(), |(_, name)| name);
-        let found = UNENFORCED.iter().find(|(known, ..)| known.eq_ignore_ascii_case(name));
-        if let Some((_, feature, harmless)) = found
-            && !harmless.iter().any(|harmless| harmless.eq_ignore_ascii_case(value.trim()))
-        {
-            let reason = format!(
-                "Plimsoll does not implement {feature}, and does not start with a security setting that it \
-                 would not enforce. Remove the key only if this node may run without that protection"
-            );
-            return Err(ConfigError::new(key, value, reason));
+    properties.iter().try_for_each(|(key, value)| check_supported(key, value))
+}
+
+/// Refuses a key that is not implemented although safety depends on it.
+pub(super) fn check_supported(key: &str, value: &str) -> Result<(), ConfigError> {
+    match support(&key.to_ascii_lowercase()) {
+        Some(Support::Refused { reason, harmless }) if !is_harmless(value, harmless) => {
+            let reason = format!("{reason} Remove the key only if this node may run without that");
+            Err(ConfigError::new(key, value, reason))
         }
+        _ => Ok(()),
     }
-    Ok(())
 }
 
 /// Refuses `ssl.client.auth=required` on a broker without any TLS listener.

@@ -1,67 +1,99 @@
-//! The SCRAM users of `format --add-scram`. They are a cluster's first credentials, and let controllers
-//! authenticate each other before there is a quorum.
+//! The first metadata records of a cluster, as `format` chose them: the feature levels, and the SCRAM users of
+//! `--add-scram`, which also let controllers authenticate each other before there is a quorum.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use metadata::quorum::has_begun;
 use wire::batch::{BatchBuilder, Batches, Record};
 use wire::ids::Offset;
-use wire::records::metadata::{MetadataRecord, UserScramCredentialRecord};
+use wire::records::metadata::{FeatureLevelRecord, MetadataRecord, UserScramCredentialRecord};
 
 use crate::config::ConfigError;
 
-/// One record batch of metadata records, each of which has a version.
-const FILE: &str = "bootstrap-credentials";
 const BYTES_MAX: usize = 64 << 20;
 
-fn path(metadata_dir: &Path) -> PathBuf {
-    metadata_dir.join(FILE)
+/// A file with one record batch of metadata records, each of which has a version.
+struct RecordFile {
+    name: &'static str,
+    /// The flags of `format` that write it.
+    flags: &'static str,
 }
 
-/// Replaces the file, which only its owner may read.
+const USERS: RecordFile = RecordFile { name: "bootstrap-credentials", flags: "--add-scram" };
+const FEATURES: RecordFile = RecordFile { name: "bootstrap-features", flags: "--release-version" };
+
 pub(crate) fn write(metadata_dir: &Path, users: &[UserScramCredentialRecord]) -> io::Result<()> {
-    let mut batch = BatchBuilder::new(Offset(0));
-    for user in users {
-        batch.append(0, None, Some(&MetadataRecord::from(user.clone()).encode()));
-    }
-    fs::create_dir_all(metadata_dir)?;
-    let partial = path(metadata_dir).with_extension("part");
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
-    file.write_all(&batch.build())?;
-    file.sync_all()?;
-    fs::rename(partial, path(metadata_dir))?;
-    File::open(metadata_dir)?.sync_all()
+    USERS.write(metadata_dir, users)
 }
 
-/// The users, or none if there is no file. A controller that has run before starts without a damaged file.
 pub(crate) fn read(metadata_dir: &Path) -> Result<Vec<UserScramCredentialRecord>, ConfigError> {
-    let path = path(metadata_dir);
-    let cause = match fs::read(&path).map(decode) {
-        Ok(Some(users)) => return Ok(users),
-        Ok(None) => "it is damaged".to_owned(),
-        // A directory that cannot be used is reported where it is opened.
-        Err(_) if !path.exists() => return Ok(Vec::new()),
-        Err(error) => error.to_string(),
-    };
-    if has_begun(&metadata_dir.join("__cluster_metadata-0")) {
-        tracing::warn!(path = %path.display(), cause, "cannot read the first SCRAM users; only a new quorum needs them");
-        return Ok(Vec::new());
-    }
-    let reason = format!(
-        "cannot read {FILE} there: {cause}. Repeat `plimsoll format --ignore-formatted --add-scram ...`"
-    );
-    Err(ConfigError::new("metadata.log.dir", &metadata_dir.to_string_lossy(), reason))
-}
-
-fn decode(bytes: Vec<u8>) -> Option<Vec<UserScramCredentialRecord>> {
-    let batch = Batches::new(bytes.into()).next()?.ok()?;
-    batch.verify_crc().ok()?;
-    let user = |record: Record| match MetadataRecord::decode(&record.value?).ok()? {
+    USERS.read(metadata_dir, |record| match record {
         MetadataRecord::UserScramCredential(user) => Some(user),
         _ => None,
-    };
-    batch.records(BYTES_MAX).ok()?.into_iter().map(user).collect()
+    })
+}
+
+pub(crate) fn write_features(metadata_dir: &Path, levels: &[FeatureLevelRecord]) -> io::Result<()> {
+    FEATURES.write(metadata_dir, levels)
+}
+
+pub(crate) fn read_features(metadata_dir: &Path) -> Result<Vec<FeatureLevelRecord>, ConfigError> {
+    FEATURES.read(metadata_dir, |record| match record {
+        MetadataRecord::FeatureLevel(level) => Some(level),
+        _ => None,
+    })
+}
+
+impl RecordFile {
+    /// Replaces the file, which only its owner may read.
+    fn write<T: Clone + Into<MetadataRecord>>(&self, metadata_dir: &Path, records: &[T]) -> io::Result<()> {
+        let mut batch = BatchBuilder::new(Offset(0));
+        for record in records {
+            batch.append(0, None, Some(&record.clone().into().encode()));
+        }
+        fs::create_dir_all(metadata_dir)?;
+        let path = metadata_dir.join(self.name);
+        let partial = path.with_extension("part");
+        let mut file =
+            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
+        file.write_all(&batch.build())?;
+        file.sync_all()?;
+        fs::rename(partial, path)?;
+        File::open(metadata_dir)?.sync_all()
+    }
+
+    /// The records, or none if there is no file. A controller that has run before starts without a damaged file.
+    fn read<T>(
+        &self,
+        metadata_dir: &Path,
+        select: fn(MetadataRecord) -> Option<T>,
+    ) -> Result<Vec<T>, ConfigError> {
+        let Self { name, flags } = self;
+        let path = metadata_dir.join(name);
+        let cause = match fs::read(&path).map(|bytes| decode(bytes, select)) {
+            Ok(Some(records)) => return Ok(records),
+            Ok(None) => "it is damaged".to_owned(),
+            // A directory that cannot be used is reported where it is opened.
+            Err(_) if !path.exists() => return Ok(Vec::new()),
+            Err(error) => error.to_string(),
+        };
+        if has_begun(&metadata_dir.join("__cluster_metadata-0")) {
+            tracing::warn!(path = %path.display(), cause, "cannot read a cluster's first records; only a new quorum needs them");
+            return Ok(Vec::new());
+        }
+        let reason = format!(
+            "cannot read {name} there: {cause}. Repeat `plimsoll format --ignore-formatted {flags} ...`"
+        );
+        Err(ConfigError::new("metadata.log.dir", &metadata_dir.to_string_lossy(), reason))
+    }
+}
+
+fn decode<T>(bytes: Vec<u8>, select: fn(MetadataRecord) -> Option<T>) -> Option<Vec<T>> {
+    let batch = Batches::new(bytes.into()).next()?.ok()?;
+    batch.verify_crc().ok()?;
+    let decode = |record: Record| select(MetadataRecord::decode(&record.value?).ok()?);
+    batch.records(BYTES_MAX).ok()?.into_iter().map(decode).collect()
 }

@@ -24,6 +24,7 @@ pub(crate) struct CredentialStore {
 impl CredentialStore {
     pub(crate) fn open(properties: &Properties, metadata_dir: &Path) -> Result<Arc<Self>, ConfigError> {
         token_settings(properties)?;
+        bootstrap::read_features(metadata_dir)?;
         Ok(Arc::new(Self { first_users: bootstrap::read(metadata_dir)?, images: OnceLock::new() }))
     }
 

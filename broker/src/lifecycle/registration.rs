@@ -1,6 +1,6 @@
 //! Registers the broker and keeps it registered: heartbeats, directories that fill and come back, and leave.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -262,12 +262,16 @@ impl Registrar {
 
     fn registration(&self, directories: &HashSet<DirectoryId>) -> BrokerRegistrationRequest {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
-        let listeners = self.config.listeners.iter().map(|listener| {
-            Listener::default()
-                .with_name(text(&listener.name))
-                .with_host(text(&listener.host))
-                .with_port(listener.port)
-                .with_security_protocol(listener.security_protocol)
+        let listeners = self.config.listeners.iter().flat_map(|listener| {
+            // Kafka looks a listener up in upper case, and the first release as it was written.
+            let names = BTreeSet::from([listener.name.to_ascii_uppercase(), listener.name.clone()]);
+            names.into_iter().map(move |name| {
+                Listener::default()
+                    .with_name(text(&name))
+                    .with_host(text(&listener.host))
+                    .with_port(listener.port)
+                    .with_security_protocol(listener.security_protocol)
+            })
         });
         let features = metadata::SUPPORTED_FEATURES.iter().chain(&EXTENSIONS).map(|(name, levels)| {
             Feature::default()

@@ -40,7 +40,7 @@ impl ConnectionLimits {
     }
 
     fn is_controller(&self, listener: &str) -> bool {
-        self.controller_listeners.iter().any(|name| name == listener)
+        self.controller_listeners.iter().any(|name| name.eq_ignore_ascii_case(listener))
     }
 
     fn is_inter_broker(&self, listener: &str) -> bool {

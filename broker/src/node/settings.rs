@@ -72,10 +72,13 @@ pub(super) fn limits(config: &BrokerConfig) -> Limits {
     let count = |value: i32| usize::try_from(value).unwrap_or(usize::MAX);
     Limits {
         request_bytes_max: count(config.socket_request_max_bytes),
-        queued_bytes_max: usize::try_from(config.queued_max_request_bytes).unwrap_or(usize::MAX),
+        queued_bytes_max: usize::try_from(config.queued_max_request_bytes)
+            .ok()
+            .filter(|bytes| *bytes > 0)
+            .unwrap_or(usize::MAX),
         connections_max: count(config.max_connections),
         connections_per_ip_max: count(config.max_connections_per_ip),
-        idle_max: duration(config.connections_max_idle_ms),
+        idle_max: u64::try_from(config.connections_max_idle_ms).map_or(Duration::MAX, Duration::from_millis),
     }
 }
 

@@ -8,6 +8,7 @@ mod controllers;
 #[path = "../one_node/mod.rs"]
 mod one_node;
 mod quotas;
+mod server_properties;
 mod topics;
 
 use std::net::SocketAddr;

@@ -2,27 +2,52 @@
 
 use std::collections::BTreeMap;
 
+/// One key and its value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The number of its first line, from 1.
+    pub line: usize,
+    /// The key, without escapes.
+    pub key: String,
+    /// The value, without escapes or trailing white space.
+    pub value: String,
+    /// Whether it has a `\u` without four hexadecimal digits, which Java refuses. That is read as a `u`.
+    pub has_bad_escape: bool,
+}
+
 /// Parses lines of `key=value`, `key: value` or `key value`. `#` and `!` begin comments, and `\` at the end
 /// of a line joins it with the next. The last value of a repeated key wins.
 #[must_use]
 pub fn parse(content: &[u8]) -> BTreeMap<String, String> {
+    entries(content).into_iter().map(|entry| (entry.key, entry.value)).collect()
+}
+
+/// As [`parse`], but returns every entry in the order of the file.
+#[must_use]
+pub fn entries(content: &[u8]) -> Vec<Entry> {
     let text = decode(content).replace("\r\n", "\n");
-    let mut properties = BTreeMap::new();
+    let mut entries = Vec::new();
     // Concatenated files have byte order marks in the middle.
-    let mut lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches('\u{feff}').trim_start());
-    while let Some(line) = lines.next() {
-        if line.is_empty() || line.starts_with(['#', '!']) {
+    let lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches('\u{feff}').trim_start());
+    let mut lines = lines.zip(1..);
+    while let Some((mut part, line)) = lines.next() {
+        if part.is_empty() || part.starts_with(['#', '!']) {
             continue;
         }
-        let mut line = line.to_owned();
-        while line.chars().rev().take_while(|letter| *letter == '\\').count() % 2 == 1 {
-            line.pop();
-            line.push_str(lines.next().unwrap_or_default());
+        let mut joined = part.to_owned();
+        while part.chars().rev().take_while(|letter| *letter == '\\').count() % 2 == 1 {
+            joined.pop();
+            part = lines.next().map_or("", |(next, _)| next);
+            joined.push_str(part);
         }
-        let (key, value) = split(&line);
-        properties.insert(unescape(key), unescape(value).trim_end().to_owned());
+        let (key, value) = split(&joined);
+        let mut has_bad_escape = false;
+        let key = unescape(key, &mut has_bad_escape);
+        let value = unescape(value, &mut has_bad_escape).trim_end().to_owned();
+        entries.push(Entry { line, key, value, has_bad_escape });
     }
-    properties
+    entries
 }
 
 /// Decodes UTF-16 with a byte order mark, else UTF-8, else Latin-1, which is Java's encoding.
@@ -52,23 +77,35 @@ fn split(line: &str) -> (&str, &str) {
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start())
 }
 
-fn unescape(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
+/// `\u` escapes are UTF-16 units, so a character beyond U+FFFF takes two.
+fn unescape(text: &str, has_bad_escape: &mut bool) -> String {
+    let mut units = Vec::with_capacity(text.len());
     let mut letters = text.chars();
     while let Some(letter) = letters.next() {
-        match (letter, if letter == '\\' { letters.next() } else { None }) {
-            ('\\', Some('t')) => plain.push('\t'),
-            ('\\', Some('n')) => plain.push('\n'),
-            ('\\', Some('r')) => plain.push('\r'),
-            ('\\', Some('u')) => {
-                let code: String = letters.by_ref().take(4).collect();
-                plain.extend(u32::from_str_radix(&code, 16).ok().and_then(char::from_u32));
+        let plain = match (letter, if letter == '\\' { letters.next() } else { None }) {
+            (_, Some('t')) => '\t',
+            (_, Some('n')) => '\n',
+            (_, Some('r')) => '\r',
+            (_, Some('f')) => '\u{c}',
+            (_, Some('u')) => {
+                if let Some((unit, rest)) = code_unit(letters.as_str()) {
+                    units.push(unit);
+                    letters = rest.chars();
+                    continue;
+                }
+                *has_bad_escape = true;
+                'u'
             }
-            ('\\', Some(other)) => plain.push(other),
-            (letter, _) => plain.push(letter),
-        }
+            (letter, escaped) => escaped.unwrap_or(letter),
+        };
+        units.extend_from_slice(plain.encode_utf16(&mut [0; 2]));
     }
-    plain
+    String::from_utf16_lossy(&units)
+}
+
+fn code_unit(text: &str) -> Option<(u16, &str)> {
+    let (digits, rest) = text.split_at_checked(4).filter(|(digits, _)| !digits.starts_with('+'))?;
+    Some((u16::from_str_radix(digits, 16).ok()?, rest))
 }
 
 #[cfg(test)]
@@ -92,6 +129,21 @@ mod tests {
         assert_eq!(
             read.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect::<Vec<_>>(),
             expected
+        );
+    }
+
+    #[test]
+    fn escapes_are_javas_and_entries_know_their_lines() {
+        let read = entries(b"# c\\\na=\\ud83d\\ude00\\fx\\\n  #y\n\nb=C:\\users\nc=\\\\\\\n\nd=1\\");
+        let read: Vec<_> = read.iter().map(|it| (it.line, &*it.key, &*it.value, it.has_bad_escape)).collect();
+        assert_eq!(
+            read,
+            [
+                (2, "a", "\u{1f600}\u{c}x#y", false),
+                (5, "b", "C:users", true),
+                (6, "c", "\\", false),
+                (8, "d", "1", false)
+            ]
         );
     }
 

@@ -14,9 +14,8 @@ use wire::ids::{BrokerEpoch, BrokerId, Offset};
 use wire::records::metadata::{MetadataRecord, ProducerIdsRecord};
 
 use super::draft::{Draft, Rules};
-use super::features::bootstrap;
+use super::features::bootstrap_with;
 use super::sessions::Sessions;
-use crate::features::METADATA_VERSION;
 use crate::quorum::{Leadership, Member, Proposal, ProposeError};
 
 /// Requests that wait for the batch before them. Further ones wait to get in.
@@ -156,11 +155,7 @@ impl Active {
         let next_producer_id = self.member.first_producer_id();
         let first_records = self.first_records.clone();
         self.commit(vec![quietly(move |draft| {
-            let is_new = draft.image().feature(METADATA_VERSION) == 0;
-            bootstrap(draft);
-            if is_new {
-                first_records.into_iter().for_each(|record| draft.push(record));
-            }
+            bootstrap_with(draft, first_records);
             // Partitions remember the producers of a lost quorum, and would drop a namesake's records as
             // duplicates.
             if draft.image().next_producer_id().0 < next_producer_id.0 {

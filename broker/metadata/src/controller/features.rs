@@ -7,7 +7,7 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use wire::ids::BrokerId;
-use wire::records::metadata::{FeatureLevelRecord, SupportedFeature};
+use wire::records::metadata::{FeatureLevelRecord, MetadataRecord, SupportedFeature};
 
 use super::draft::{ApiError, Draft};
 use super::min_isr::ELR_FEATURE;
@@ -23,11 +23,28 @@ const RECORD_CHANGES: [i16; 3] = [30, 32, 33];
 /// The first records of a controller that has become active. A new cluster gets every feature at its highest
 /// level.
 pub fn bootstrap(draft: &mut Draft<'_>) {
+    bootstrap_with(draft, Vec::new());
+}
+
+/// As [`bootstrap`], and a new cluster also gets `first_records`. Feature levels among them replace the highest.
+pub(super) fn bootstrap_with(draft: &mut Draft<'_>, first_records: Vec<MetadataRecord>) {
     if draft.image().feature(METADATA_VERSION) == 0 {
         for (name, levels) in SUPPORTED_FEATURES.iter().filter(|(name, _)| *name != KRAFT_VERSION) {
-            draft.push(FeatureLevelRecord { name: (*name).to_owned(), feature_level: *levels.end() });
+            let chosen = first_records.iter().find_map(|record| match record {
+                MetadataRecord::FeatureLevel(level) if level.name == *name => Some(level.feature_level),
+                _ => None,
+            });
+            let feature_level = chosen.unwrap_or(*levels.end());
+            if feature_level > 0 {
+                draft.push(FeatureLevelRecord { name: (*name).to_owned(), feature_level });
+            }
         }
-        draft.unify_min_isr();
+        if draft.image().feature(ELR_FEATURE) > 0 {
+            draft.unify_min_isr();
+        }
+        for record in first_records.into_iter().filter(|it| !matches!(it, MetadataRecord::FeatureLevel(_))) {
+            draft.push(record);
+        }
     }
     draft.review_inherited_min_isr();
     // This controller's properties may allow elections that its predecessor's did not.

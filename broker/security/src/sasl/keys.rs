@@ -49,6 +49,11 @@ const READ: &[&str] = &[
     "sasl.server.callback.handler.class",
 ];
 
+/// The keys that this module reads, without prefixes.
+pub fn keys() -> impl Iterator<Item = &'static str> {
+    READ.iter().copied()
+}
+
 /// Whether `key`, with or without a listener prefix, is read by this module.
 #[must_use]
 pub fn reads_key(key: &str) -> bool {

@@ -10,6 +10,7 @@ const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
+pub(super) const BUILT_IN: [&str; 4] = [PLAIN, SCRAM, OAUTH, KERBEROS];
 
 /// The options of a mechanism's login module.
 #[derive(Debug)]
@@ -67,9 +68,7 @@ fn read_section(path: &str, listener: Option<&str>) -> Result<Vec<Entry>, String
 }
 
 fn choose(mut entries: Vec<Entry>, mechanism: Mechanism) -> Result<Entry, String> {
-    if let Some(entry) =
-        entries.iter().find(|entry| ![PLAIN, SCRAM, OAUTH, KERBEROS].contains(&&*entry.class))
-    {
+    if let Some(entry) = entries.iter().find(|entry| !BUILT_IN.contains(&&*entry.class)) {
         return Err(format!("Plimsoll cannot load Java classes, and {} is not built in", entry.class));
     }
     // Java's clients accept either password module for both mechanisms.

@@ -18,12 +18,13 @@ mod token;
 pub use client::{ClientExchange, SaslClient};
 pub use error::{AuthenticationError, SettingError};
 pub use gssapi::NameRules;
-pub use keys::{JAAS_FILE_KEY, is_secret, reads_key};
+pub use keys::{JAAS_FILE_KEY, is_secret, keys, reads_key};
 pub use mechanism::Mechanism;
 pub use oauth::{Http, HttpRequest};
 pub use scram::{SCRAM_ITERATIONS, ScramHash, parse_scram_argument};
 pub use secret::Secret;
 pub use server::{Credentials, Identity, SaslServer, ServerExchange, ServerStep};
+pub use settings::foreign_class;
 pub use token::{TokenKey, TokenSettings, parse_principal};
 
 /// The time of day in Unix milliseconds.

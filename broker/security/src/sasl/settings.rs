@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::{Mechanism, SettingError};
+use super::{Mechanism, SettingError, jaas, login_module};
 
 pub(super) type Properties = BTreeMap<String, String>;
 
@@ -61,6 +61,22 @@ const CLASSES: &[(&str, &[&str])] = &[
     ),
 ];
 
+/// The Java class that a setting names, if it is not built in. `key` may have any prefix.
+#[must_use]
+pub fn foreign_class(key: &str, value: &str) -> Option<String> {
+    if key.ends_with("sasl.jaas.config") {
+        let mut classes = jaas::parse_entries(value).ok()?.into_iter().map(|entry| entry.class);
+        return classes.find(|class| !login_module::BUILT_IN.contains(&class.as_str()));
+    }
+    let (_, known) = CLASSES.iter().find(|(name, _)| key.ends_with(name))?;
+    let class = value.trim();
+    (!class.is_empty() && !is_among(class, known)).then(|| class.to_owned())
+}
+
+fn is_among(class: &str, known: &[&str]) -> bool {
+    class.strip_prefix("org.apache.kafka.common.security.").is_some_and(|name| known.contains(&name))
+}
+
 /// The properties as one listener, or one of its mechanisms, sees them.
 pub(super) struct Settings<'a> {
     properties: &'a Properties,
@@ -91,8 +107,7 @@ impl<'a> Settings<'a> {
     fn check_classes(&self) -> Result<(), SettingError> {
         for (key, known) in CLASSES {
             let Some(class) = self.get(key) else { continue };
-            let name = class.strip_prefix("org.apache.kafka.common.security.");
-            if !name.is_some_and(|name| known.contains(&name)) {
+            if !is_among(class, known) {
                 let reason = format!("Plimsoll cannot load Java classes, and {class} is not built in");
                 return Err(self.error(key, reason));
             }

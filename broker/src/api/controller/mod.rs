@@ -199,7 +199,9 @@ impl ControllerNode {
         let images = Arc::new(member.newest_images().await);
         // `CredentialStore::open` has refused a damaged file.
         let first_users = bootstrap::read(&metadata_dir(config)).unwrap_or_default();
-        let first_records = first_users.into_iter().map(Into::into).collect();
+        let first_levels = bootstrap::read_features(&metadata_dir(config)).unwrap_or_default();
+        let first_records =
+            first_levels.into_iter().map(Into::into).chain(first_users.into_iter().map(Into::into)).collect();
         let controller =
             Controller::start_with(Arc::clone(&member), Arc::new(rules), controller, first_records);
         let (cluster_id, observers) = (settings.cluster_id, Mutex::default());

@@ -1,0 +1,43 @@
+//! Translates the keys and values that Kafka reads as others.
+
+use super::key::{Properties, items};
+
+/// Each former key, with the keys that it stands for where they are not set.
+pub(super) const RENAMED: &[(&str, &[&str])] = &[
+    ("broker.id", &["node.id"]),
+    ("delegation.token.master.key", &["delegation.token.secret.key"]),
+    (
+        "log.message.timestamp.difference.max.ms",
+        &["log.message.timestamp.before.max.ms", "log.message.timestamp.after.max.ms"],
+    ),
+];
+
+/// Any negative number in these means no limit.
+const RETENTION_TIMES: [&str; 3] = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"];
+
+pub(super) fn translate(properties: &mut Properties) {
+    // -1 was the default, with which ZooKeeper chose the id.
+    properties.retain(|key, value| key != "broker.id" || value != "-1");
+    for (former, current) in RENAMED {
+        let Some(value) = properties.get(*former).cloned() else { continue };
+        for key in *current {
+            properties.entry((*key).to_owned()).or_insert_with(|| value.clone());
+        }
+    }
+    // A broker.id that differs stays, to be refused.
+    if properties.get("broker.id") == properties.get("node.id") {
+        properties.remove("broker.id");
+    }
+    // Kafka ignores a listener name before the address of a controller.
+    if let Some(servers) = properties.get_mut("controller.quorum.bootstrap.servers") {
+        let addresses =
+            items(servers).map(|text| text.split_once("://").map_or(text, |(_, address)| address));
+        *servers = addresses.collect::<Vec<_>>().join(",");
+    }
+    for key in RETENTION_TIMES {
+        if let Some(value) = properties.get_mut(key).filter(|value| value.parse().is_ok_and(i64::is_negative))
+        {
+            *value = "-1".to_owned();
+        }
+    }
+}
