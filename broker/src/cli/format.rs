@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use metadata::quorum::migration::Owner;
 use metadata::quorum::{
     RECOVERY_ADVICE, Voter, force_new_quorum, forced_quorum, has_begun, record_initial_voters,
     recorded_initial_voters,
@@ -91,6 +92,12 @@ impl Format {
             .map(|directory| Ok((self.identity(&directory, node_id)?, directory)));
         let identities = identities.collect::<anyhow::Result<Vec<_>>>()?;
         let quorum = quorum_folder(&config);
+        // Containers format at every start, and the disk may be full.
+        let is_kafkas = Owner::of(&quorum) == Some(Owner::Kafka) && !self.force_new_quorum;
+        if is_kafkas && identities.iter().all(|(found, _)| found.is_some()) {
+            println!("{} holds Apache Kafka's metadata, and is left as it is", quorum.display());
+            return Ok(());
+        }
         let metadata = identities.iter().find(|(_, directory)| *directory == metadata_dir(&config));
         if self.force_new_quorum {
             if let (Some((Some(identity), _)), Some(initial_voters)) = (metadata, &initial_voters) {

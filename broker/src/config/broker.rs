@@ -69,6 +69,7 @@ keys! {
     /// per replica in the directory.
     log_dir_ballast_bytes: i64 = "log.dir.ballast.bytes", Long(0), Some("41943040"), ReadOnly;
     /// Action at start-up for a log directory that has no room for its ballast and was not saturated before.
+    /// If it is not set, a directory that holds logs starts saturated.
     log_dir_ballast_startup_failure: String = "log.dir.ballast.startup.failure", OneOf(&["shutdown", "saturate"]), Some("shutdown"), ReadOnly;
     /// Milliseconds that one disk operation may take before its directory counts as stalled and gives up
     /// leadership.

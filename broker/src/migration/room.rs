@@ -13,7 +13,8 @@ use crate::api::controller::{FILE_BYTES, free_bytes};
 
 /// The space that is sought beyond the quorum's files, so that groups can join and commit offsets.
 const RESERVE_BYTES: u64 = 4 << 20;
-/// The share of the free space that each of the four large files may take.
+const RESERVE_BYTES_MIN: u64 = 128 << 10;
+/// The share of the space beyond that which each of the four large files may take.
 const FILE_SHARE: u64 = 8;
 
 enum Step {
@@ -68,7 +69,8 @@ impl Room {
             add(Step::Remove(path), bytes, modest_bytes);
         }
         for it in derived {
-            let wanted_bytes = if it.kind == SpareKind::Index { modest_bytes } else { needed_bytes };
+            let wanted_bytes =
+                if it.kind == SpareKind::Index { modest_bytes } else { needed_bytes + RESERVE_BYTES_MIN };
             add(Step::Truncate(it.clone()), it.bytes, wanted_bytes);
         }
         room.check(free_bytes, room.freed_bytes)?;
@@ -108,6 +110,6 @@ impl Room {
         }
         let free_bytes = free_bytes(&self.path);
         self.check(free_bytes, 0)?;
-        Ok(((free_bytes - self.needed_bytes()) / FILE_SHARE).min(FILE_BYTES))
+        Ok(((free_bytes - self.needed_bytes()).saturating_sub(RESERVE_BYTES) / FILE_SHARE).min(FILE_BYTES))
     }
 }

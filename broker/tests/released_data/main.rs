@@ -1,8 +1,10 @@
-//! Data directories that released versions wrote still open, with everything in them. See
+//! Data directories that released versions or Apache Kafka wrote still open, with everything in them. See
 //! `fixtures/README.md`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod groups;
+mod imports;
+mod kafka;
 #[allow(dead_code, reason = "only its client functions are used")]
 #[path = "../one_node/mod.rs"]
 mod one_node;
@@ -21,6 +23,12 @@ const CURRENT: &str = env!("CARGO_BIN_EXE_plimsoll");
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
 /// The data directories of a fixture, each with the signal that ended its writer.
 const ENDINGS: [(&str, Signal); 2] = [("stopped", Signal::TERM), ("killed", Signal::KILL)];
+
+fn unpack(fixture: &Path, root: &Path) {
+    let mut tar = Command::new("tar");
+    tar.args(["--warning=no-timestamp", "--no-same-owner", "-xzf"]).arg(fixture).current_dir(root);
+    assert!(tar.status().unwrap().success());
+}
 
 async fn write(binary: &Path, directory: &Path, ending: Signal) {
     server::format(binary, directory);
@@ -57,9 +65,7 @@ async fn data_written_by_released_versions_is_served() {
     assert!(!fixtures.is_empty());
     for fixture in fixtures {
         let root = tempfile::tempdir().unwrap();
-        let mut tar = Command::new("tar");
-        tar.args(["--warning=no-timestamp", "-xzf"]).arg(&fixture).current_dir(&root);
-        assert!(tar.status().unwrap().success());
+        unpack(&fixture, root.path());
         for (name, _) in ENDINGS {
             println!("verifying {name} of {}", fixture.display());
             verify(&root.path().join(name)).await;

@@ -21,7 +21,7 @@ pub(crate) struct Server {
 }
 
 /// Writes the properties file next to the data directory.
-fn properties(directory: &Path) -> PathBuf {
+pub(crate) fn properties(directory: &Path) -> PathBuf {
     let (path, common) =
         (directory.with_extension("properties"), include_str!("../fixtures/server.properties"));
     std::fs::write(&path, format!("{common}log.dirs={}\n", directory.display())).unwrap();

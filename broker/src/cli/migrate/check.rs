@@ -23,10 +23,13 @@ pub(super) struct Check {
 
 impl Check {
     pub(super) fn run(self) -> anyhow::Result<()> {
-        let mut findings: Vec<Finding> = Vec::new();
-        match BrokerConfig::read(&config::load(&self.config, &[])?) {
-            Ok(config) => findings.extend(in_directories(&config)),
-            Err(_) => findings
+        let reviewed = config::review(&self.config)?.into_iter();
+        let mut findings: Vec<_> =
+            reviewed.map(|it| Finding { subject: it.key, blocks: it.blocks, message: it.message }).collect();
+        match config::load(&self.config, &[]).ok().and_then(|properties| BrokerConfig::read(&properties).ok())
+        {
+            Some(config) => findings.extend(in_directories(&config)),
+            None => findings
                 .push(Finding::note("log.dirs", "not checked, because the configuration is not valid")),
         }
         findings.sort_by_key(|finding| !finding.blocks);

@@ -7,9 +7,9 @@
 //! |---|---|
 //! | `.plimsoll_ballast` | the directory was online; the file's blocks are the ballast |
 //! | `.plimsoll_saturated` | the directory is saturated; the file is empty |
-//! | `.plimsoll_no_ballast` | beside the marker: the directory was already full when it was first used |
 
 mod scale;
+pub(super) mod substitute;
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -18,14 +18,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::space::Space;
 use crate::FileError;
 use crate::log::io::{self, DiskFile};
 use crate::log::presence::Identity;
 
 const BALLAST: &str = ".plimsoll_ballast";
 const MARKER: &str = ".plimsoll_saturated";
-const NO_BALLAST: &str = ".plimsoll_no_ballast";
 const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The ballast of one log directory.
@@ -98,32 +96,9 @@ impl Ballast {
 
     /// Takes the marker away: the directory is no longer saturated.
     pub(super) fn unmark(&self) -> Result<(), FileError> {
-        io::remove(&self.directory.join(NO_BALLAST))?;
+        self.remove_substitute()?;
         io::remove(&self.marker())?;
-        self.reserve_bytes_max.store(u64::MAX, Ordering::Relaxed);
         io::sync_folder(&self.directory)
-    }
-
-    /// Marks the directory as saturated without having had a ballast to release.
-    pub(super) fn mark_without(&self) -> Result<(), FileError> {
-        DiskFile::create(self.directory.join(NO_BALLAST))?;
-        self.release()
-    }
-
-    /// Whether [`Self::mark_without`] has marked it.
-    pub(super) fn is_marked_without(&self) -> bool {
-        self.directory.join(NO_BALLAST).exists()
-    }
-
-    /// Makes the free space the reserve, for a directory that had no ballast.
-    pub(super) fn limit_reserve(&self) {
-        let free_bytes = Space::of(&self.directory).map_or(0, |space| space.usable_bytes);
-        self.reserve_bytes_max.store(free_bytes, Ordering::Relaxed);
-    }
-
-    /// The size of the reserve, if that is less than a ballast.
-    pub(super) fn limited_reserve_bytes(&self) -> Option<u64> {
-        Some(self.reserve_bytes_max.load(Ordering::Relaxed)).filter(|bytes| *bytes < self.size_bytes())
     }
 
     /// Gives the ballast's space back, and leaves the marker.

@@ -60,9 +60,13 @@ pub(crate) fn exist(directory: &Path) -> bool {
     Checkpoint::RecoveryPoint.path(directory).exists()
 }
 
-/// The path of the checkpoint of the high watermarks.
-pub(crate) fn high_watermarks(directory: &Path) -> PathBuf {
-    Checkpoint::Replication.path(directory)
+/// The checkpoint of the high watermarks, and those that list no partition.
+pub(crate) fn dispensable(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    let is_dispensable = |checkpoint: &Checkpoint| {
+        *checkpoint == Checkpoint::Replication
+            || checkpoint.read(directory).is_ok_and(|offsets| offsets.is_empty())
+    };
+    Checkpoint::ALL.into_iter().filter(is_dispensable).map(|checkpoint| checkpoint.path(directory))
 }
 
 /// Kafka's name for each of them.
@@ -117,7 +121,10 @@ impl Checkpoint {
     /// The offsets in a directory's checkpoint; none when there is no such file.
     fn read(self, directory: &Path) -> Result<BTreeMap<TopicPartition, Offset>, CheckpointError> {
         let path = self.path(directory);
-        let Some(content) = io::read(&path)? else { return Ok(BTreeMap::new()) };
+        // Kafka creates each file empty, and some stay so.
+        let Some(content) = io::read(&path)?.filter(|content| !content.is_empty()) else {
+            return Ok(BTreeMap::new());
+        };
         parse(&String::from_utf8_lossy(&content)).map_err(|(line, reason)| CheckpointError::Damaged {
             path,
             line,

@@ -241,9 +241,6 @@ fn hold_ballast(
 ) -> Result<Option<String>, PrepareError> {
     if ballast.is_marked_saturated()? {
         ballast.release()?;
-        if ballast.is_marked_without() {
-            ballast.limit_reserve();
-        }
         tracing::warn!(path = %path.display(), "log directory was full when the broker stopped, and starts saturated");
         return Ok(Some("it was full when the broker stopped".to_owned()));
     }
@@ -252,8 +249,7 @@ fn hold_ballast(
         PrepareError::Fatal(_) if config.ballast_startup_failure == BallastFailure::Saturate => {
             tracing::warn!(path = %path.display(), "log directory has no room for its ballast, and starts saturated");
             // Where there is no room for the marker, the next start finds the disk full by itself.
-            let _ = ballast.mark_without();
-            ballast.limit_reserve();
+            let _ = ballast.mark_missing();
             Ok(Some("there was no room for its ballast at start-up".to_owned()))
         }
         refusal => Err(refusal),

@@ -5,12 +5,13 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use super::ballast::substitute::KEPT_BYTES_MAX;
 use super::space::Space;
-use super::{DirectoryUnavailable, LogDirectory, State};
+use super::{Access, DirectoryUnavailable, LogDirectory, State};
 
 /// The space left to deletion, however small the ballast is.
 const SHARE_BYTES_MIN: u64 = 256 << 10;
-const LIMITED_SHARE_BYTES_MIN: u64 = 8 << 10;
+const LIMITED_SHARE_BYTES_MIN: u64 = 1 << 10;
 
 /// The inodes left to deletion, which replaces small files.
 const INODES_MIN: u64 = 8;
@@ -69,6 +70,24 @@ impl Reserve {
 }
 
 impl LogDirectory {
+    /// Runs `load`, and keeps it from the reserve of a directory that has no ballast. Logs that could not be
+    /// opened come before the reserve.
+    pub(crate) fn keeping_reserve<T>(
+        &self,
+        load: impl FnOnce() -> T,
+        is_complete: impl FnOnce(&T) -> bool,
+    ) -> T {
+        if self.state() != State::Saturated || !self.ballast.has_substitute() {
+            return load();
+        }
+        // An error shows in the directory's state.
+        let _ = self.attempt(Access::Administer, || self.ballast.fill_substitute());
+        let loaded = load();
+        let kept_bytes = if is_complete(&loaded) { KEPT_BYTES_MAX } else { 0 };
+        let _ = self.attempt(Access::Administer, || self.ballast.shrink_substitute(kept_bytes));
+        loaded
+    }
+
     fn levels(&self) -> Levels {
         self.ballast
             .limited_reserve_bytes()
@@ -86,7 +105,8 @@ impl LogDirectory {
 
     fn reserve_bytes(&self) -> u64 {
         let used_bytes = self.reserve.used_bytes.load(Ordering::Relaxed);
-        self.free_bytes().min(self.ballast.size_bytes().saturating_sub(used_bytes))
+        (self.free_bytes() + self.ballast.substitute_bytes())
+            .min(self.ballast.size_bytes().saturating_sub(used_bytes))
     }
 
     /// Books `bytes` of the reserve if the directory is saturated.
@@ -96,6 +116,10 @@ impl LogDirectory {
         }
         if self.reserve_bytes() >= self.levels().floor_bytes(purpose) + bytes {
             self.reserve.used_bytes.fetch_add(bytes, Ordering::Relaxed);
+            if self.ballast.limited_reserve_bytes().is_some() {
+                // Without the room, the append reports the error.
+                let _ = self.stall.activity.track(|| self.ballast.make_room(bytes, self.free_bytes()));
+            }
             return Ok(());
         }
         if purpose == ReserveUse::Coordination && !self.reserve.has_warned.swap(true, Ordering::Relaxed) {

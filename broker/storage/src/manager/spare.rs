@@ -14,8 +14,9 @@ use crate::log::{LastStop, io};
 /// When the directory cannot be read. A partition that cannot be read is skipped.
 pub fn spare_files(path: &Path) -> Result<Vec<Spare>, FileError> {
     let (mut checkpointed, clean) = (checkpoint::read_with(path, |_, _| {})?, clean_stop::is_marked(path));
-    let mut spare =
-        Vec::from_iter(Spare::of(checkpoint::high_watermarks(path), SpareKind::HighWatermarks, 0));
+    let checkpoints = checkpoint::dispensable(path);
+    let mut spare: Vec<_> =
+        checkpoints.filter_map(|file| Spare::of(file, SpareKind::Checkpoint, 0)).collect();
     for folder in io::list(path)?.into_iter().map(|name| path.join(name)).filter(|it| it.is_dir()) {
         match DirectoryKind::of(&folder) {
             DirectoryKind::Log(partition) => {

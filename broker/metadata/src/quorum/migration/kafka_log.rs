@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use wire::batch::{Batch, BatchHeader, Batches, ControlType, HEADER_BYTES};
+use wire::batch::{Batch, BatchError, BatchHeader, Batches, ControlType, HEADER_BYTES};
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 use wire::records::metadata::{MetadataRecord, VotersRecord};
 
@@ -239,7 +239,11 @@ fn is_torn_tail(file: &File, position: u64, size_bytes: u64) -> io::Result<bool>
     file.read_exact_at(&mut rest, position)?;
     let rest = Bytes::from(rest);
     // A power loss leaves unwritten blocks as zeros.
-    let is_complete = BatchHeader::parse(&rest).is_ok_and(|header| header.size_bytes() <= length)
-        && !rest.ends_with(&[0; 16]);
-    Ok(!is_complete && (1..length).all(|at| intact_batch(rest.slice(at..)).is_none()))
+    let is_unwritten = rest.ends_with(&[0; 16]);
+    let is_short = match BatchHeader::parse(&rest) {
+        // The CRC does not cover the length, which may be what is damaged.
+        Ok(header) => header.size_bytes() > length && header.verify_crc(&rest).is_err(),
+        Err(error) => matches!(error, BatchError::Incomplete { .. }),
+    };
+    Ok((is_short || is_unwritten) && (1..length).all(|at| intact_batch(rest.slice(at..)).is_none()))
 }

@@ -22,6 +22,12 @@ pub(in crate::api::broker) async fn handle(
         let message = (!message.is_empty()).then(|| StrBytes::from_static_str(message));
         ConsumerGroupHeartbeatResponse::default().with_error_code(error.code()).with_error_message(message)
     };
+    if broker.metadata.borrow().image.feature("group.version") < 1 {
+        return refused(
+            ResponseError::UnsupportedVersion,
+            "The consumer protocol needs the feature level group.version=1.",
+        );
+    }
     if let Some(fault) = fault(&request, context.api_version) {
         return refused(ResponseError::InvalidRequest, fault);
     }

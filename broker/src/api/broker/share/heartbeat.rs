@@ -21,6 +21,12 @@ pub(in crate::api::broker) async fn handle(
             .with_error_code(error.code())
             .with_error_message(message.map(StrBytes::from_static_str))
     };
+    if broker.metadata.borrow().image.feature("share.version") < 1 {
+        return refused(
+            ResponseError::UnsupportedVersion,
+            Some("Share groups need the feature level share.version=1."),
+        );
+    }
     if let Some(fault) = fault(&request) {
         return refused(ResponseError::InvalidRequest, Some(fault));
     }

@@ -28,8 +28,8 @@ pub enum SpareKind {
     Index,
     /// A leader epoch checkpoint or a producer snapshot that can be rebuilt from the batches.
     State,
-    /// The checkpoint of the high watermarks. A leader learns them again from its followers.
-    HighWatermarks,
+    /// A checkpoint without entries, or that of the high watermarks, which a leader learns from its followers.
+    Checkpoint,
 }
 
 /// The end of a file that can be truncated without losing a record.

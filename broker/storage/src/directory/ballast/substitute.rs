@@ -1,0 +1,78 @@
+//! The reserve of a directory that was already full when it was first used, and so had no ballast to release.
+//!
+//! Its free space may be a few blocks, which rebuilt indexes and checkpoints would use up. A file holds most of
+//! them while the logs are loaded, and afterwards gives them to the coordinators' appends one by one.
+
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+
+use super::{Ballast, write};
+use crate::FileError;
+use crate::directory::space::Space;
+use crate::log::io::{self, DiskFile};
+
+/// Exists beside the saturation marker.
+const FILE: &str = ".plimsoll_no_ballast";
+/// The file's size after loading. A larger reserve is protected by its levels.
+pub(in crate::directory) const KEPT_BYTES_MAX: u64 = 256 << 10;
+const BLOCK_BYTES: u64 = 4096;
+
+impl Ballast {
+    fn substitute(&self) -> PathBuf {
+        self.directory.join(FILE)
+    }
+
+    /// Marks the directory as saturated, and as having no ballast.
+    pub(in crate::directory) fn mark_missing(&self) -> Result<(), FileError> {
+        DiskFile::create(self.substitute())?;
+        self.release()
+    }
+
+    pub(in crate::directory) fn has_substitute(&self) -> bool {
+        self.substitute().exists()
+    }
+
+    pub(super) fn remove_substitute(&self) -> Result<(), FileError> {
+        self.reserve_bytes_max.store(u64::MAX, Ordering::Relaxed);
+        io::remove(&self.substitute())
+    }
+
+    /// Makes the free space the reserve, and holds three quarters of it.
+    pub(in crate::directory) fn fill_substitute(&self) -> Result<(), FileError> {
+        let file = DiskFile::create(self.substitute())?;
+        file.sync()?;
+        let free_bytes = Space::of(&self.directory)?.usable_bytes;
+        self.reserve_bytes_max.store(free_bytes, Ordering::Relaxed);
+        io::unless_full(write(
+            &file,
+            0,
+            (free_bytes / BLOCK_BYTES * 3 / 4 * BLOCK_BYTES).min(self.size_bytes()),
+        ))
+    }
+
+    /// The size of the reserve, if that is less than a ballast.
+    pub(in crate::directory) fn limited_reserve_bytes(&self) -> Option<u64> {
+        Some(self.reserve_bytes_max.load(Ordering::Relaxed)).filter(|bytes| *bytes < self.size_bytes())
+    }
+
+    /// The part of the reserve that the file holds.
+    pub(in crate::directory) fn substitute_bytes(&self) -> u64 {
+        self.limited_reserve_bytes().map_or(0, |_| io::size_bytes(&self.substitute()).unwrap_or_default())
+    }
+
+    /// Frees all that the file holds beyond `kept_bytes`.
+    pub(in crate::directory) fn shrink_substitute(&self, kept_bytes: u64) -> Result<(), FileError> {
+        let file = DiskFile::open(self.substitute())?;
+        file.truncate(file.size_bytes()?.min(kept_bytes / BLOCK_BYTES * BLOCK_BYTES))?;
+        // Some filesystems return the blocks only when their journal is committed.
+        file.sync()
+    }
+
+    /// Frees what an append of `bytes` lacks, if the file holds anything.
+    pub(in crate::directory) fn make_room(&self, bytes: u64, free_bytes: u64) -> Result<(), FileError> {
+        match (self.substitute_bytes(), (bytes + BLOCK_BYTES).saturating_sub(free_bytes)) {
+            (0, _) | (_, 0) => Ok(()),
+            (held_bytes, lacking_bytes) => self.shrink_substitute(held_bytes.saturating_sub(lacking_bytes)),
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! Directories that Apache Kafka wrote are taken over, also on a full disk, and are given back.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use kafka_protocol::messages::MetadataRequest;
+use quotafs::durability::Survives;
+use quotafs::fault::{Effect, Only, Operation, Rule};
+use quotafs::{MIB, QuotaDir};
+use rustix::process::Signal;
+
+use crate::records::{batch, fetch, produce, values};
+use crate::server::{CLUSTER_ID, Server, properties};
+use crate::{CURRENT, FIXTURES, topics};
+
+const VERSIONS: [&str; 2] = ["3.9.2", "4.4.0"];
+const QUORUM: &str = "__cluster_metadata-0";
+const LOCKOUT: &str = "run-plimsoll-migrate-export-before-starting-kafka.log";
+
+/// A Kafka node's directory on a disk of its own.
+struct KafkaNode {
+    disk: QuotaDir,
+    /// A link to the directory, beside which the properties are written.
+    data: PathBuf,
+    _outside: tempfile::TempDir,
+}
+
+impl KafkaNode {
+    fn unpack(version: &str) -> Self {
+        let (disk, outside) =
+            (QuotaDir::builder().power_loss().build().unwrap(), tempfile::tempdir().unwrap());
+        crate::unpack(&Path::new(FIXTURES).join(format!("kafka-{version}.tar.gz")), disk.path());
+        disk.crash(Survives::Everything).unwrap();
+        let data = outside.path().join("data");
+        std::os::unix::fs::symlink(disk.path().join("data"), &data).unwrap();
+        Self { disk, data, _outside: outside }
+    }
+
+    fn leave_free(&self, bytes: u64) {
+        self.disk.set_quota(self.disk.status().unwrap().mount.used_bytes + bytes).unwrap();
+    }
+}
+
+fn plimsoll(data: &Path, arguments: &[&str]) -> (bool, String) {
+    let mut command = Command::new(CURRENT);
+    let Output { status, stdout, stderr } =
+        command.args(arguments).arg("-c").arg(properties(data)).output().unwrap();
+    (status.success(), String::from_utf8([stdout, stderr].concat()).unwrap())
+}
+
+fn succeeds(data: &Path, arguments: &[&str]) -> String {
+    let (is_success, output) = plimsoll(data, arguments);
+    assert!(is_success, "{output}");
+    output
+}
+
+/// Every file below `root` with its content, except the lock.
+fn files(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for entry in root.read_dir().unwrap().map(Result::unwrap).filter(|entry| entry.file_name() != ".lock") {
+        let name = PathBuf::from(entry.file_name());
+        if entry.path().is_dir() {
+            found.extend(files(&entry.path()).into_iter().map(|(path, content)| (name.join(path), content)));
+        } else {
+            found.insert(name, fs::read(entry.path()).unwrap());
+        }
+    }
+    found
+}
+
+fn top_level(data: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    files(&data.join(QUORUM)).into_iter().filter(|(path, _)| path.iter().count() == 1).collect()
+}
+
+fn kept(data: &Path, prefix: &str) -> BTreeMap<PathBuf, Vec<u8>> {
+    let entries = data.join(QUORUM).read_dir().unwrap().map(Result::unwrap);
+    let backups = entries.filter(|entry| entry.file_name().to_str().unwrap().starts_with(prefix));
+    backups.flat_map(|entry| files(&entry.path())).collect()
+}
+
+async fn verify(server: &Server) {
+    let numbers: Vec<_> = (1..=100).map(|number| number.to_string()).collect();
+    assert_eq!(values(&fetch(&server.client, "orders", 0).await), numbers);
+    assert_eq!(topics::config(&server.client, (2, "orders"), "retention.ms").await.unwrap(), "-1");
+    let metadata = server.client.call(MetadataRequest::default().with_topics(None)).await.unwrap();
+    let topics =
+        metadata.topics.iter().map(|topic| (topic.name.as_ref().unwrap().as_str(), topic.partitions.len()));
+    assert_eq!(topics.collect::<Vec<_>>(), [("orders", 3)]);
+}
+
+#[tokio::test]
+async fn a_node_without_a_free_byte_is_rescued() {
+    for version in VERSIONS {
+        let node = KafkaNode::unpack(version);
+        node.leave_free(0);
+        let before = files(&node.data);
+        assert!(succeeds(&node.data, &["migrate", "check"]).contains("the disk is full"));
+        assert!(
+            succeeds(&node.data, &["migrate", "import", "--dry-run"]).contains("topics: 1, partitions: 3")
+        );
+        succeeds(&node.data, &["format", "--standalone", "--ignore-formatted", "-t", CLUSTER_ID]);
+        assert_eq!(files(&node.data), before);
+        for ending in [Signal::KILL, Signal::TERM] {
+            let server = Server::start(CURRENT.as_ref(), &node.data).await;
+            verify(&server).await;
+            server.stop(ending).await;
+        }
+        let server = Server::start(CURRENT.as_ref(), &node.data).await;
+        node.leave_free(100 * MIB);
+        assert_eq!(produce(&server.client, "orders", None, batch(0, "next")).await, 100);
+        crate::server::until("the quorum's files have their usual size", async || {
+            (metadata::quorum::capacity_bytes(&node.data.join(QUORUM)) >= 4 * MIB).then_some(())
+        })
+        .await;
+        server.stop(Signal::TERM).await;
+    }
+}
+
+#[tokio::test]
+async fn the_missing_space_is_stated_exactly() {
+    let node = KafkaNode::unpack("4.4.0");
+    // A file with a second name is not freed.
+    for (number, path) in files(&node.data).keys().enumerate() {
+        fs::hard_link(node.data.join(path), node.disk.path().join(number.to_string())).unwrap();
+    }
+    node.leave_free(0);
+    let before = files(&node.data);
+    let (is_success, output) = plimsoll(&node.data, &["migrate", "import"]);
+    assert!(!is_success);
+    let found = regex::Regex::new(r"needs (\d+) more free bytes").unwrap().captures(&output).unwrap();
+    let missing_bytes: u64 = found[1].parse().unwrap();
+    node.leave_free(missing_bytes - 4096);
+    assert!(!plimsoll(&node.data, &["migrate", "import"]).0);
+    assert_eq!(files(&node.data), before);
+    node.leave_free(missing_bytes);
+    let server = Server::start(CURRENT.as_ref(), &node.data).await;
+    verify(&server).await;
+    server.stop(Signal::TERM).await;
+}
+
+#[tokio::test]
+async fn everything_survives_an_export_and_an_import() {
+    let root = tempfile::tempdir().unwrap();
+    crate::unpack(&Path::new(FIXTURES).join("data-5eecb23.tar.gz"), root.path());
+    let data = root.path().join("killed");
+    let before = files(&data);
+    succeeds(&data, &["migrate", "export", "--dry-run"]);
+    assert_eq!(files(&data), before);
+    assert!(succeeds(&data, &["migrate", "export"]).contains("needs Apache Kafka 4.3"));
+    assert!(succeeds(&data, &["migrate", "export"]).contains("already"));
+    assert_eq!(top_level(&data).len(), 2, "a snapshot and quorum-state");
+    crate::verify(&data).await;
+    assert!(data.join(QUORUM).join(LOCKOUT).exists());
+}
+
+#[tokio::test]
+async fn a_running_node_is_left_alone() {
+    let node = KafkaNode::unpack("4.4.0");
+    let server = Server::start(CURRENT.as_ref(), &node.data).await;
+    let (is_success, output) = plimsoll(&node.data, &["migrate", "export"]);
+    assert!(!is_success && output.contains("stop the node first"), "{output}");
+    verify(&server).await;
+    server.stop(Signal::TERM).await;
+}
+
+/// Loses the power at each change that `command` makes, and repeats the command.
+fn interrupt(command: &str, prepare: fn(&KafkaNode), survives: fn(u64) -> Survives) {
+    use Operation::{Create, Fdatasync, Fsync, Fsyncdir, Mkdir, Rename, Rmdir, Unlink};
+    let summary = |data: &Path| {
+        let saved = data.with_extension("saved");
+        succeeds(data, &["migrate", "save", saved.to_str().unwrap()]);
+        fs::read(saved).unwrap()
+    };
+    let mut expected = None;
+    for nth in 1.. {
+        let node = KafkaNode::unpack("4.4.0");
+        node.leave_free(256 << 10);
+        prepare(&node);
+        node.disk.crash(Survives::Everything).unwrap();
+        let mut original = top_level(&node.data);
+        let rule = Rule::new("power", Effect::PowerLoss(survives(nth)))
+            .on([Create, Mkdir, Rename, Rmdir, Unlink, Fsync, Fdatasync, Fsyncdir])
+            .at(format!("data/{QUORUM}/**"))
+            .only(Only { nth: Some(nth), ..Only::default() });
+        node.disk.faults().add(rule).unwrap();
+        plimsoll(&node.data, &["migrate", command]);
+        let has_hit = node.disk.faults().wait_for_hits("power", 1, std::time::Duration::ZERO);
+        node.disk.faults().clear();
+        node.disk.crash(Survives::Nothing).unwrap();
+
+        let interrupted = top_level(&node.data);
+        succeeds(&node.data, &["migrate", command]);
+        let completed = top_level(&node.data);
+        if !interrupted.contains_key(Path::new(LOCKOUT)) {
+            let kafkas = if command == "import" { &original } else { &completed };
+            assert!(
+                kafkas
+                    .iter()
+                    .all(|(name, content)| interrupted.get(name) == Some(content) || is_derived(name)),
+                "change {nth}"
+            );
+        }
+        original.retain(|name, _| name != Path::new(LOCKOUT) && !is_derived(name));
+        let kept = kept(&node.data, &format!("before-{command}"));
+        assert!(original.iter().all(|(name, content)| kept.get(name) == Some(content)), "change {nth}");
+        let saved = summary(&node.data);
+        assert!(*expected.get_or_insert_with(|| saved.clone()) == saved, "change {nth}");
+        if !has_hit {
+            assert!(nth > 10);
+            return;
+        }
+    }
+}
+
+/// On a small disk, an import removes indexes and all snapshots but the newest.
+fn is_derived(name: &Path) -> bool {
+    name.extension()
+        .is_some_and(|it| ["index", "timeindex", "snapshot", "checkpoint"].iter().any(|other| it == *other))
+}
+
+#[test]
+fn an_import_survives_a_power_loss_at_any_point() {
+    interrupt(
+        "import",
+        |_| {},
+        |nth| if nth % 2 == 0 { Survives::Nothing } else { Survives::SomeBlocks(nth) },
+    );
+}
+
+#[test]
+fn an_export_can_be_killed_at_any_point() {
+    interrupt("export", |node| drop(succeeds(&node.data, &["migrate", "import"])), |_| Survives::Everything);
+}
