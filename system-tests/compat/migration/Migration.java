@@ -157,11 +157,11 @@ public class Migration {
     }
 
     static void fill(int mebibytes) throws Exception {
-        try (var admin = Admin.create(login("admin")); var producer = producer("admin", "batch.size", "0")) {
+        try (var admin = Admin.create(login("admin")); var producer = producer("admin")) {
             admin.createTopics(List.of(new NewTopic("filler", 1, replicas))).all().get();
-            var value = "x".repeat(1 << 13);
+            var value = "x".repeat(1 << 18);
             var sent = new ArrayList<Future<?>>();
-            while (sent.size() < 128 * mebibytes) sent.add(producer.send(new ProducerRecord<>("filler", value)));
+            while (sent.size() < 4 * mebibytes) sent.add(producer.send(new ProducerRecord<>("filler", value)));
             for (var acknowledgement : sent) acknowledgement.get();
         }
     }

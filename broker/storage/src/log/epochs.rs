@@ -97,9 +97,11 @@ impl Epochs {
         }
     }
 
-    /// Reads the checkpoint; `None` if it is damaged. A log without one has no epochs yet.
+    /// Reads the checkpoint; `None` if it is damaged. A log without one, or with an empty one as Kafka
+    /// creates it, has no epochs yet.
     pub(super) fn load(folder: &Path) -> Result<Option<Self>, FileError> {
-        let Some(content) = io::read(&folder.join(names::EPOCHS))? else { return Ok(Some(Self::default())) };
+        let content = io::read(&folder.join(names::EPOCHS))?.filter(|content| !content.is_empty());
+        let Some(content) = content else { return Ok(Some(Self::default())) };
         Ok(std::str::from_utf8(&content).ok().and_then(Self::parse))
     }
 

@@ -188,7 +188,8 @@ impl<E: Entry> Index<E> {
     /// out: the way to a batch is longer then, but right.
     pub(super) fn rewrite(&self, entries: &[E]) -> Result<(), FileError> {
         let written = self.pending()?.0;
-        let present = self.read(0, written)?;
+        // Kafka leaves the active segment's indexes with 10 MiB of zeros.
+        let present = self.read(0, written.min(u32::try_from(entries.len()).unwrap_or(u32::MAX)))?;
         let same = present.iter().zip(entries).take_while(|(a, b)| a == b).count();
         self.truncate(same as u32)?;
         // Kafka expects the file even without entries.
