@@ -9,9 +9,10 @@ mod controllers;
 mod one_node;
 mod quotas;
 mod topics;
+#[path = "../wait/mod.rs"]
+mod wait;
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use broker::node::Node;
 use kafka_protocol::ResponseError;
@@ -85,11 +86,6 @@ async fn set(client: &Client, resource: (i8, &str), key: &str, value: &str) -> O
     alter(client, resource, 0, &[(key, value)]).await
 }
 
-async fn until(mut condition: impl AsyncFnMut() -> bool) {
-    let met = async {
-        while !condition().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), met).await.unwrap();
+async fn until(condition: impl AsyncFnMut() -> bool) {
+    wait::until("the change is in effect", condition).await;
 }

@@ -3,8 +3,10 @@
 #![allow(dead_code, unreachable_pub, reason = "each test uses its part")]
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
+#[path = "../wait/mod.rs"]
+mod wait;
+
 use std::collections::HashMap;
-use std::time::Duration;
 
 use broker::config::Properties;
 use broker::node::Node;
@@ -26,6 +28,7 @@ use kafka_protocol::protocol::StrBytes;
 use quotafs::QuotaDir;
 use storage::MetaProperties;
 use tokio::runtime::Runtime;
+pub use wait::until;
 use wire::batch::{BatchBuilder, Batches};
 use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId, Offset, random_uuid, uuid_to_string};
@@ -34,7 +37,6 @@ const MIB: u64 = 1 << 20;
 /// Room for the ballast, the controller's log and all that a test writes while its disk is not meant to be
 /// full.
 const ROOMY: u64 = 512 * MIB;
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A broker; the first is the controller as well.
 pub struct Member {
@@ -344,16 +346,6 @@ pub async fn fetch(client: &Client, topic: &str, from: i64) -> PartitionData {
         FetchRequest::default().with_max_bytes(16 << 20).with_session_epoch(-1).with_topics(vec![wanted]);
     let mut response = client.call_at(request, 11).await.unwrap();
     response.responses.remove(0).partitions.remove(0)
-}
-
-/// Waits for a condition.
-pub async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let waited = async {
-        while !condition().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    assert!(tokio::time::timeout(PATIENCE, waited).await.is_ok(), "waited in vain: {what}");
 }
 
 fn topic_name(name: &str) -> TopicName {

@@ -10,6 +10,8 @@ mod records;
 mod server;
 mod topics;
 mod transactions;
+#[path = "../wait/mod.rs"]
+mod wait;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -11,6 +11,8 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 use wire::client::Client;
 
+pub(crate) use crate::wait::until_some as until;
+
 pub(crate) const CLUSTER_ID: &str = "AAECAwQFBgcICQoLDA0ODw";
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -32,18 +34,6 @@ pub(crate) fn format(binary: &Path, directory: &Path) {
     let mut format = std::process::Command::new(binary);
     format.args(["format", "--standalone", "-t", CLUSTER_ID, "-c"]).arg(properties(directory));
     assert!(format.status().unwrap().success());
-}
-
-/// Repeats `attempt` until it has a result.
-pub(crate) async fn until<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = tokio::time::Instant::now() + TIMEOUT;
-    loop {
-        if let Some(result) = attempt().await {
-            return result;
-        }
-        assert!(tokio::time::Instant::now() < deadline, "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }
 
 impl Server {

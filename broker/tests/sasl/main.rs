@@ -4,3 +4,5 @@
 mod server;
 mod tokens;
 mod users;
+#[path = "../wait/mod.rs"]
+mod wait;

@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use broker::node::Node;
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use security::sasl::{Http, HttpRequest, SaslClient};
 use wire::client::Client;
+
+pub(crate) use crate::wait::until;
 
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 /// The node's own connections are anonymous.
@@ -83,14 +84,5 @@ impl Server {
             challenge = (response.error_code == 0).then_some(response.auth_bytes)?;
         }
         Some(client)
-    }
-}
-
-/// Waits until the broker has applied a change.
-pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !condition().await {
-        assert!(Instant::now() < deadline, "timed out: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -8,3 +8,5 @@ mod reload;
 mod server;
 mod sessions;
 mod start_up;
+#[path = "../wait/mod.rs"]
+mod wait;

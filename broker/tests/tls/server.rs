@@ -46,15 +46,8 @@ pub(crate) struct Server {
 }
 
 /// Repeats `attempt` until it has a result.
-pub(crate) async fn until<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = tokio::time::Instant::now() + TIMEOUT;
-    loop {
-        if let Some(result) = attempt().await {
-            return result;
-        }
-        assert!(tokio::time::Instant::now() < deadline, "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+pub(crate) async fn until<T>(what: &str, attempt: impl AsyncFnMut() -> Option<T>) -> T {
+    crate::wait::until_some_within(TIMEOUT, what, attempt).await
 }
 
 impl Server {
