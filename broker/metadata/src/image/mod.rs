@@ -3,6 +3,7 @@
 mod acls;
 mod broker;
 mod config;
+mod debug;
 mod removals;
 mod snapshot;
 mod topic;
@@ -25,7 +26,7 @@ pub use topic::{PartitionImage, TopicImage};
 /// Everything that the records up to some offset say. A clone shares all but what is changed after it, so
 /// that each committed batch makes a new image in little time, and two images are compared by their shared
 /// parts.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 pub struct MetadataImage {
     topics: OrdMap<TopicName, Arc<TopicImage>>,
     topic_names: OrdMap<TopicId, TopicName>,
@@ -39,7 +40,7 @@ pub struct MetadataImage {
 }
 
 /// ACLs, credentials and quotas from the metadata records. The image only stores them.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 pub struct AccessImage {
     /// Access rules by their id.
     pub rules: OrdMap<Uuid, Arc<AccessControlEntryRecord>>,

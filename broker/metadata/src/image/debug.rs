@@ -1,0 +1,76 @@
+//! Debug output of the image, without secrets.
+
+use std::fmt;
+
+use super::{AccessImage, MetadataImage};
+
+/// Configs appear without their values, because only the broker's tables know which of them are sensitive.
+impl fmt::Debug for MetadataImage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            topics,
+            topic_names,
+            brokers,
+            controllers,
+            configs,
+            features,
+            next_producer_id,
+            access,
+            removals,
+        } = self;
+        let keys = configs.iter().map(|(resource, configs)| (resource, Vec::from_iter(configs.keys())));
+        f.debug_struct("MetadataImage")
+            .field("topics", topics)
+            .field("topic_names", topic_names)
+            .field("brokers", brokers)
+            .field("controllers", controllers)
+            .field("config_keys", &Vec::from_iter(keys))
+            .field("features", features)
+            .field("next_producer_id", next_producer_id)
+            .field("access", access)
+            .field("removals", removals)
+            .finish()
+    }
+}
+
+/// Credentials appear as user and mechanism. Tokens appear as their owners, because a token's password is
+/// derived from its id.
+impl fmt::Debug for AccessImage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { rules, credentials, tokens, quotas } = self;
+        f.debug_struct("AccessImage")
+            .field("rules", rules)
+            .field("scram_users", &Vec::from_iter(credentials.keys()))
+            .field("token_owners", &Vec::from_iter(tokens.values().map(|token| &token.owner)))
+            .field("quotas", quotas)
+            .finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wire::records::metadata::{ConfigRecord, DelegationTokenRecord, UserScramCredentialRecord};
+
+    use super::*;
+
+    #[test]
+    fn credentials_tokens_and_config_values_are_left_out() {
+        let (mut image, secret) = (MetadataImage::default(), "hunter2");
+        let (salt, stored_key, server_key) = (secret.into(), secret.into(), secret.into());
+        let name = "alice".to_owned();
+        image.apply(
+            UserScramCredentialRecord { name, salt, stored_key, server_key, ..Default::default() }.into(),
+        );
+        let (owner, token_id) = ("User:bob".to_owned(), secret.to_owned());
+        image.apply(DelegationTokenRecord { owner, token_id, ..Default::default() }.into());
+        let (name, value) = ("ssl.key.password".to_owned(), Some(secret.to_owned()));
+        image.apply(ConfigRecord { resource_type: 4, resource_name: "1".to_owned(), name, value }.into());
+        for text in [format!("{image:?}"), format!("{image:#?}")] {
+            assert!(!text.contains(secret), "{text}");
+            assert!(
+                ["alice", "User:bob", "ssl.key.password"].iter().all(|name| text.contains(name)),
+                "{text}"
+            );
+        }
+    }
+}
