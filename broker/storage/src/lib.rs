@@ -11,8 +11,8 @@ mod partition;
 
 pub use config::{BallastFailure, StorageConfig};
 pub use directory::{
-    DirectoryStatus, DirectoryUnavailable, Event, MetaProperties, MetaPropertiesError, OpenDirectoryError,
-    RestoreError, State,
+    DirectoryStatus, DirectoryUnavailable, Event, IoTimes, JobTimes, MetaProperties, MetaPropertiesError,
+    OpenDirectoryError, RestoreError, State,
 };
 pub use file::FileError;
 pub use log::{

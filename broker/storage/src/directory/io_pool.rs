@@ -5,10 +5,12 @@ use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::io_times::{Histogram, JobTimes};
 use crate::activity::Activity;
 
 /// A piece of work for one of the threads.
@@ -30,6 +32,7 @@ struct Queue {
     jobs: Mutex<Jobs>,
     added: Condvar,
     activity: Activity,
+    times: Histogram,
 }
 
 #[derive(Default)]
@@ -52,6 +55,10 @@ impl IoPool {
     /// The threads that are running a job.
     pub(crate) fn activity(&self) -> &Activity {
         &self.queue.activity
+    }
+
+    pub(super) fn times(&self) -> JobTimes {
+        self.queue.times.snapshot()
     }
 
     /// Waits for room; `None` once the pool is closed.
@@ -102,10 +109,12 @@ impl Queue {
 
     fn work(&self) {
         while let Some(job) = self.next() {
+            let began = Instant::now();
             // The caller gets no result. The thread survives, because the pool is small.
             if self.activity.track(|| std::panic::catch_unwind(AssertUnwindSafe(job))).is_err() {
                 tracing::error!("an operation on a log directory panicked");
             }
+            self.times.observe(began.elapsed());
         }
     }
 

@@ -118,7 +118,9 @@ pub struct Log {
 }
 
 impl Incoming {
-    pub(crate) fn size_bytes(&self) -> usize {
+    /// The size of the batches.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
         self.batches.len()
     }
 }

@@ -33,7 +33,7 @@ use tokio::sync::watch;
 use wire::ids::{BrokerEpoch, DirectoryId, TopicPartition};
 
 use crate::directory::{LogDirectory, State, Statuses};
-use crate::{DirectoryStatus, PartitionLog};
+use crate::{DirectoryStatus, IoTimes, PartitionLog};
 pub use check::check;
 use create::InProgress;
 pub use create::{CreateError, Placement, Steering};
@@ -85,6 +85,12 @@ impl LogManager {
     #[must_use]
     pub fn directories(&self) -> Vec<DirectoryStatus> {
         self.statuses.borrow().clone()
+    }
+
+    /// The time that each directory's I/O threads have spent on their jobs.
+    #[must_use]
+    pub fn io_times(&self) -> Vec<IoTimes> {
+        self.directories.iter().map(|directory| directory.io_times()).collect()
     }
 
     /// Notes which directories take no new replicas: those whose path `is_cordoned` picks.
