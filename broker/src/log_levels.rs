@@ -1,6 +1,8 @@
 //! The process's own log: where it goes, and its levels, which Kafka's tools change while it runs
 //! (`kafka-configs --entity-type broker-loggers`).
 
+mod repeats;
+
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::sync::OnceLock;
@@ -14,18 +16,23 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, reload};
 
+pub(crate) use repeats::report_suppressed;
+
 /// The name of the level that counts for all loggers without one of their own, as Log4j has it.
 const ROOT: &str = "root";
 /// Each part of the broker has a logger, named as its crate.
 const LOGGERS: [&str; 6] = ["broker", "coordinator", "metadata", "security", "storage", "wire"];
+/// openraft logs each failed call as an error, also while the other controllers are starting. The controller
+/// itself reports lost contact and failed storage, so this logger is off unless it or the root is lowered.
+const OPENRAFT: &str = "openraft";
 
 /// A change that cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LogLevelError {
     /// There is no such logger.
     #[error(
-        "`{0}` is not a logger: use root, broker, coordinator, metadata, security, storage, wire, or a \
-         module in them"
+        "`{0}` is not a logger: use root, broker, coordinator, metadata, security, storage, wire, openraft, or \
+         a module in them"
     )]
     Logger(String),
     /// Nor such a level.
@@ -52,7 +59,7 @@ pub fn start(level: Level, json: bool) -> WorkerGuard {
     let (writer, guard) =
         NonBlockingBuilder::default().buffered_lines_limit(LINES_MAX).finish(std::io::stderr());
     let lines = tracing_subscriber::fmt::layer().with_writer(writer);
-    let registry = tracing_subscriber::registry().with(filter);
+    let registry = tracing_subscriber::registry().with(filter).with(repeats::RepeatFilter);
     let started = if json {
         registry.with(lines.json().flatten_event(true)).try_init()
     } else {
@@ -61,6 +68,9 @@ pub fn start(level: Level, json: bool) -> WorkerGuard {
     // In a test, another one may have begun.
     if started.is_ok() {
         let _ = LOG.set(Log { levels: Mutex::new(levels), filter: handle });
+        if let Err(error) = repeats::report_periodically() {
+            tracing::warn!(%error, "cannot start the thread that reports repeated messages");
+        }
     }
     guard
 }
@@ -99,7 +109,7 @@ fn changed(
 ) -> Result<BTreeMap<String, LevelFilter>, LogLevelError> {
     for (name, level) in changes {
         let part = name.split("::").next().unwrap_or_default();
-        if *name != ROOT && !LOGGERS.contains(&part) {
+        if *name != ROOT && part != OPENRAFT && !LOGGERS.contains(&part) {
             return Err(LogLevelError::Logger((*name).to_owned()));
         }
         match level {
@@ -121,6 +131,7 @@ fn targets(levels: &BTreeMap<String, LevelFilter>) -> Targets {
     let own = levels.iter().filter(|(name, _)| *name != ROOT);
     Targets::new()
         .with_default(others)
+        .with_target(OPENRAFT, if root > LevelFilter::INFO { root } else { LevelFilter::OFF })
         .with_targets(LOGGERS.map(|name| (name, root)))
         .with_targets(own.map(|(name, level)| (name.clone(), *level)))
 }

@@ -135,12 +135,15 @@ async fn scrape() -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_metrics_reference_is_current() {
     let (text, label) = (scrape().await, Regex::new(r#"(\w+)=""#).unwrap());
+    let quoted = Regex::new(r"`(\w+)`").unwrap();
     let rows = text.split("# HELP ").skip(1).map(|family| {
         let mut lines = family.lines();
         let (name, help) = lines.next().unwrap().split_once(' ').unwrap();
         let kind = lines.next().unwrap().rsplit(' ').next().unwrap();
         let sample = lines.find(|line| !line.starts_with('#')).unwrap_or_default();
-        let labels = label.captures_iter(sample).map(|found| found.get(1).unwrap().as_str());
+        // A family that may have no samples names its labels in its help.
+        let (pattern, source) = if quoted.is_match(help) { (&quoted, help) } else { (&label, sample) };
+        let labels = pattern.captures_iter(source).map(|found| found.get(1).unwrap().as_str());
         let suffix = if kind == "counter" { "_total" } else { "" };
         [format!("`{name}{suffix}`"), kind.to_owned(), code(labels), help.trim_end_matches('.').to_owned()]
     });
@@ -148,9 +151,9 @@ async fn the_metrics_reference_is_current() {
         "metrics.md",
         &[
             "# Metrics",
-            "With `metrics.listener=HOST:PORT`, a started node serves `/metrics` for Prometheus, and `/health`.",
-            "`/health` returns 503 with the reason while a disk is stalled, the controller is out of its quorum,\n\
-         or the broker cannot serve clients. A broker whose disks are only full is healthy.",
+            "With `metrics.listener=HOST:PORT`, a node serves these at `/metrics`. Those that begin with\n\
+             `plimsoll_controller_` come from controllers. See [monitoring](../operating/monitoring.md) for probes, limits\n\
+             and alerts.",
             &table(["Metric", "Type", "Labels", "Description"], rows),
         ],
     );

@@ -8,6 +8,8 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Req
 use wire::ids::DirectoryId;
 use wire::records::schema::{Field, Layout};
 
+use crate::network::{ErrorCodes, Subject};
+
 /// The newest version that kafka-protocol knows.
 const KNOWN: i16 = 1;
 
@@ -72,4 +74,10 @@ newer!(BrokerHeartbeat(BrokerHeartbeatRequest), BrokerHeartbeatReply(BrokerHeart
 impl Request for BrokerHeartbeat {
     const KEY: i16 = BrokerHeartbeatRequest::KEY;
     type Response = BrokerHeartbeatReply;
+}
+
+impl ErrorCodes for BrokerHeartbeatReply {
+    fn each_error<'a>(&'a self, visit: &mut impl FnMut(i16, Subject<'a>)) {
+        self.0.each_error(visit);
+    }
 }

@@ -6,10 +6,11 @@ use std::time::SystemTime;
 
 use metadata::{Holds, Movement};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, NoLabelSet};
 use prometheus_client::metrics::MetricType;
-use storage::DirectoryStatus;
+use storage::{DirectoryStatus, IoTimes};
 
+use super::exposition::Exposition as _;
 use crate::api::broker::Broker;
 use crate::network::Admission;
 
@@ -64,22 +65,29 @@ impl Partitions {
 
 impl Collector for BrokerCollector {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let mut gauge = |name, help, value: i64| {
-            encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
-        };
         let partitions = Partitions::count(&self.broker);
-        gauge("partitions", "Replicas on this broker", partitions.replicas)?;
-        gauge("leaders", "Partitions that this broker leads", partitions.leaders)?;
+        encoder.gauge("partitions", "Replicas on this broker", partitions.replicas)?;
+        encoder.gauge("leaders", "Partitions that this broker leads", partitions.leaders)?;
         let help = "Partitions led by this broker whose ISR is smaller than their replica set";
-        gauge("under_replicated_partitions", help, partitions.under_replicated)?;
-        gauge("offline_partitions", "Partitions in the cluster without a leader", partitions.offline)?;
-        gauge("connections", "Open connections", count(self.admission.connections()))?;
-        let help = "Memory of requests in flight and of unsent responses";
-        gauge("queued_request_bytes", help, count(self.admission.queued_bytes()))?;
+        encoder.gauge("under_replicated_partitions", help, partitions.under_replicated)?;
+        encoder.gauge(
+            "offline_partitions",
+            "Partitions in the cluster without a leader",
+            partitions.offline,
+        )?;
+        encode_admission(&mut encoder, &self.admission)?;
         let strays = self.broker.logs.strays(|_| true);
-        gauge("stray_logs", "Logs kept on disk that the metadata does not account for", count(strays.len()))?;
+        encoder.gauge(
+            "stray_logs",
+            "Logs kept on disk that the metadata does not account for",
+            strays.len(),
+        )?;
         let stray_bytes: u64 = strays.iter().map(|stray| stray.size_bytes).sum();
-        gauge("stray_log_bytes", "Size of the stray logs", stray_bytes.try_into().unwrap_or(i64::MAX))?;
+        encoder.gauge("stray_log_bytes", "Size of the stray logs", stray_bytes)?;
+        self.broker.request_errors.encode(&mut encoder)?;
+        super::replication::encode(&mut encoder, &self.broker)?;
+        super::topics::encode(&mut encoder, &self.broker.replicas)?;
+        encode_io_times(&mut encoder, &self.broker.logs.io_times())?;
         super::damage::encode(&mut encoder, &self.broker.logs)?;
         super::pressure::encode(&mut encoder, &self.broker.pressure)?;
         encode_holds(&mut encoder, &Holds::of(&self.broker.image()))?;
@@ -167,6 +175,35 @@ fn encode_directories(encoder: &mut DescriptorEncoder<'_>, directories: &[Direct
     Ok(())
 }
 
-fn count(value: usize) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
+fn encode_io_times(encoder: &mut DescriptorEncoder<'_>, directories: &[IoTimes]) -> fmt::Result {
+    let help =
+        "Time that a log directory's I/O threads spend on one read, or on the queued writes of one log";
+    let mut family =
+        encoder.encode_descriptor("log_directory_io_time_seconds", help, None, MetricType::Histogram)?;
+    for directory in directories {
+        for (operation, times) in [("read", &directory.reads), ("write", &directory.writes)] {
+            let labels =
+                [("path", directory.path.display().to_string()), ("operation", operation.to_owned())];
+            let count = times.buckets.iter().map(|(_, count)| count).sum();
+            let mut histogram = family.encode_family(&labels)?;
+            histogram.encode_histogram::<NoLabelSet>(times.sum.as_secs_f64(), count, &times.buckets, None)?;
+        }
+    }
+    Ok(())
+}
+
+/// The connections of a node without a broker.
+#[derive(Debug)]
+pub(crate) struct AdmissionCollector(pub(crate) Arc<Admission>);
+
+impl Collector for AdmissionCollector {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        encode_admission(&mut encoder, &self.0)
+    }
+}
+
+fn encode_admission(encoder: &mut DescriptorEncoder<'_>, admission: &Admission) -> fmt::Result {
+    encoder.gauge("connections", "Open connections", admission.connections())?;
+    let help = "Memory of requests in flight and of unsent responses";
+    encoder.gauge("queued_request_bytes", help, admission.queued_bytes())
 }

@@ -1,74 +1,108 @@
-//! `/metrics` for Prometheus and `/health` for probes, by HTTP.
+//! The HTTP server of the metrics and the probes.
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
+use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Says whether the node does its work: what it says otherwise is why not.
-pub type Health = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
+use super::{Endpoints, Health};
 
-/// Answers until `stop`.
+/// A connection is closed after this long without a request. It exceeds the usual scrape intervals.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(150);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+
+const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+const NOT_FOUND: &str = "not found; the paths are /metrics, /health/live, /health/ready and /health\n";
+
+/// Serves a fixed registry and health check until `stop`.
 pub async fn serve(listener: TcpListener, registry: Arc<Registry>, health: Health, stop: CancellationToken) {
-    let connections = TaskTracker::new();
-    loop {
-        let accepted = tokio::select! {
-            () = stop.cancelled() => break,
-            accepted = listener.accept() => accepted,
-        };
+    let endpoints = Endpoints::new();
+    endpoints.publish(registry);
+    endpoints.set_checks(health, None);
+    serve_endpoints(listener, endpoints, stop).await;
+}
+
+/// Serves until `stop`.
+pub(crate) async fn serve_endpoints(
+    listener: TcpListener,
+    endpoints: Arc<Endpoints>,
+    stop: CancellationToken,
+) {
+    let (connections, scraping) = (TaskTracker::new(), Arc::default());
+    while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
         let Ok((stream, _)) = accepted else {
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let (registry, health, stop) = (Arc::clone(&registry), Arc::clone(&health), stop.clone());
-        connections.spawn(async move {
-            let answer = service_fn(|request| {
-                std::future::ready(Ok::<_, Infallible>(answer(&request, &registry, &health)))
-            });
-            let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), answer);
-            tokio::select! {
-                () = stop.cancelled() => {}
-                // A prober that hangs up is no matter.
-                _ = connection => {}
-            }
-        });
+        let (endpoints, scraping) = (Arc::clone(&endpoints), Arc::clone(&scraping));
+        let service =
+            service_fn(move |request| respond(request, Arc::clone(&endpoints), Arc::clone(&scraping)));
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(IDLE_TIMEOUT)
+            // A client may close its side once it has sent the request, as `nc` does.
+            .half_close(true)
+            .serve_connection(TokioIo::new(stream), service);
+        connections.spawn(stop.clone().run_until_cancelled_owned(connection));
     }
     connections.close();
     connections.wait().await;
 }
 
-fn answer(request: &Request<Incoming>, registry: &Registry, health: &Health) -> Response<Full<Bytes>> {
-    let (status, kind, body) = match (request.method(), request.uri().path()) {
-        (&Method::GET, "/metrics") => {
-            let mut text = String::new();
-            match prometheus_client::encoding::text::encode(&mut text, registry) {
-                Ok(()) => {
-                    (StatusCode::OK, "application/openmetrics-text; version=1.0.0; charset=utf-8", text)
-                }
-                Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, "text/plain", error.to_string()),
-            }
-        }
-        (&Method::GET, "/health") => match health() {
-            Ok(()) => (StatusCode::OK, "text/plain", "ok\n".to_owned()),
-            Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, "text/plain", format!("{reason}\n")),
-        },
-        _ => (
-            StatusCode::NOT_FOUND,
+async fn respond(
+    request: Request<Incoming>,
+    endpoints: Arc<Endpoints>,
+    scraping: Arc<Mutex<()>>,
+) -> Result<Response<Full<Bytes>>, Infallible> {
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    Ok(match request.uri().path() {
+        "/metrics" if is_read => scrape(endpoints, scraping).await,
+        "/health/live" if is_read => probe(Ok(())),
+        "/health/ready" if is_read => probe(endpoints.readiness()),
+        "/health" if is_read => probe(endpoints.health()),
+        _ => response(StatusCode::NOT_FOUND, "text/plain", NOT_FOUND.to_owned()),
+    })
+}
+
+/// A scrape visits every replica. Scrapes run one at a time, and not on the threads that serve clients.
+async fn scrape(endpoints: Arc<Endpoints>, scraping: Arc<Mutex<()>>) -> Response<Full<Bytes>> {
+    let turn = scraping.lock_owned().await;
+    let scraped = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        endpoints.scrape()
+    });
+    match scraped.await {
+        Ok(Ok(text)) => response(StatusCode::OK, OPEN_METRICS, text),
+        _ => response(
+            StatusCode::INTERNAL_SERVER_ERROR,
             "text/plain",
-            "not found; the paths are /metrics and /health\n".to_owned(),
+            "cannot collect the metrics\n".to_owned(),
         ),
-    };
+    }
+}
+
+fn probe(result: Result<(), String>) -> Response<Full<Bytes>> {
+    match result {
+        Ok(()) => response(StatusCode::OK, "text/plain", "ok\n".to_owned()),
+        Err(reason) => response(StatusCode::SERVICE_UNAVAILABLE, "text/plain", format!("{reason}\n")),
+    }
+}
+
+fn response(status: StatusCode, content_type: &'static str, body: String) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(Bytes::from(body)));
     *response.status_mut() = status;
-    response.headers_mut().insert(hyper::header::CONTENT_TYPE, hyper::header::HeaderValue::from_static(kind));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }

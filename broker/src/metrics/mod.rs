@@ -1,9 +1,27 @@
-//! HTTP endpoints: `/metrics` for Prometheus and `/health` for probes.
+//! HTTP endpoints: `/metrics` for Prometheus, and the liveness and readiness probes.
+//!
+//! Requests only add to counters. All else is computed at a scrape or in a background task.
 
+mod changes;
 mod collector;
+mod consumer_lag;
+mod controller;
 mod damage;
+mod endpoints;
+mod exposition;
 mod http;
 mod pressure;
+mod process;
+mod replication;
+mod topics;
 
+pub(crate) use changes::IsrChanges;
+pub(crate) use collector::AdmissionCollector;
 pub use collector::BrokerCollector;
-pub use http::{Health, serve};
+pub(crate) use consumer_lag::ConsumerLag;
+pub(crate) use controller::ControllerCollector;
+pub(crate) use endpoints::Endpoints;
+pub use endpoints::Health;
+pub use http::serve;
+pub(crate) use http::serve_endpoints;
+pub(crate) use process::ProcessCollector;

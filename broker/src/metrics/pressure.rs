@@ -14,7 +14,7 @@ type Measure = (&'static str, &'static str, fn(&DirectoryPressure) -> Option<i64
 const GAUGES: [Measure; 4] = [
     (
         "log_directory_fill_bytes_per_second",
-        "Growth of the used space of a log directory's filesystem, negative while it shrinks",
+        "Growth of the used space of a log directory's filesystem, by `path`; negative while it shrinks",
         |directory| Some(directory.forecast.fill_bytes_per_second.unwrap_or_default()),
     ),
     (
@@ -24,12 +24,12 @@ const GAUGES: [Measure; 4] = [
     ),
     (
         "log_directory_watermark_level",
-        "Highest watermark that a log directory has passed: 0 none, 1 low, 2 high, 3 critical",
+        "Highest watermark that a log directory has passed, by `path`: 0 none, 1 low, 2 high, 3 critical",
         |directory| Some(directory.level as i64),
     ),
     (
         "log_directory_reserved_bytes",
-        "Space reserved in a log directory for replicas that move there automatically",
+        "Space reserved in a log directory for replicas that move there automatically, by `path`",
         |directory| directory.reserved_bytes.try_into().ok(),
     ),
 ];

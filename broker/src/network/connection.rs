@@ -20,6 +20,7 @@ use super::Server;
 use super::admission::{Admission, RequestMemory};
 use super::backlog::{Backlog, ResponseMemory};
 use super::peer::Peer;
+use super::request_errors::shortened;
 use super::sender::{SendError, Sender};
 use super::service::{Api, Frame, Principal, Reply, RequestContext, Service};
 use super::session::{Outcome, SASL_APIS, Session};
@@ -126,7 +127,9 @@ pub(super) async fn serve<S: Service>(
         Err(error @ (ConnectionError::Send(_) | ConnectionError::Frame(FrameError::Io(_)))) => {
             tracing::debug!(peer = %address, %error, "a connection was lost");
         }
-        Err(error) => tracing::warn!(peer = %address, %listener, %error, "closed a connection"),
+        Err(error) => {
+            tracing::warn!(peer = %address, %listener, %error, client = peer.client_id.get(), "closed a connection");
+        }
     }
 }
 
@@ -159,6 +162,9 @@ async fn read_requests<'a, S: Service>(
         let (mut frame, mut memory) = frame.map_err(|_| ConnectionError::Stalled { length })??;
         let since = Instant::now();
         let header = (!session.expects_bare_token()).then(|| RequestHeader::take(&mut frame)).transpose()?;
+        if let Some(client_id) = header.as_ref().and_then(|header| header.client_id.as_deref()) {
+            peer.client_id.get_or_init(|| shortened(client_id).to_owned());
+        }
         let header = match header {
             Some(header) if session.passes(header.api_key) => header,
             header => {

@@ -143,8 +143,12 @@ impl Listener {
                 tracing::warn!(listener = %self.name, peer = %address, "closed a connection: connection limit reached");
                 continue;
             };
-            let peer =
-                Peer { address, listener: Arc::clone(&self.name), security: Arc::clone(&self.security) };
+            let peer = Peer {
+                address,
+                listener: Arc::clone(&self.name),
+                security: Arc::clone(&self.security),
+                client_id: Default::default(),
+            };
             let served = connection::serve(stream, peer, Arc::clone(&server), stop.clone());
             connections.spawn(async move {
                 if !delay.is_zero() {

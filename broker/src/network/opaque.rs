@@ -4,6 +4,8 @@
 /// before it: 1 for a request, 0 for a response.
 macro_rules! opaque_message {
     ($($name:ident: $header:literal),*) => {$(
+        impl $crate::network::ErrorCodes for $name {}
+
         impl kafka_protocol::protocol::Message for $name {
             const VERSIONS: kafka_protocol::protocol::VersionRange =
                 kafka_protocol::protocol::VersionRange { min: 0, max: 0 };

@@ -1,8 +1,8 @@
 //! The remote end of a new connection, and its TLS handshake.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::net::TcpStream;
@@ -17,6 +17,8 @@ pub(super) struct Peer {
     pub(super) address: SocketAddr,
     pub(super) listener: Arc<str>,
     pub(super) security: Arc<ListenerSecurity>,
+    /// The client id of its first request that has one, for the log.
+    pub(super) client_id: OnceLock<String>,
 }
 
 impl Peer {

@@ -11,7 +11,7 @@ pub use security::Principal;
 use storage::StoredRecords;
 use wire::request::{CodecError, encode_response, encode_spliced};
 
-use super::{Throttle, throttle_time};
+use super::{ErrorCodes, RequestErrors, Throttle, throttle_time};
 use crate::quotas::Meter;
 
 /// The way in which a request's principal was established.
@@ -154,14 +154,30 @@ impl Reply {
     where
         R::Response: Send,
     {
-        let (correlation_id, version) = (context.correlation_id, context.api_version);
-        let throttle = context.throttle.clone();
-        let encode = move |mut response: R::Response| {
-            if let time_ms @ 1.. = throttle.time_ms() {
-                throttle_time::set(&mut response, time_ms);
-            }
-            encode_response::<R>(correlation_id, version, &response).map(Frame::Whole)
-        };
+        let context = context.clone();
+        Self::encoded_by(answer, move |response| encode::<R>(&context, response))
+    }
+
+    /// As [`new`](Self::new), and records the response's errors.
+    pub(crate) fn recording<R: Request + 'static>(
+        context: RequestContext,
+        answer: Answer<R::Response>,
+        errors: &Arc<RequestErrors>,
+    ) -> Self
+    where
+        R::Response: ErrorCodes + Send,
+    {
+        let errors = Arc::clone(errors);
+        Self::encoded_by(answer, move |response| {
+            errors.record(&context, &response);
+            encode::<R>(&context, response)
+        })
+    }
+
+    fn encoded_by<T: 'static>(
+        answer: Answer<T>,
+        encode: impl FnOnce(T) -> Result<Frame, CodecError> + Send + 'static,
+    ) -> Self {
         match answer {
             Answer::Now(response) => Self::Now(encode(response)),
             Answer::Later(response) => Self::Later(response.map(encode).boxed()),
@@ -170,6 +186,16 @@ impl Reply {
             Answer::Encoded(reply) => reply,
         }
     }
+}
+
+fn encode<R: Request + 'static>(
+    context: &RequestContext,
+    mut response: R::Response,
+) -> Result<Frame, CodecError> {
+    if let time_ms @ 1.. = context.throttle.time_ms() {
+        throttle_time::set(&mut response, time_ms);
+    }
+    encode_response::<R>(context.correlation_id, context.api_version, &response).map(Frame::Whole)
 }
 
 /// Serves requests: the broker's clients, or the controller's.
@@ -205,7 +231,8 @@ pub trait Service: Send + Sync + 'static {
 /// an [`Answer`]. The paths after the service are its [`permits`](Service::permits),
 /// [`left`](Service::left) and [`meter`](Service::meter).
 /// Each request type must have a [`Policy`](super::Policy) for the service, which runs
-/// before the handler.
+/// before the handler. The service needs a field `request_errors`. A handler that encodes its response itself
+/// records the errors there.
 macro_rules! apis {
     ($service:ty, $permits:path $(, $left:path, $meter:path)?: $($request:ident $min:literal..=$max:literal => $module:path,)*) => {
         $(const _: () = {
@@ -245,7 +272,7 @@ macro_rules! apis {
                             $crate::network::Screening::Refuse(refusal) => refusal,
                             screening => screening.finish(api::handle(self, &context, request).await.into()),
                         };
-                        Ok($crate::network::Reply::new::<$request>(&context, answer))
+                        Ok($crate::network::Reply::recording::<$request>(context, answer, &self.request_errors))
                     })*
                     api_key => Err(wire::request::CodecError::Unserved { api_key, version: context.api_version }),
                 }

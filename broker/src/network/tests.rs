@@ -22,9 +22,9 @@ use super::*;
 const LARGE_BYTES: usize = 20 << 20;
 
 /// Answers Heartbeat once Metadata has been asked for.
-#[derive(Default)]
 struct Echo {
     asked: Arc<Notify>,
+    request_errors: Arc<RequestErrors>,
 }
 
 apis! { Echo, permits:
@@ -97,7 +97,10 @@ async fn serve(limits: Limits) -> Served {
     let (address, stop) = (listener.address(), CancellationToken::new());
     let admission = Admission::new(limits);
     let server = Server {
-        service: Arc::new(Echo::default()),
+        service: Arc::new(Echo {
+            asked: Arc::default(),
+            request_errors: RequestErrors::new(Echo::APIS, Arc::default),
+        }),
         admission: Arc::clone(&admission),
         metrics: ServerMetrics::new(&mut Registry::default(), Echo::APIS),
     };

@@ -9,7 +9,6 @@ use std::time::Duration;
 use metadata::quorum::{
     self, Folder, StartOptions, Voter, forced_quorum, has_begun, recorded_initial_voters,
 };
-use prometheus_client::registry::Registry;
 use storage::MetaProperties;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -17,13 +16,13 @@ use uuid::Uuid;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::listeners::bind_all;
-use super::{StartError, advertised, directories};
+use super::{ServedMetrics, StartError, advertised, directories};
 use crate::api::controller::{
-    ControllerCollector, ControllerNode, ControllerSettings, PriorState, QUORUM_DIRECTORY, other_controllers,
+    ControllerNode, ControllerSettings, PriorState, QUORUM_DIRECTORY, other_controllers,
 };
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties, log_dirs, metadata_dir};
 use crate::lifecycle::AdvertisedListener;
-use crate::network::{Admission, NodeSecurity, Server, ServerMetrics, Service as _};
+use crate::network::{Admission, NodeSecurity, Server};
 
 /// A failure to determine the initial voters.
 #[derive(Debug, thiserror::Error)]
@@ -79,7 +78,7 @@ pub(crate) fn quorum_folder(config: &BrokerConfig) -> PathBuf {
 /// A controller that is served on its listeners.
 #[derive(Debug)]
 pub(super) struct RunningController {
-    controller: Arc<ControllerNode>,
+    pub(super) controller: Arc<ControllerNode>,
     addresses: Vec<(String, SocketAddr)>,
     stop: CancellationToken,
     connections: TaskTracker,
@@ -93,7 +92,7 @@ impl RunningController {
         properties: &Properties,
         admission: &Arc<Admission>,
         security: &Arc<NodeSecurity>,
-        registry: &mut Registry,
+        metrics: &ServedMetrics,
     ) -> Result<Self, StartError> {
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let listeners = bind_all(&node.controller_listeners, config, security, &levels).await?;
@@ -139,9 +138,8 @@ impl RunningController {
         let controller =
             ControllerNode::start_with(config, settings, options, Some(Arc::clone(security))).await?;
         security.controller_credentials.follow(controller.images());
-        registry.register_collector(Box::new(ControllerCollector(Arc::clone(&controller))));
         let server = Arc::new(Server {
-            metrics: ServerMetrics::new(registry, ControllerNode::APIS),
+            metrics: metrics.add_controller(&controller),
             admission: Arc::clone(admission),
             service: Arc::clone(&controller),
         });
@@ -165,12 +163,6 @@ impl RunningController {
     /// Each listener by name, with where it really listens.
     pub(super) fn addresses(&self) -> &[(String, SocketAddr)] {
         &self.addresses
-    }
-
-    /// The controller's part of `/health`.
-    pub(super) fn health(&self) -> impl Fn() -> Result<(), String> + Send + Sync + use<> {
-        let controller = Arc::clone(&self.controller);
-        move || controller.health()
     }
 
     /// Answers what has begun, and leaves the quorum.

@@ -1,4 +1,4 @@
-//! The checks behind `/health`.
+//! The checks behind `/health` and `/health/ready`.
 
 use std::sync::Arc;
 
@@ -7,15 +7,24 @@ use crate::metrics::Health;
 
 /// Fails while a disk is stalled, the controller is out of its quorum, or the broker cannot serve clients.
 pub(super) fn probe(controller: Option<&RunningController>, broker: Option<&RunningBroker>) -> Health {
-    let controller = controller.map(RunningController::health);
+    let controller = controller.map(|running| Arc::clone(&running.controller));
     let broker = broker.map(|broker| (broker.lifecycle.broker_status(), broker.logs.watch_directories()));
     Arc::new(move || {
-        controller.as_ref().map_or(Ok(()), |health| health())?;
+        controller.as_ref().map_or(Ok(()), |controller| controller.health())?;
         let Some((status, directories)) = &broker else { return Ok(()) };
         if let Some(directory) = directories.borrow().iter().find(|directory| directory.stalled) {
             return Err(format!("log directory {} is stalled", directory.path.display()));
         }
         let status = *status.borrow();
         if status.can_serve() { Ok(()) } else { Err(format!("the broker is {:?}", status.state)) }
+    })
+}
+
+/// Fails while the controller has no contact with a leader of its quorum.
+pub(super) fn has_leader(running: &RunningController) -> Health {
+    let controller = Arc::clone(&running.controller);
+    Arc::new(move || match controller.member().has_leader() {
+        true => Ok(()),
+        false => Err("the controller quorum has no leader".to_owned()),
     })
 }

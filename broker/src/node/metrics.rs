@@ -1,34 +1,108 @@
-//! The part of a node that operators ask how it is.
+//! Serves a node's metrics and probes, from before its other parts start until after they stop.
 
 use std::sync::Arc;
 
+use prometheus_client::collector::Collector;
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::TaskTracker;
 
-use super::StartError;
-use crate::metrics::{Health, serve};
+use super::{RunningBroker, RunningController, StartError, health};
+use crate::api::broker::Broker;
+use crate::api::controller::ControllerNode;
+use crate::config::BrokerConfig;
+use crate::metrics::{
+    BrokerCollector, ConsumerLag, ControllerCollector, Endpoints, IsrChanges, ProcessCollector,
+    serve_endpoints,
+};
+use crate::network::{Admission, ServerMetrics, Service as _};
 
-/// `/metrics` and `/health`, while they are served.
+const PREFIX: &str = "plimsoll";
+
+/// The endpoints of a node. Without `metrics.listener` nothing runs.
 #[derive(Debug)]
 pub(super) struct ServedMetrics {
-    stop: CancellationToken,
-    serving: JoinHandle<()>,
+    endpoints: Arc<Endpoints>,
+    is_served: bool,
+    tasks: TaskTracker,
+    /// Also ends the tasks if start-up fails or is interrupted.
+    stop: DropGuard,
 }
 
 impl ServedMetrics {
-    pub(super) async fn start(address: &str, registry: Registry, health: Health) -> Result<Self, StartError> {
-        let listener = TcpListener::bind(address).await;
-        let listener =
-            listener.map_err(|source| StartError::Metrics { address: address.to_owned(), source })?;
-        let stop = CancellationToken::new();
-        let serving = tokio::spawn(serve(listener, Arc::new(registry), health, stop.clone()));
-        Ok(Self { stop, serving })
+    pub(super) async fn start(config: &BrokerConfig) -> Result<Self, StartError> {
+        let (endpoints, tasks, stop) = (Endpoints::new(), TaskTracker::new(), CancellationToken::new());
+        let address = config.metrics_listener.as_deref().filter(|address| !address.is_empty());
+        let metrics =
+            Self { endpoints, is_served: address.is_some(), tasks, stop: stop.clone().drop_guard() };
+        metrics.add(ProcessCollector::new(config, &metrics.endpoints));
+        if let Some(address) = address {
+            // As in `listeners`, no host stands for all interfaces.
+            let any_host = if address.starts_with(':') { "0.0.0.0" } else { "" };
+            let listener = TcpListener::bind(format!("{any_host}{address}")).await;
+            let listener =
+                listener.map_err(|source| StartError::Metrics { address: address.to_owned(), source })?;
+            metrics.tasks.spawn(serve_endpoints(listener, Arc::clone(&metrics.endpoints), stop));
+        }
+        Ok(metrics)
+    }
+
+    pub(super) fn add(&self, collector: impl Collector) {
+        let mut registry = Registry::with_prefix(PREFIX);
+        registry.register_collector(Box::new(collector));
+        self.endpoints.publish(registry);
+    }
+
+    /// Adds a controller's metrics, and returns those that its listeners update.
+    pub(super) fn add_controller(&self, controller: &Arc<ControllerNode>) -> ServerMetrics {
+        let mut registry = Registry::with_prefix(format!("{PREFIX}_controller"));
+        let collector = ControllerCollector::new(Arc::clone(controller));
+        self.spawn(collector.clone().count_elections());
+        registry.register_collector(Box::new(collector));
+        let requests = ServerMetrics::new(&mut registry, ControllerNode::APIS);
+        self.endpoints.publish(registry);
+        requests
+    }
+
+    /// Adds a broker's metrics, and returns those that its listeners update.
+    pub(super) fn add_broker(&self, broker: &Arc<Broker>, admission: &Arc<Admission>) -> ServerMetrics {
+        let mut registry = Registry::with_prefix(PREFIX);
+        let requests = ServerMetrics::new(&mut registry, Broker::APIS);
+        self.endpoints.publish(registry);
+        self.add(BrokerCollector { broker: Arc::clone(broker), admission: Arc::clone(admission) });
+        requests
+    }
+
+    /// Adds the metrics that need a broker which has caught up with the metadata.
+    pub(super) fn follow_broker(&self, broker: &Arc<Broker>) {
+        let (changes, lag) = (Arc::<IsrChanges>::default(), Arc::<ConsumerLag>::default());
+        self.spawn(Arc::clone(&changes).count(broker.node_id, broker.metadata.clone()));
+        self.spawn(Arc::clone(&lag).measure(Arc::clone(broker)));
+        self.add(changes);
+        self.add(lag);
+    }
+
+    /// Sets the step of start-up that the probes give as their reason.
+    pub(super) fn starting(&self, step: &'static str) {
+        self.endpoints.starting(step);
+    }
+
+    pub(super) fn started(&self, controller: Option<&RunningController>, broker: Option<&RunningBroker>) {
+        // A broker serves its partitions without a quorum, so only a node without one needs a leader to be ready.
+        let readiness = controller.filter(|_| broker.is_none()).map(health::has_leader);
+        self.endpoints.set_checks(health::probe(controller, broker), readiness);
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        if self.is_served {
+            self.tasks.spawn(self.stop.token().clone().run_until_cancelled_owned(task));
+        }
     }
 
     pub(super) async fn stop(self) {
-        self.stop.cancel();
-        let _ = self.serving.await;
+        drop(self.stop);
+        self.tasks.close();
+        self.tasks.wait().await;
     }
 }

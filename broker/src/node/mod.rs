@@ -14,7 +14,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use prometheus_client::registry::Registry;
 use storage::{LogManager, MetaProperties, MetaPropertiesError};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -29,9 +28,9 @@ use crate::config::{
 };
 use crate::coordinators::{CoordinatorConfig, Coordinators};
 use crate::lifecycle::{AdvertisedListener, BrokerStatus, Lifecycle, LifecycleConfig};
-use crate::metrics::BrokerCollector;
+use crate::metrics::AdmissionCollector;
 use crate::network::{
-    Admission, Listener, ListenerError, NodeSecurity, SecurityCollector, Server, ServerMetrics, Service as _,
+    Admission, Listener, ListenerError, NodeSecurity, RequestErrors, SecurityCollector, Server, Service as _,
 };
 use crate::pressure::Pressure;
 use crate::quotas::Quotas;
@@ -104,7 +103,7 @@ pub struct Node {
     addresses: Vec<(String, SocketAddr)>,
     controller: Option<RunningController>,
     broker: Option<RunningBroker>,
-    metrics: Option<ServedMetrics>,
+    metrics: ServedMetrics,
 }
 
 #[derive(Debug)]
@@ -132,6 +131,7 @@ impl Node {
         let config = BrokerConfig::read(&properties)?;
         config.pressure.check()?;
         let node = NodeConfig::read(&config)?;
+        let metrics = ServedMetrics::start(&config).await?;
         let cluster_id = cluster_id(&config)?.ok_or(StartError::Unformatted)?;
         if node.is_broker {
             known_directories::check(&log_dirs(&config), &directories(&config), &cluster_id)?;
@@ -139,11 +139,13 @@ impl Node {
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let security = NodeSecurity::load(&levels, &config, &node).await?;
         let admission = Admission::new(settings::limits(&config));
-        let mut registry = Registry::with_prefix("plimsoll");
-        registry.register_collector(Box::new(SecurityCollector(Arc::clone(&security))));
+        metrics.add(SecurityCollector(Arc::clone(&security)));
+        if !node.is_broker {
+            metrics.add(AdmissionCollector(Arc::clone(&admission)));
+        }
         let mut controller = None;
         if node.is_controller {
-            let registry = registry.sub_registry_with_prefix("controller");
+            metrics.starting("loading the metadata log");
             let started = RunningController::start(
                 &config,
                 &node,
@@ -151,12 +153,12 @@ impl Node {
                 &properties,
                 &admission,
                 &security,
-                registry,
+                &metrics,
             );
             controller = Some(started.await?);
         }
         let mut addresses = controller.as_ref().map_or_else(Vec::new, |running| running.addresses().to_vec());
-        let (mut broker, metrics_address) = (None, config.metrics_listener.clone());
+        let mut broker = None;
         if node.is_broker {
             // A node's own controller is found even where its port was free to choose.
             let is_plaintext = security.to_controllers().protocol() == SecurityProtocol::Plaintext;
@@ -173,15 +175,11 @@ impl Node {
             let controllers = node.controllers.iter().cloned().chain(own).collect();
             let parts =
                 Parts { config, node, cluster_id: cluster_id.clone(), properties, controllers, security };
-            let (listening, running) = RunningBroker::start(parts, admission, &mut registry).await?;
+            let (listening, running) = RunningBroker::start(parts, admission, &metrics).await?;
             addresses.splice(0..0, listening);
             broker = Some(running);
         }
-        let mut metrics = None;
-        if let Some(address) = metrics_address {
-            let health = health::probe(controller.as_ref(), broker.as_ref());
-            metrics = Some(ServedMetrics::start(&address, registry, health).await?);
-        }
+        metrics.started(controller.as_ref(), broker.as_ref());
         tracing::info!(cluster = cluster_id, listeners = ?addresses, took = ?begun.elapsed(), "started");
         Ok(Self { cluster_id, addresses, controller, broker, metrics })
     }
@@ -207,9 +205,7 @@ impl Node {
         if let Some(controller) = self.controller {
             controller.stop().await;
         }
-        if let Some(metrics) = self.metrics {
-            metrics.stop().await;
-        }
+        self.metrics.stop().await;
         tracing::info!(took = ?begun.elapsed(), "stopped");
     }
 }
@@ -229,7 +225,7 @@ impl RunningBroker {
     async fn start(
         parts: Parts,
         admission: Arc<Admission>,
-        registry: &mut Registry,
+        metrics: &ServedMetrics,
     ) -> Result<(Vec<(String, SocketAddr)>, Self), StartError> {
         let Parts { config, node, cluster_id, properties, controllers, security } = parts;
         if let Some(unknown) = not_a_directory(&config, &config.cordoned_log_dirs.join(",")) {
@@ -243,6 +239,7 @@ impl RunningBroker {
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let defaults = settings::log_defaults(&config, &levels)?;
         let listeners = listeners::bind_all(&node.listeners, &config, &security, &levels).await?;
+        metrics.starting("loading the log directories");
         let logs = LogManager::start(settings::storage(&config, &cluster_id, defaults.clone())).await?;
         known_directories::record(&directories(&config));
         logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
@@ -293,6 +290,7 @@ impl RunningBroker {
             connections: TaskTracker::new(),
         };
         let sessions = usize::try_from(config.max_incremental_fetch_session_cache_slots).unwrap_or_default();
+        let metadata = running.lifecycle.metadata();
         let broker = Arc::new(Broker {
             node_id: BrokerId(config.node_id),
             cluster_id,
@@ -300,6 +298,7 @@ impl RunningBroker {
             controllers: running.lifecycle.controllers(),
             fetch_sessions: Sessions::new(sessions),
             authorization: Authorization::of_broker(&config, running.lifecycle.metadata()),
+            request_errors: RequestErrors::new(Broker::APIS, move || Arc::clone(&metadata.borrow().image)),
             quotas: Quotas::new(&config),
             telemetry: Telemetry::start(&config),
             config,
@@ -316,14 +315,14 @@ impl RunningBroker {
         let follow = settings_watch::follow(Arc::clone(&broker));
         running.connections.spawn(running.stop.clone().run_until_cancelled_owned(follow));
         running.connections.spawn(running.stop.clone().run_until_cancelled_owned(pressure.run()));
-        let metrics = ServerMetrics::new(registry, Broker::APIS);
-        let collector = BrokerCollector { broker: Arc::clone(&broker), admission: Arc::clone(&admission) };
-        registry.register_collector(Box::new(collector));
-        let server = Arc::new(Server { metrics, admission, service: broker });
+        metrics.starting("waiting for the controller to unfence the broker");
+        let server =
+            Arc::new(Server { metrics: metrics.add_broker(&broker, &admission), admission, service: broker });
         // Clients that come earlier would be told of no leaders.
         let mut broker_status = running.lifecycle.broker_status();
         let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
         server.service.await_acls().await;
+        metrics.follow_broker(&server.service);
         let addresses =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
         Listeners::start(server, listeners, running.stop.clone(), running.connections.clone()).await;

@@ -21,6 +21,7 @@ mod role;
 pub(crate) mod saturation;
 #[cfg(test)]
 mod simulation;
+mod statistics;
 mod throttle;
 
 pub(crate) use dirty_partitions::{DirtyPartitions, Subscription};

@@ -17,6 +17,7 @@ use super::error::ReplicaError;
 use super::isr_changer::Proposal;
 use super::purgatory::{Awaited, OffsetSnapshot, Purgatory};
 use super::role::{Assignment, Event, Following, Leadership, Role};
+use super::statistics::Traffic;
 use super::throttle::Throttled;
 
 /// The replicas that must have a batch before it is acknowledged.
@@ -44,6 +45,7 @@ pub struct Partition {
     /// The followers that fetch from here.
     subscribers: Subscribers,
     throttled: Throttled,
+    pub(crate) traffic: Arc<Traffic>,
     /// Whether the partition needs this replica although its directory is saturated.
     uses_reserve: AtomicBool,
     /// Locked by the task that repairs the log.
@@ -61,6 +63,7 @@ impl Partition {
         me: BrokerId,
         log: PartitionLog,
         proposals: mpsc::UnboundedSender<Proposal>,
+        traffic: Arc<Traffic>,
     ) -> Arc<Self> {
         Arc::new(Self {
             id,
@@ -71,6 +74,7 @@ impl Partition {
             purgatory: Arc::default(),
             subscribers: Subscribers::default(),
             throttled: Throttled::default(),
+            traffic,
             uses_reserve: AtomicBool::new(false),
             repairing: Arc::default(),
             appends: Arc::default(),
@@ -256,7 +260,7 @@ impl Partition {
     }
 
     /// Whether this replica leads, and refuses producers because of a full disk.
-    fn lacks_space(&self) -> bool {
+    pub(crate) fn lacks_space(&self) -> bool {
         let is_saturated = self.log.is_saturated();
         self.leading(|leader| is_saturated || leader.too_few_with_space().is_some()).unwrap_or_default()
     }
@@ -288,9 +292,10 @@ impl Partition {
         if only.is_some_and(|only| only != epoch) {
             return Err(ReplicaError::NotLeader);
         }
-        let leader = Arc::clone(self);
-        let arrived = move |appended: &Result<_, _>| {
-            if appended.is_ok() {
+        let (leader, bytes) = (Arc::clone(self), batches.size_bytes());
+        let arrived = move |appended: &Result<Appended, _>| {
+            if let Ok(appended) = appended {
+                leader.traffic.add_produced(bytes, appended.last_offset.0 - appended.first_offset.0 + 1);
                 leader.step(Event::Appended { end: leader.log.end_offset(), now: Instant::now() });
             }
             drop(arriving);

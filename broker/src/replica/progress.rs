@@ -5,6 +5,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wire::ids::{BrokerEpoch, BrokerId, Offset};
 
+use super::statistics::FollowerLag;
+
 /// A follower's replication progress.
 #[derive(Clone, Debug)]
 pub(super) struct Progress {
@@ -28,6 +30,15 @@ impl Progress {
         }
         self.end = Some(from);
         self.last_fetch = Some((now, leader_end));
+    }
+
+    pub(super) fn lag(&self, leader_end: Offset, now: Instant) -> FollowerLag {
+        let has_all = self.end == Some(leader_end);
+        FollowerLag {
+            replica: self.replica,
+            offsets: self.end.map(|end| leader_end.0.saturating_sub(end.0).max(0)),
+            time: if has_all { Duration::ZERO } else { now.saturating_duration_since(self.caught_up) },
+        }
     }
 
     pub(super) fn is_late(&self, leader_end: Offset, now: Instant, lag_max: Duration) -> bool {

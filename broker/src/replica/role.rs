@@ -8,6 +8,7 @@ use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 
 use super::isr::{Isr, IsrChange};
 use super::progress::Progress;
+use super::statistics::FollowerLag;
 
 /// The backoff after a rejected ISR change.
 const ISR_RETRY: Duration = Duration::from_millis(500);
@@ -301,6 +302,11 @@ impl Leadership {
     /// Whether the broker has one of the partition's other replicas.
     pub(crate) fn has_follower(&self, replica: BrokerId) -> bool {
         self.followers.iter().any(|follower| follower.replica == replica)
+    }
+
+    /// The lag of each of the partition's other replicas.
+    pub(crate) fn lags(&self, now: Instant) -> impl Iterator<Item = FollowerLag> {
+        self.followers.iter().map(move |follower| follower.lag(self.end, now))
     }
 
     /// The in-sync replicas that the controller knows of.

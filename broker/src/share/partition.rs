@@ -164,6 +164,7 @@ impl SharePartition {
             self.stepped.notify_one();
             if let (Some(first), Some(last)) = (acquired.first(), acquired.last()) {
                 let records = found.records(first.first, last.last);
+                self.replica.traffic.add_consumed(records.len());
                 return Ok(Some(AcquiredBatches { acquired, records }));
             }
             // There was nothing but markers. Else others have as much as they may.

@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 use wire::ids::{BrokerId, LeaderEpoch, Offset, ProducerId};
 
 use super::disk::Disk;
+use super::elections::RPC_TIMEOUT_HEARTBEATS;
 use super::instance::Instance;
 use super::metadata_log::MetadataLog;
 use super::network::Transport;
@@ -221,6 +222,17 @@ impl Member {
     #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.subscribe()
+    }
+
+    /// Whether this member is the active one, or a leader has contacted it lately. [`Leadership::leader`] keeps
+    /// naming a dead leader until an election can be won.
+    #[must_use]
+    pub fn has_leader(&self) -> bool {
+        let (leadership, lease) =
+            (self.leadership.borrow().clone(), self.config.heartbeat * RPC_TIMEOUT_HEARTBEATS);
+        let follows = leadership.leader.is_some_and(|(leader, _)| leader != self.id());
+        leadership.active
+            || (follows && self.instance().is_some_and(|instance| instance.had_contact_within(lease)))
     }
 
     /// Has a batch committed, and says where the log continues.

@@ -11,7 +11,7 @@ use crate::api::policy::Authorization;
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties};
 use crate::coordinators::Coordinators;
 use crate::lifecycle::{Controllers, Metadata};
-use crate::network::NodeSecurity;
+use crate::network::{NodeSecurity, RequestErrors};
 use crate::pressure::Pressure;
 use crate::quotas::Quotas;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
@@ -52,6 +52,8 @@ pub struct Broker {
     pub(crate) telemetry: Telemetry,
     /// The forecasts and watermarks of the log directories.
     pub(crate) pressure: Arc<Pressure>,
+    /// The errors that the handlers have returned.
+    pub(crate) request_errors: Arc<RequestErrors>,
     /// The consumers' fetch sessions.
     pub fetch_sessions: Sessions,
     /// The followers' fetch sessions.

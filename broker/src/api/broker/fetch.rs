@@ -67,6 +67,7 @@ pub(super) async fn handle(
             .with_session_id(context.session_id)
             .with_throttle_time_ms(asked.throttle.time_ms())
             .with_responses(topics);
+        broker.request_errors.record(&asked, &response);
         Frame::spliced::<FetchRequest>(&asked, &response, records)
     };
     // Begun only when its turn has come: half done behind a response that a slow client does not take, it
@@ -109,7 +110,9 @@ fn follow(
             Err(error) => (FetchResponse::default().with_error_code(error.code()), Responses::new()),
         };
         let (topics, records) = by_topic(responses);
-        Frame::spliced::<FetchRequest>(&asked, &response.with_responses(topics), records)
+        let response = response.with_responses(topics);
+        broker.request_errors.record(&asked, &response);
+        Frame::spliced::<FetchRequest>(&asked, &response, records)
     };
     Answer::Encoded(Reply::Later(frame.boxed()))
 }

@@ -56,7 +56,7 @@ pub(super) async fn handle(
         .with_leader_id(leader.0.into())
         .with_leader_epoch(leadership.epoch.0)
         .with_high_watermark(end)
-        .with_current_voters(known(voters.iter().map(|state| voter(state, leader, end)).collect()))
+        .with_current_voters(known(voters.iter().map(|state| voter(node, state, leader, end)).collect()))
         .with_observers(known(node.observers(&voters)));
     let topics =
         vec![TopicData::default().with_topic_name(METADATA_TOPIC.into()).with_partitions(vec![partition])];
@@ -86,16 +86,18 @@ fn known_in(version: i16, mut state: ReplicaState) -> ReplicaState {
 }
 
 /// A voter is behind by as many entries as it lacks, each of which has at least one record.
-fn voter(state: &VoterState, leader: BrokerId, end: i64) -> ReplicaState {
-    // The quorum does not record when it last heard from a follower.
-    let time_ms = if state.id == leader { now_ms() } else { -1 };
+fn voter(node: &ControllerNode, state: &VoterState, leader: BrokerId, end: i64) -> ReplicaState {
+    let is_leader = state.id == leader;
+    let time_ms =
+        if is_leader { now_ms() } else { node.contacts.responded_at_ms(&state.voter).unwrap_or(-1) };
     let behind = i64::try_from(state.entries_behind.unwrap_or_default()).unwrap_or(end);
     ReplicaState::default()
         .with_replica_id(state.id.0.into())
         .with_replica_directory_id(state.voter.directory)
         .with_log_end_offset(end.saturating_sub(behind).max(0))
         .with_last_fetch_timestamp(time_ms)
-        .with_last_caught_up_timestamp(time_ms)
+        // The quorum does not record when a voter that is behind was last caught up.
+        .with_last_caught_up_timestamp(if is_leader || behind == 0 { time_ms } else { -1 })
 }
 
 fn described(state: VoterState) -> Node {

@@ -1,22 +1,11 @@
-//! The state of a controller's storage in `/metrics` and `/health`.
+//! The state of a controller, for probes and metrics.
 
-use std::fmt;
-use std::sync::Arc;
+use std::time::Duration;
 
-use metadata::quorum::StorageState;
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::DescriptorEncoder;
-use prometheus_client::metrics::MetricType;
+use metadata::quorum::{Member, StorageState, Voter};
 
 use super::ControllerNode;
-
-const STATES: [(StorageState, &str); 5] = [
-    (StorageState::Online, "online"),
-    (StorageState::Bootstrapping, "bootstrapping"),
-    (StorageState::Repairing, "repairing"),
-    (StorageState::Stalled, "stalled"),
-    (StorageState::Failed, "failed"),
-];
+use super::describe_quorum::now_ms;
 
 impl ControllerNode {
     /// The reason why the controller's storage keeps it out of the quorum, if it does.
@@ -29,23 +18,14 @@ impl ControllerNode {
         };
         Err(format!("the controller's metadata directory {reason}"))
     }
-}
 
-#[derive(Debug)]
-pub(crate) struct ControllerCollector(pub(crate) Arc<ControllerNode>);
+    pub(crate) fn member(&self) -> &Member {
+        &self.member
+    }
 
-impl Collector for ControllerCollector {
-    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let member = &self.0.member;
-        let active = i64::from(member.leadership().borrow().active);
-        encoder
-            .encode_descriptor("active", "1 on the active controller", None, MetricType::Gauge)?
-            .encode_gauge(&active)?;
-        let help = "1 for the current state of the metadata directory";
-        let mut family = encoder.encode_descriptor("metadata_dir_state", help, None, MetricType::Gauge)?;
-        let current = member.storage_state();
-        STATES.into_iter().try_for_each(|(state, name)| {
-            family.encode_family(&[("state", name)])?.encode_gauge(&i64::from(state == current))
-        })
+    /// The time since another voter responded to this controller, if it ever has.
+    pub(crate) fn since_response(&self, voter: &Voter) -> Option<Duration> {
+        let time_ms = now_ms().saturating_sub(self.contacts.responded_at_ms(voter)?);
+        Some(Duration::from_millis(time_ms.try_into().unwrap_or_default()))
     }
 }

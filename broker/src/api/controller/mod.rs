@@ -7,6 +7,7 @@ mod bootstrap_servers;
 mod broker_heartbeat;
 mod broker_registration;
 mod checkpoint;
+mod contacts;
 mod decisions;
 mod describe_cluster;
 mod describe_configs;
@@ -48,11 +49,11 @@ use crate::api::policy::Authorization;
 use crate::config::{BrokerConfig, Levels, Properties, metadata_dir};
 use crate::credentials::bootstrap;
 use crate::lifecycle::heartbeat::BrokerHeartbeat;
-use crate::network::{Connector, NodeSecurity, RequestContext, apis};
+use crate::network::{Connector, NodeSecurity, RequestContext, RequestErrors, Service as _, apis};
 use crate::quotas::Quotas;
 pub(crate) use bootstrap_servers::other_controllers;
+use contacts::Contacts;
 use describe_quorum::Observer;
-pub(crate) use health::ControllerCollector;
 pub(crate) use prior_state::{PriorState, QUORUM_DIRECTORY};
 use quorum_call::{Network, QuorumCallRequest, ReplicaKey};
 use rules::ConfigRules;
@@ -128,6 +129,8 @@ pub struct ControllerNode {
     authorization: Authorization,
     /// The brokers that follow the metadata log from here.
     observers: Mutex<BTreeMap<NodeId, Observer>>,
+    contacts: Arc<Contacts>,
+    pub(crate) request_errors: Arc<RequestErrors>,
     stop: CancellationToken,
 }
 
@@ -189,6 +192,7 @@ impl ControllerNode {
         };
         let replica_key = ReplicaKey::new(quorum.id, settings.own.clone().unwrap_or_default());
         let network = Network::new(config.node_id, &settings.cluster_id, connector.clone());
+        let contacts = Arc::clone(&network.contacts);
         let member = Member::start_with(quorum, settings.voters, network, options).await?;
         let balance = milliseconds(config.leader_imbalance_check_interval_seconds.saturating_mul(1000));
         let controller = ControllerConfig {
@@ -213,7 +217,10 @@ impl ControllerNode {
             tokio::spawn(stop.clone().run_until_cancelled_owned(finish));
         }
         let incarnation = uuid::Uuid::new_v4();
+        let committed = member.log().committed();
         let node = Arc::new(Self {
+            request_errors: RequestErrors::new(Self::APIS, move || Arc::clone(&committed.borrow().image)),
+            contacts,
             authorization: policy::authorization(config, &member, incarnation),
             id: NodeId(config.node_id),
             cluster_id,

@@ -15,6 +15,7 @@ use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::ControllerNode;
+use super::contacts::Contacts;
 use crate::network::{Answer, Connector, RequestContext, opaque_message};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -142,6 +143,7 @@ pub(super) struct Network {
     connector: Connector,
     cluster_id: Bytes,
     connections: Mutex<HashMap<String, Connection>>,
+    pub(super) contacts: Arc<Contacts>,
 }
 
 impl Network {
@@ -152,6 +154,7 @@ impl Network {
             client_id: format!("controller-{node_id}"),
             cluster_id,
             connections: Mutex::default(),
+            contacts: Arc::default(),
         }
     }
 
@@ -170,7 +173,8 @@ impl Network {
                 tokio::time::timeout(CONNECT_TIMEOUT, connector.connect(&address, &client_id)).await?;
             Ok(Arc::clone(connection.insert(Arc::new(client.map_err(io::Error::other)?))))
         });
-        connecting.await.unwrap_or_else(|error| Err(error.into())).map_err(CallError::Unreachable)
+        let connected = connecting.await.unwrap_or_else(|error| Err(error.into()));
+        connected.map_err(CallError::Unreachable).inspect_err(|error| self.contacts.failed(voter, error))
     }
 }
 
@@ -184,12 +188,15 @@ impl Transport for Network {
     async fn call(&self, id: BrokerId, voter: &Voter, request: Bytes) -> Result<Bytes, CallError> {
         let client = self.connected(voter).await?;
         let to = Address { cluster_id: self.cluster_id.clone(), id, directory: voter.directory };
-        match client.call(QuorumCallRequest(to.before(&request))).await {
+        let response = match client.call(QuorumCallRequest(to.before(&request))).await {
             Ok(QuorumCallResponse(answer)) if answer.is_empty() => Err(CallError::Unreachable(
                 io::Error::other("it is out of the quorum, or another controller is at its address"),
             )),
             Ok(QuorumCallResponse(answer)) => Ok(answer),
             Err(error) => Err(CallError::Failed(io::Error::other(error))),
-        }
+        };
+        response
+            .inspect(|_| self.contacts.responded(voter))
+            .inspect_err(|error| self.contacts.failed(voter, error))
     }
 }

@@ -67,7 +67,23 @@ impl Fetch {
                 false => replicas.find(&key.topic, key.topic_id, partition.partition),
             })
             .collect();
-        let responses = self.read_all(replicas, &found, wanted).await;
+        let responses = self.read_enough(replicas, &found, wanted).await;
+        if matches!(self.reader, Reader::Uncommitted | Reader::Committed) {
+            for (partition, (.., records)) in found.iter().zip(&responses) {
+                partition.iter().for_each(|partition| partition.traffic.add_consumed(records.size_bytes()));
+            }
+        }
+        responses
+    }
+
+    /// Reads until there is enough, or the deadline has passed.
+    async fn read_enough(
+        &self,
+        replicas: &ReplicaManager,
+        found: &[Result<Arc<Partition>, ReplicaError>],
+        wanted: &[Wanted],
+    ) -> Responses {
+        let responses = self.read_all(replicas, found, wanted).await;
         if wanted.is_empty() || self.is_enough(&responses) {
             return responses;
         }
@@ -83,7 +99,7 @@ impl Fetch {
                     found.as_ref().ok().map(|found| found.purgatory().enter(awaited, &notify))
                 })
                 .collect();
-            let responses = self.read_all(replicas, &found, wanted).await;
+            let responses = self.read_all(replicas, found, wanted).await;
             if over || self.is_enough(&responses) {
                 return responses;
             }

@@ -194,9 +194,12 @@ impl ReplicaManager {
             }
         };
         self.note_lost_directory(&log, wanted).await;
-        let partition = Partition::new(id.clone(), self.config.node_id, log, self.proposals.clone());
         let mut partitions = self.partitions.write();
-        partitions.entry(name.topic.clone()).or_default().insert(name.partition, Arc::clone(&partition));
+        let of_topic = partitions.entry(name.topic.clone()).or_default();
+        let sibling = of_topic.values().find(|other| other.id().topic_id == id.topic_id);
+        let traffic = sibling.map(|sibling| Arc::clone(&sibling.traffic)).unwrap_or_default();
+        let partition = Partition::new(id.clone(), self.config.node_id, log, self.proposals.clone(), traffic);
+        of_topic.insert(name.partition, Arc::clone(&partition));
         Some(partition)
     }
 

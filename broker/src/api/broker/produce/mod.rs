@@ -42,6 +42,7 @@ pub(super) async fn handle(
     verify(broker, context.api_version, &request, &mut topics).await;
     let topics = write::queue(topics).await;
 
+    let errors = &broker.request_errors;
     let (listener, broker) = (Arc::clone(&context.listener), Arc::clone(broker));
     let handover_by = began + HANDOVER_MAX.min(timeout);
     let response = async move {
@@ -54,6 +55,7 @@ pub(super) async fn handle(
         return Answer::Later(response.boxed());
     }
     let response = response.await;
+    errors.record(context, &response);
     let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     // A client that wants no response learns only from a closed connection that it must ask for new metadata.
     match partitions.find_map(|partition| ResponseError::try_from_code(partition.error_code)) {

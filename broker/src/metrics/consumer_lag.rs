@@ -1,0 +1,206 @@
+//! The lag of the consumer groups that a broker coordinates. A background task measures it, because the end
+//! offsets are on other brokers and a scrape must not wait for them.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use coordinator::group::Groups;
+use futures::future::join_all;
+use parking_lot::Mutex;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+use wire::client::Client;
+use wire::ids::{BrokerId, Offset, TopicName, TopicPartition};
+use wire::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+
+use super::exposition::{Exposition as _, keep_largest};
+use crate::api::broker::Broker;
+
+const INTERVAL: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The number of pairs of group and topic that have a series.
+const SERIES_MAX: usize = 1000;
+/// A group with a longer id has no series.
+const GROUP_ID_BYTES_MAX: usize = 255;
+/// The timestamp that stands for the high watermark in ListOffsets.
+const LATEST: i64 = -1;
+
+/// A group's committed offsets.
+type Commits = (String, Vec<(TopicPartition, Offset)>);
+type Ends = HashMap<TopicPartition, Offset>;
+/// The partitions of one leader.
+type Wanted<'a> = BTreeMap<&'a TopicName, BTreeSet<i32>>;
+
+/// The latest measurement.
+#[derive(Debug, Default)]
+pub(crate) struct ConsumerLag(Mutex<Measurement>);
+
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Measurement {
+    /// Group, topic and lag.
+    series: Vec<(String, TopicName, i64)>,
+    omitted: usize,
+}
+
+impl ConsumerLag {
+    pub(crate) async fn measure(self: Arc<Self>, broker: Arc<Broker>) {
+        let mut clients = HashMap::new();
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            let coordinators = Arc::clone(&broker.coordinators);
+            // A coordinator that is loading is an error, and leaves a gap.
+            let commits =
+                tokio::task::spawn_blocking(move || coordinators.all_groups(commits).unwrap_or_default());
+            let commits = commits.await.unwrap_or_default();
+            let ends = end_offsets(&broker, &commits, &mut clients).await;
+            *self.0.lock() = Measurement::new(&commits, &ends);
+        }
+    }
+}
+
+fn commits(groups: &Groups) -> Vec<Commits> {
+    let of_group = |id| {
+        let committed = |partition| {
+            let offset = groups.committed_offset(&id, &partition, false).ok()??.offset;
+            (offset.0 >= 0).then_some((partition, offset))
+        };
+        (id.to_string(), groups.committed_partitions(&id).into_iter().filter_map(committed).collect())
+    };
+    groups.list().map(|group| group.group_id.0).map(of_group).collect()
+}
+
+/// Sends one request to each leader. `clients` keeps the connections that have worked.
+async fn end_offsets(broker: &Broker, commits: &[Commits], clients: &mut HashMap<BrokerId, Client>) -> Ends {
+    let (image, mut ends, mut wanted) =
+        (broker.image(), Ends::new(), BTreeMap::<BrokerId, Wanted<'_>>::new());
+    for (name, _) in commits.iter().flat_map(|(_, offsets)| offsets) {
+        match image.topic(name.topic.as_str()).and_then(|topic| topic.partitions.get(&name.partition)?.leader)
+        {
+            Some(leader) if leader == broker.node_id => {
+                ends.extend(broker.logs.get(name).map(|log| (name.clone(), log.high_watermark())));
+            }
+            Some(leader) => {
+                wanted.entry(leader).or_default().entry(&name.topic).or_default().insert(name.partition);
+            }
+            None => {}
+        }
+    }
+    let mut previous = std::mem::take(clients);
+    let requests = wanted.into_iter().map(|(leader, wanted)| {
+        let request = request_ends(broker, leader, previous.remove(&leader), wanted);
+        async move {
+            (leader, tokio::time::timeout(TIMEOUT, request).await.unwrap_or_else(|late| Err(late.into())))
+        }
+    });
+    for (leader, result) in join_all(Vec::from_iter(requests)).await {
+        match result {
+            Ok((client, found)) => {
+                clients.insert(leader, client);
+                ends.extend(found);
+            }
+            Err(error) => tracing::debug!(%leader, %error, "cannot get end offsets for the consumer lag"),
+        }
+    }
+    ends
+}
+
+async fn request_ends(
+    broker: &Broker,
+    leader: BrokerId,
+    client: Option<Client>,
+    wanted: Wanted<'_>,
+) -> anyhow::Result<(Client, Ends)> {
+    let client = match client.filter(|client| !client.is_closed()) {
+        Some(client) => client,
+        None => {
+            let endpoint = broker.replicas.endpoint(leader, &broker.node.inter_broker_listener);
+            let endpoint = endpoint.ok_or_else(|| anyhow::anyhow!("it has no inter-broker listener"))?;
+            broker
+                .replicas
+                .connector()
+                .connect_to(endpoint, &format!("consumer-lag-{}", broker.node_id))
+                .await?
+        }
+    };
+    let latest =
+        |partition_index| ListOffsetsPartition { partition_index, timestamp: LATEST, ..Default::default() };
+    let topics = wanted.into_iter().map(|(name, partitions)| ListOffsetsTopic {
+        name: name.clone(),
+        partitions: partitions.into_iter().map(latest).collect(),
+    });
+    let request = ListOffsetsRequest { topics: topics.collect(), ..Default::default() };
+    let mut ends = Ends::new();
+    for topic in client.call(request).await?.topics {
+        let found = topic.partitions.iter().filter(|partition| partition.error_code == 0);
+        ends.extend(
+            found.map(|it| (TopicPartition::new(topic.name.as_str(), it.partition_index), it.offset)),
+        );
+    }
+    Ok((client, ends))
+}
+
+impl Measurement {
+    /// Partitions whose end is unknown are left out of the sums.
+    fn new(commits: &[Commits], ends: &Ends) -> Self {
+        let mut lags = BTreeMap::<(&str, &TopicName), i64>::new();
+        for (group, offsets) in commits {
+            for (name, committed) in offsets {
+                let Some(end) = ends.get(name) else { continue };
+                let lag = lags.entry((group, &name.topic)).or_default();
+                *lag = lag.saturating_add(end.0.saturating_sub(committed.0).max(0));
+            }
+        }
+        let total = lags.len();
+        let mut lags =
+            Vec::from_iter(lags.into_iter().filter(|((group, _), _)| group.len() <= GROUP_ID_BYTES_MAX));
+        keep_largest(&mut lags, SERIES_MAX, |(_, lag)| *lag);
+        let series = lags.iter().map(|((group, topic), lag)| ((*group).to_owned(), (*topic).clone(), *lag));
+        Self { series: series.collect(), omitted: total - lags.len() }
+    }
+}
+
+impl Collector for ConsumerLag {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let Measurement { series, omitted } = self.0.lock().clone();
+        encoder.gauges(
+            "consumer_lag_offsets",
+            "High watermarks minus committed offsets of a `group` in a `topic`; on the group's coordinator",
+            series
+                .iter()
+                .map(|(group, topic, lag)| ([("group", group.as_str()), ("topic", topic.as_str())], *lag)),
+        )?;
+        let help = format!(
+            "Consumer lags without series: all but the {SERIES_MAX} largest, and those of group ids over \
+             {GROUP_ID_BYTES_MAX} bytes"
+        );
+        encoder.gauge("omitted_consumer_lags", &help, omitted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(partition: i32, offset: i64) -> (TopicPartition, Offset) {
+        (TopicPartition::new("t", partition), Offset(offset))
+    }
+
+    #[test]
+    fn a_lag_is_the_sum_over_the_known_partitions_and_never_negative() {
+        let commits = [("g".to_owned(), vec![at(0, 3), at(1, 5), at(2, 99), at(3, 0)])];
+        let measured = Measurement::new(&commits, &[at(0, 10), at(1, 10), at(2, 10)].into());
+        assert_eq!(measured, Measurement { series: vec![("g".to_owned(), "t".into(), 12)], omitted: 0 });
+    }
+
+    #[test]
+    fn only_the_largest_lags_of_groups_with_short_ids_have_series() {
+        let mut commits: Vec<_> =
+            (1..=3000).map(|offset| (format!("g{offset}"), vec![at(0, offset)])).collect();
+        commits.push(("g".repeat(256), vec![at(0, 0)]));
+        let Measurement { series, omitted } = Measurement::new(&commits, &[at(0, 3000)].into());
+        assert_eq!((series.len(), omitted), (1000, 2001));
+        assert_eq!((series[0].2, series[999].2), (2999, 2000));
+    }
+}

@@ -1,0 +1,68 @@
+//! The content of the HTTP endpoints, which grows as the parts of a node start.
+
+use std::fmt;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use prometheus_client::encoding::text::{encode_eof, encode_registry};
+use prometheus_client::registry::Registry;
+
+/// A check of whether the node does its work. The error is the reason why not.
+pub type Health = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
+
+/// The metrics and the probes of one node.
+pub(crate) struct Endpoints {
+    registries: Mutex<Vec<Arc<Registry>>>,
+    checks: Mutex<Checks>,
+}
+
+#[derive(Clone)]
+struct Checks {
+    health: Health,
+    /// A further condition of readiness.
+    readiness: Option<Health>,
+}
+
+impl Endpoints {
+    pub(crate) fn new() -> Arc<Self> {
+        let checks = Checks { health: Arc::new(|| Err("starting".to_owned())), readiness: None };
+        Arc::new(Self { registries: Mutex::default(), checks: Mutex::new(checks) })
+    }
+
+    /// Serves further metrics.
+    pub(crate) fn publish(&self, registry: impl Into<Arc<Registry>>) {
+        self.registries.lock().push(registry.into());
+    }
+
+    /// Fails the probes with the step that start-up is at.
+    pub(crate) fn starting(&self, step: &'static str) {
+        self.set_checks(Arc::new(move || Err(format!("starting: {step}"))), None);
+    }
+
+    pub(crate) fn set_checks(&self, health: Health, readiness: Option<Health>) {
+        *self.checks.lock() = Checks { health, readiness };
+    }
+
+    pub(super) fn health(&self) -> Result<(), String> {
+        let health = Arc::clone(&self.checks.lock().health);
+        health()
+    }
+
+    pub(super) fn readiness(&self) -> Result<(), String> {
+        let Checks { health, readiness } = self.checks.lock().clone();
+        health().and_then(|()| readiness.map_or(Ok(()), |readiness| readiness()))
+    }
+
+    /// All metrics in the OpenMetrics text format.
+    pub(super) fn scrape(&self) -> Result<String, fmt::Error> {
+        let (registries, mut text) = (self.registries.lock().clone(), String::new());
+        registries.iter().try_for_each(|registry| encode_registry(&mut text, registry))?;
+        encode_eof(&mut text).map(|()| text)
+    }
+}
+
+impl fmt::Debug for Endpoints {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Endpoints").finish_non_exhaustive()
+    }
+}
