@@ -1,6 +1,7 @@
 //! `plimsoll dev`
 
 use std::io::{Write as _, stdout};
+use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
@@ -9,9 +10,10 @@ use metadata::quorum;
 use wire::ids::{BrokerId, DirectoryId, random_uuid, uuid_to_string};
 
 use super::format::{force, lost_metadata};
-use super::run_node;
+use super::server::warn_of_ignored;
+use super::{run_node, single_node};
 use crate::api::controller::QUORUM_DIRECTORY;
-use crate::config::Properties;
+use crate::config::{self, BrokerConfig, NodeConfig, Properties};
 use crate::node::{Node, StartError};
 
 /// Runs one node that is broker and controller in one, with nothing to set up.
@@ -20,6 +22,13 @@ pub(super) struct Dev {
     /// Listen address; port 0 picks a free port.
     #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT")]
     listen: String,
+    /// The address that clients are told to connect to, if it is not the listen address: behind a port mapping,
+    /// or when listening on all interfaces. Without a port, that of --listen is used.
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = advertised_address)]
+    advertise: Option<(String, u16)>,
+    /// Set a broker property; may be repeated.
+    #[arg(long = "override", value_name = "KEY=VALUE")]
+    overrides: Vec<String>,
     /// Data directory. Without it, the data is deleted when the node stops.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -30,6 +39,18 @@ pub(super) struct Dev {
 }
 
 const NODE: BrokerId = BrokerId(1);
+const ADVERTISED: &str = "advertised.listeners";
+/// The keys that the data directory's identity and layout depend on.
+const FIXED: [&str; 8] = [
+    "process.roles",
+    "node.id",
+    "log.dir",
+    "log.dirs",
+    "metadata.log.dir",
+    "controller.listener.names",
+    "controller.quorum.voters",
+    "controller.quorum.bootstrap.servers",
+];
 const RECOVERY_ADVICE: &str = "If the metadata cannot be put back, run `plimsoll dev` once with --force-new-quorum, and \
     then `plimsoll rebuild-topics --broker HOST:PORT`. That keeps the records but not the topic configs";
 
@@ -49,10 +70,14 @@ impl Dev {
             (None, Some(directory)) => directory.path(),
             (None, None) => Path::new("."),
         };
+        let properties = self.properties(directory)?;
+        // A bad value is refused before anything is written.
+        NodeConfig::read(&BrokerConfig::read(&properties)?)?;
+        warn_of_ignored(&properties);
         check_metadata(directory, self.force_new_quorum)?;
         format(directory)?;
         let kept = self.data_dir.as_deref();
-        let result = run_node(properties(&self.listen, directory), |node| greet(node, kept)).await;
+        let result = run_node(properties, |node| greet(node, self.advertise.as_ref(), kept)).await;
         // The general advice needs a server.properties, which this command does not have.
         if let Some(StartError::Quorum(quorum::StartError::Lost(loss))) =
             result.as_ref().err().and_then(|error| error.downcast_ref())
@@ -60,6 +85,53 @@ impl Dev {
             bail!("{loss}. {RECOVERY_ADVICE}");
         }
         result
+    }
+
+    fn properties(&self, directory: &Path) -> anyhow::Result<Properties> {
+        // An empty file, so that overrides mean the same as for `plimsoll server`.
+        let overrides = config::load(Path::new("/dev/null"), &self.overrides)?;
+        if let Some(key) = FIXED.iter().find(|key| overrides.contains_key(**key)) {
+            bail!(
+                "`plimsoll dev` cannot override {key}: --data-dir sets the directory, and `plimsoll server` runs \
+                 any other layout"
+            );
+        }
+        let mut given: Properties = [
+            ("node.id", NODE.to_string().as_str()),
+            ("log.dirs", &directory.display().to_string()),
+            ("log.dir.ballast.bytes", "4194304"),
+            // A workstation's disk is often nearly full, and other programs write to it in bursts.
+            ("log.dir.watermark.low.max.free.bytes", "2147483648"),
+            ("log.dir.watermark.high.max.free.bytes", "1073741824"),
+            ("log.dir.watermark.critical.max.free.bytes", "536870912"),
+            ("log.dir.fill.warning.ms", "60000"),
+        ]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into();
+        if let Some((host, port)) = &self.advertise {
+            if overrides.contains_key(ADVERTISED) {
+                bail!("--advertise and --override {ADVERTISED} set the same thing: use one of them");
+            }
+            given.insert(ADVERTISED.to_owned(), format!("PLAINTEXT://{}", wire::address::join(host, *port)));
+        }
+        given.extend(overrides);
+        Ok(single_node::properties(&self.listen, given))
+    }
+}
+
+/// Parses `HOST[:PORT]`. Port 0 stands for the listener's own.
+fn advertised_address(text: &str) -> anyhow::Result<(String, u16)> {
+    let bare = text.trim_start_matches('[').trim_end_matches(']');
+    let is_bare = !text.contains(':') || bare.parse::<Ipv6Addr>().is_ok();
+    let parsed = if is_bare { Some((bare, 0)) } else { wire::address::split(text) };
+    let is_name =
+        |host: &str| host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter));
+    match parsed {
+        Some(("" | "0.0.0.0" | "::", _)) => bail!("clients need a host that they can connect to"),
+        Some((host, port)) if is_name(host) || host.parse::<Ipv6Addr>().is_ok() => {
+            Ok((host.to_owned(), port))
+        }
+        _ => bail!("HOST or HOST:PORT is expected, such as localhost:19092"),
     }
 }
 
@@ -78,8 +150,12 @@ fn check_metadata(directory: &Path, is_forced: bool) -> anyhow::Result<()> {
 }
 
 /// Says what to type next.
-fn greet(node: &Node, kept: Option<&Path>) {
-    let address = node.addresses().first().map(|(_, address)| address.to_string()).unwrap_or_default();
+fn greet(node: &Node, advertised: Option<&(String, u16)>, kept: Option<&Path>) {
+    let address = match (advertised, node.addresses().first()) {
+        (Some((host, 0)), Some((_, bound))) => wire::address::join(host, bound.port()),
+        (Some((host, port)), _) => wire::address::join(host, *port),
+        (None, bound) => bound.map(|(_, address)| address.to_string()).unwrap_or_default(),
+    };
     println!(
         "Plimsoll is ready at {address}. In another terminal:  echo hello | kcat -b {address} -t greetings -P"
     );
@@ -102,32 +178,4 @@ fn format(directory: &Path) -> anyhow::Result<()> {
         identity.write(directory)?;
     }
     Ok(())
-}
-
-/// Kafka's defaults, save for what one node that must start at once cannot have.
-fn properties(listen: &str, directory: &Path) -> Properties {
-    let listeners = format!("PLAINTEXT://{listen},CONTROLLER://127.0.0.1:0");
-    let directory = directory.display().to_string();
-    [
-        ("process.roles", "broker,controller"),
-        ("node.id", &NODE.to_string()),
-        ("listeners", &listeners),
-        ("controller.listener.names", "CONTROLLER"),
-        ("controller.quorum.voters", &format!("{NODE}@127.0.0.1:0")),
-        ("log.dirs", &directory),
-        ("offsets.topic.replication.factor", "1"),
-        ("transaction.state.log.replication.factor", "1"),
-        ("transaction.state.log.min.isr", "1"),
-        ("share.coordinator.state.topic.replication.factor", "1"),
-        ("share.coordinator.state.topic.min.isr", "1"),
-        ("group.initial.rebalance.delay.ms", "0"),
-        ("log.dir.ballast.bytes", "4194304"),
-        // A workstation's disk is often nearly full, and other programs write to it in bursts.
-        ("log.dir.watermark.low.max.free.bytes", "2147483648"),
-        ("log.dir.watermark.high.max.free.bytes", "1073741824"),
-        ("log.dir.watermark.critical.max.free.bytes", "536870912"),
-        ("log.dir.fill.warning.ms", "60000"),
-    ]
-    .map(|(key, value)| (key.to_owned(), value.to_owned()))
-    .into()
 }

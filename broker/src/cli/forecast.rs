@@ -62,7 +62,7 @@ fn rate(bytes_per_second: i64) -> String {
 }
 
 /// A time in its two largest units, such as `2h 5m`.
-fn time(seconds: u64) -> String {
+pub(super) fn time(seconds: u64) -> String {
     const DAY: u64 = 24 * 60 * 60;
     if seconds > 30 * DAY {
         return "over 30 days".to_owned();

@@ -78,7 +78,7 @@ async fn set(client: &Client, value: Option<String>) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn current(client: &Client) -> anyhow::Result<String> {
+pub(super) async fn current(client: &Client) -> anyhow::Result<String> {
     let key = StrBytes::from_static_str(Holds::KEY);
     let resource = DescribeConfigsResource::default()
         .with_resource_type(BROKER)

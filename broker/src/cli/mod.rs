@@ -3,6 +3,7 @@
 mod advice;
 mod check;
 mod connection;
+mod container;
 mod damage;
 mod dev;
 mod dump_log;
@@ -13,6 +14,8 @@ mod log_dirs;
 mod rebuild;
 mod removal;
 mod server;
+mod single_node;
+mod status;
 mod strays;
 
 use std::process::ExitCode;
@@ -44,11 +47,18 @@ enum Command {
     Dev(dev::Dev),
     /// Run a node from its server.properties.
     Server(server::Server),
+    /// Run a node from the KAFKA_* and CLUSTER_ID variables of the apache/kafka image.
+    ///
+    /// It formats the log directories at the first start. Without a role or a controller address, the node is a
+    /// cluster of its own.
+    Container(container::Container),
     /// Prepare a node's log directories for a cluster.
     ///
     /// A controller without controller.quorum.voters needs --standalone, --initial-controllers or
     /// --no-initial-controllers.
     Format(format::Format),
+    /// Show a cluster on one screen: quorum, brokers, disks, partitions at risk and pauses.
+    Status(status::Status),
     /// Show a running broker's log directories, and handle deleted files, damaged records and stray logs.
     LogDirs(log_dirs::LogDirs),
     /// Pause or resume the cluster's automatic operations, or list the pauses.
@@ -81,6 +91,8 @@ pub fn run() -> ExitCode {
     let done = match arguments.command {
         Command::Dev(dev) => block_on(dev.run()),
         Command::Server(server) => block_on(server.run()),
+        Command::Container(container) => block_on(container.run()),
+        Command::Status(status) => block_on(status.run()),
         Command::Format(format) => format.run(),
         Command::Check(check) => check.run(),
         Command::DumpLog(dump_log) => dump_log.run(),
@@ -93,6 +105,7 @@ pub fn run() -> ExitCode {
         }
     };
     // Flush the log before printing the final error.
+    crate::log_levels::report_suppressed();
     drop(log);
     match done {
         Ok(()) => ExitCode::SUCCESS,

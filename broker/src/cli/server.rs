@@ -20,11 +20,15 @@ pub(super) struct Server {
 impl Server {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let properties = config::load(&self.properties, &self.overrides)?;
-        let ignored: Vec<&str> = config::without_effect(&properties).collect();
-        if !ignored.is_empty() {
-            tracing::warn!(keys = ignored.join(", "), "these properties are unknown or have no effect here");
-        }
+        warn_of_ignored(&properties);
         program_files::watch(&self.properties);
         run_node(properties, |_| {}).await
+    }
+}
+
+pub(super) fn warn_of_ignored(properties: &config::Properties) {
+    let ignored: Vec<&str> = config::without_effect(properties).collect();
+    if !ignored.is_empty() {
+        tracing::warn!(keys = ignored.join(", "), "these properties are unknown or have no effect here");
     }
 }

@@ -1,0 +1,130 @@
+//! `plimsoll container`
+
+mod environment;
+
+use std::fs::File;
+use std::io::Write as _;
+use std::os::fd::AsRawFd as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use clap::{Args, Parser};
+use rustix::fs::{MemfdFlags, memfd_create};
+use storage::MetaProperties;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use super::format::Format;
+use super::run_node;
+use super::server::warn_of_ignored;
+use crate::config::{self, BrokerConfig, Properties};
+use crate::log_levels;
+use crate::node::directories;
+use environment::Variables;
+
+/// The id that the apache/kafka image uses without `CLUSTER_ID`. Nodes that have none must agree on one.
+const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
+const SECRETS: &str = "/etc/kafka/secrets";
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs a node from the variables of the apache/kafka image.
+#[derive(Debug, Args)]
+pub(super) struct Container {
+    /// Properties that the variables override, if the file exists.
+    #[arg(long, default_value = "/mnt/shared/config/server.properties", value_name = "FILE")]
+    config: PathBuf,
+    /// Instead of running a node, exit with 0 if this container's node is ready.
+    #[arg(long)]
+    check_ready: bool,
+    /// Further options of `plimsoll format` for the first start, such as --standalone or --add-scram.
+    #[arg(last = true, value_name = "FORMAT-OPTION")]
+    format_options: Vec<String>,
+}
+
+#[derive(Parser)]
+struct FormatCommand {
+    #[command(flatten)]
+    format: Format,
+}
+
+impl Container {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let variables = variables()?;
+        let is_mounted =
+            self.config.try_exists().with_context(|| format!("cannot read {}", self.config.display()))?;
+        let mounted = if is_mounted { config::load(&self.config, &[])? } else { Properties::new() };
+        let properties = environment::properties(mounted, &variables, Path::new(SECRETS))?;
+        // The file is only in memory: it holds passwords, and the root filesystem may be read-only.
+        let mut file = File::from(memfd_create("server.properties", MemfdFlags::CLOEXEC)?);
+        file.write_all(environment::to_file(&properties).as_bytes())?;
+        let path = format!("/proc/self/fd/{}", file.as_raw_fd());
+        let properties = config::load(Path::new(&path), &[])?;
+        let config = BrokerConfig::read(&properties)?;
+        if self.check_ready {
+            return check_ready(&config).await;
+        }
+        let given = |name| variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
+        if let Some(level) = given("KAFKA_LOG4J_ROOT_LOGLEVEL") {
+            let level = if level.eq_ignore_ascii_case("FATAL") { "ERROR" } else { level };
+            log_levels::change(&[("root", Some(level))], false).context("KAFKA_LOG4J_ROOT_LOGLEVEL")?;
+        }
+        warn_of_ignored(&properties);
+        if is_new(&config, given("CLUSTER_ID"))? {
+            let cluster_id = format!("--cluster-id={}", given("CLUSTER_ID").unwrap_or(DEFAULT_CLUSTER_ID));
+            let arguments = ["plimsoll format".to_owned(), cluster_id, format!("--config={path}")];
+            FormatCommand::try_parse_from(arguments.into_iter().chain(self.format_options))?.format.run()?;
+        }
+        run_node(properties, |_| {}).await
+    }
+}
+
+fn variables() -> anyhow::Result<Variables> {
+    let named = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
+    let relevant = named.filter(|(name, _)| name.starts_with("KAFKA_") || name == "CLUSTER_ID");
+    let text = |(name, value): (String, std::ffi::OsString)| {
+        let value = value.into_string().ok().with_context(|| format!("the value of {name} is not UTF-8"))?;
+        Ok((name, value))
+    };
+    relevant.map(text).collect()
+}
+
+/// Whether no directory is formatted. Otherwise none is touched here: an empty one may be a volume that is
+/// not mounted, and the node decides what becomes of it and of an unreadable one.
+fn is_new(config: &BrokerConfig, cluster_id: Option<&str>) -> anyhow::Result<bool> {
+    let mut is_new = true;
+    for directory in directories(config) {
+        let found = MetaProperties::read(&directory);
+        if let (Ok(Some(found)), Some(cluster_id)) = (&found, cluster_id)
+            && found.cluster_id != cluster_id
+        {
+            bail!(
+                "CLUSTER_ID is {cluster_id}, but {} belongs to cluster {}",
+                directory.display(),
+                found.cluster_id
+            );
+        }
+        is_new &= matches!(found, Ok(None));
+    }
+    Ok(is_new)
+}
+
+async fn check_ready(config: &BrokerConfig) -> anyhow::Result<()> {
+    let address = config.metrics_listener.as_deref().and_then(wire::address::split);
+    let (host, port) = address.context("metrics.listener is not set to HOST:PORT")?;
+    let host = if ["", "0.0.0.0", "::"].contains(&host) { "localhost" } else { host };
+    let request = async {
+        let (mut stream, mut response) = (TcpStream::connect((host, port)).await?, String::new());
+        stream.write_all(b"GET /health/ready HTTP/1.0\r\n\r\n").await?;
+        stream.read_to_string(&mut response).await.map(|_| response)
+    };
+    let response = tokio::time::timeout(PROBE_TIMEOUT, request).await.unwrap_or_else(|late| Err(late.into()));
+    let response =
+        response.with_context(|| format!("no response from {}", wire::address::join(host, port)))?;
+    ensure!(
+        response.split(' ').nth(1) == Some("200"),
+        "not ready: {}",
+        response.lines().last().unwrap_or_default()
+    );
+    Ok(())
+}

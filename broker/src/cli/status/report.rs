@@ -1,0 +1,174 @@
+//! The state of a cluster. These types are the output of `--json`.
+
+use std::path::PathBuf;
+
+use metadata::pressure::Level;
+use serde::Serialize;
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Report {
+    pub(super) time: String,
+    pub(super) cluster_id: String,
+    /// Whether there are no problems.
+    pub(super) healthy: bool,
+    pub(super) problems: Vec<String>,
+    pub(super) quorum: Quorum,
+    pub(super) brokers: Vec<Broker>,
+    pub(super) partitions: Partitions,
+    /// The items of `movements.held` that have not expired; unknown if the config cannot be read.
+    pub(super) pauses: Option<Vec<String>>,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Quorum {
+    pub(super) leader: Option<i32>,
+    pub(super) epoch: Option<i32>,
+    pub(super) voters: Vec<Voter>,
+    /// The reason why the quorum could not be described.
+    pub(super) error: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Voter {
+    pub(super) id: i32,
+    pub(super) lag: i64,
+    /// Whether the leader has heard from it in the last seconds.
+    pub(super) responds: bool,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Broker {
+    pub(super) id: i32,
+    pub(super) address: String,
+    pub(super) rack: Option<String>,
+    pub(super) fenced: bool,
+    pub(super) reachable: bool,
+    /// The reason why its directories are unknown.
+    pub(super) error: Option<String>,
+    pub(super) leaders: usize,
+    pub(super) replicas: usize,
+    pub(super) damaged_replicas: usize,
+    pub(super) directories: Vec<Directory>,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Directory {
+    pub(super) path: PathBuf,
+    pub(super) state: String,
+    pub(super) total_bytes: u64,
+    pub(super) usable_bytes: u64,
+    pub(super) watermark_level: Level,
+    pub(super) fill_bytes_per_second: Option<i64>,
+    pub(super) seconds_to_full: Option<u64>,
+    /// Whether that is below `log.dir.fill.warning.ms`.
+    pub(super) full_soon: bool,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Partitions {
+    pub(super) topics: usize,
+    pub(super) total: usize,
+    /// The worst first.
+    pub(super) at_risk: Vec<Partition>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Partition {
+    pub(super) topic: String,
+    pub(super) partition: i32,
+    pub(super) risk: Risk,
+    pub(super) leader: Option<i32>,
+    pub(super) replicas: Vec<i32>,
+    pub(super) isr: Vec<i32>,
+    /// Unknown if the topic's config cannot be read.
+    pub(super) min_isr: Option<usize>,
+}
+
+/// From the worst to the mildest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Risk {
+    Offline,
+    /// Too few of its in-sync replicas have space, so that producers are refused.
+    DiskFull,
+    UnderMinIsr,
+    /// It has lost replicas, and the next loss takes it below `min.insync.replicas`.
+    AtMinIsr,
+    UnderReplicated,
+}
+
+impl Risk {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Offline => "offline",
+            Self::DiskFull => "disk-full",
+            Self::UnderMinIsr => "under-min-isr",
+            Self::AtMinIsr => "at-min-isr",
+            Self::UnderReplicated => "under-replicated",
+        }
+    }
+}
+
+impl std::fmt::Display for Risk {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl Serialize for Risk {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl Broker {
+    pub(super) fn problem(&self) -> Option<&'static str> {
+        let problems = [
+            (self.fenced, "fenced"),
+            (!self.reachable, "unreachable"),
+            (self.error.is_some(), "not described"),
+            (self.damaged_replicas > 0, "damaged"),
+        ];
+        problems.into_iter().find_map(|(applies, name)| applies.then_some(name))
+    }
+}
+
+impl Directory {
+    pub(super) fn problem(&self) -> Option<&str> {
+        match self.watermark_level {
+            _ if self.state != "online" => Some(&self.state),
+            Level::High | Level::Critical => Some("nearly full"),
+            _ => self.full_soon.then_some("filling fast"),
+        }
+    }
+}
+
+impl Partitions {
+    /// The number of partitions with each risk that occurs.
+    pub(super) fn counts(&self) -> impl Iterator<Item = (usize, Risk)> {
+        self.at_risk
+            .chunk_by(|a, b| a.risk == b.risk)
+            .filter_map(|same| Some((same.len(), same.first()?.risk)))
+    }
+}
+
+impl Report {
+    /// Fills in `problems` and `healthy` from the other fields.
+    pub(super) fn assessed(self) -> Self {
+        let mut problems = Vec::from_iter(self.quorum.error.iter().map(|error| format!("quorum: {error}")));
+        let silent = self.quorum.voters.iter().filter(|voter| !voter.responds);
+        problems.extend(silent.map(|voter| format!("controller {} does not respond", voter.id)));
+        for broker in &self.brokers {
+            problems.extend(broker.problem().map(|problem| format!("broker {} is {problem}", broker.id)));
+            problems.extend(broker.directories.iter().filter_map(|directory| {
+                Some(format!(
+                    "{} on broker {} is {}",
+                    directory.path.display(),
+                    broker.id,
+                    directory.problem()?
+                ))
+            }));
+        }
+        problems.extend(self.partitions.counts().map(|(count, risk)| format!("partitions {risk}: {count}")));
+        Self { healthy: problems.is_empty(), problems, ..self }
+    }
+}

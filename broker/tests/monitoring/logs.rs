@@ -1,0 +1,53 @@
+//! The content and the volume of a node's log.
+
+use kafka_protocol::ResponseError::MessageTooLarge;
+use rustix::process::Signal;
+
+use crate::process::{cluster, started};
+use crate::requests::{create, produce, produce_request, produce_until};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_start_and_stop_one_after_the_other_log_no_error() {
+    let mut nodes = cluster(["broker,controller"; 3], &[]);
+    // The second start finds a quorum on disk, whose members campaign before the others are up.
+    for _ in 0..2 {
+        nodes[0].start();
+        nodes[0].until_response("/health/ready", 503, "waiting for the controller").await;
+        nodes[1].start();
+        nodes[1].until_ready().await;
+        nodes[2].start();
+        for node in &nodes {
+            node.until_ready().await;
+        }
+        nodes[2].stop(Signal::TERM).await;
+        for node in &mut nodes[..2] {
+            node.stop(Signal::KILL).await;
+        }
+        for node in &nodes {
+            assert!(!node.log().contains(" ERROR "), "{}", node.log());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_request_is_logged_with_client_and_partition_and_its_repeats_are_counted() {
+    let [mut node] = started(["broker,controller"], &[]).await;
+    let topic = create(&node.client().await, "orders", &[1], &[("max.message.bytes", "2000")]).await;
+    produce_until(&node.client().await, topic, 1, 0).await;
+    // Each has a connection, and so a port, of its own.
+    for _ in 0..49 {
+        assert_eq!(produce(&node.client().await, topic, 5, 1).await, MessageTooLarge.code());
+    }
+    let client = node.client().await;
+    client.send(produce_request(topic, 5, 0)).await.unwrap();
+    node.until_logged(&["closed a connection", "client=\"the-client\""]).await;
+    node.stop(Signal::TERM).await;
+    let log = node.log();
+    let lines = Vec::from_iter(log.lines().filter(|line| line.contains("MESSAGE_TOO_LARGE")));
+    let parts = ["request failed", "api=\"Produce\"", "client=\"the-client\"", "partition=\"orders-0\""];
+    assert!(lines.iter().all(|line| parts.iter().all(|part| line.contains(part))), "{log}");
+    let suppressed =
+        |line: &&str| line.split_once("suppressed=").map_or(1, |(_, count)| count.parse().unwrap());
+    assert_eq!(lines.iter().map(suppressed).sum::<usize>(), 50, "{log}");
+    assert!(lines.len() < 25, "{log}");
+}
