@@ -27,7 +27,7 @@ impl Server {
 }
 
 /// Logs the warnings about a configuration, and fails with all of its errors.
-fn load_checked(path: &Path, overrides: &[String]) -> anyhow::Result<Properties> {
+pub(super) fn load_checked(path: &Path, overrides: &[String]) -> anyhow::Result<Properties> {
     let (properties, findings) = config::load_reviewed(path, overrides)?;
     let (errors, warnings): (Vec<Finding>, Vec<_>) = findings.into_iter().partition(|finding| finding.blocks);
     for warning in warnings {

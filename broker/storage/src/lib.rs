@@ -11,8 +11,8 @@ mod partition;
 
 pub use config::{BallastFailure, StorageConfig};
 pub use directory::{
-    DirectoryLock, DirectoryStatus, DirectoryUnavailable, Event, MetaProperties, MetaPropertiesError,
-    OpenDirectoryError, RestoreError, State, remove_ballast,
+    DirectoryLock, DirectoryStatus, DirectoryUnavailable, Event, IoTimes, JobTimes, MetaProperties,
+    MetaPropertiesError, OpenDirectoryError, RestoreError, State, remove_ballast,
 };
 pub use file::FileError;
 pub use log::{

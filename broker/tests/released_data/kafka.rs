@@ -5,7 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, MetadataRequest, ShareGroupHeartbeatRequest};
 use quotafs::durability::Survives;
 use quotafs::fault::{Effect, Only, Operation, Rule};
 use quotafs::{MIB, QuotaDir};
@@ -153,6 +154,27 @@ async fn everything_survives_an_export_and_an_import() {
     assert_eq!(top_level(&data).len(), 2, "a snapshot and quorum-state");
     crate::verify(&data).await;
     assert!(data.join(QUORUM).join(LOCKOUT).exists());
+}
+
+#[tokio::test]
+async fn a_cluster_of_kafka_3_9_gets_no_records_that_it_could_not_read() {
+    let node = KafkaNode::unpack("3.9.2");
+    let server = Server::start(CURRENT.as_ref(), &node.data).await;
+    let unsupported = ResponseError::UnsupportedVersion.code();
+    assert_eq!(
+        server.client.call(ConsumerGroupHeartbeatRequest::default()).await.unwrap().error_code,
+        unsupported
+    );
+    assert_eq!(
+        server.client.call(ShareGroupHeartbeatRequest::default()).await.unwrap().error_code,
+        unsupported
+    );
+    server.stop(Signal::TERM).await;
+    let saved = node.data.with_extension("saved");
+    succeeds(&node.data, &["migrate", "save", saved.to_str().unwrap()]);
+    let image = metadata::quorum::migration::SavedLog::load(&saved).unwrap().image();
+    assert_eq!(image.features().collect::<Vec<_>>(), [("metadata.version", 21)]);
+    assert!(image.brokers().all(|broker| broker.cordoned.is_none()));
 }
 
 #[tokio::test]
