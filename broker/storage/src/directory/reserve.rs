@@ -114,9 +114,10 @@ impl LogDirectory {
         if self.state() != State::Saturated {
             return Ok(());
         }
-        if self.reserve_bytes() >= self.levels().floor_bytes(purpose) + bytes {
+        let is_set_aside = purpose == ReserveUse::Coordination && self.ballast.substitute_bytes() > bytes;
+        if is_set_aside || self.reserve_bytes() >= self.levels().floor_bytes(purpose) + bytes {
             self.reserve.used_bytes.fetch_add(bytes, Ordering::Relaxed);
-            if self.ballast.limited_reserve_bytes().is_some() {
+            if bytes > 0 && self.ballast.limited_reserve_bytes().is_some() {
                 // Without the room, the append reports the error.
                 let _ = self.stall.activity.track(|| self.ballast.make_room(bytes, self.free_bytes()));
             }
