@@ -33,6 +33,11 @@ impl View {
         Self(Arc::new(Kind::Bars { all, step, disks: Mutex::default() }))
     }
 
+    /// Plain lines, also in a terminal.
+    pub(crate) fn lines() -> Self {
+        Self(Arc::new(Kind::Lines))
+    }
+
     /// Shows nothing, as tests want it.
     #[must_use]
     pub fn silent() -> Self {

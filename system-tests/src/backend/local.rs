@@ -66,6 +66,11 @@ impl Host for LocalHost {
         })
     }
 
+    fn disk_with_control_socket(&self, name: &str, medium: Medium) -> anyhow::Result<Arc<dyn Volume>> {
+        let Medium::Quota { bytes, power_loss } = medium else { return self.disk(name, medium) };
+        Ok(Arc::new(QuotaVolume::mount_with_control_socket(self.home()?, name, bytes, power_loss)?))
+    }
+
     fn write(&self, name: &str, text: &str) -> anyhow::Result<PathBuf> {
         let path = self.home()?.join(name);
         fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;

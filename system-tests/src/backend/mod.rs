@@ -3,6 +3,7 @@
 //! A [`Backend`] makes [`Host`]s, one for each node. Everything else of the runner goes through them: disks,
 //! files, commands, the server's process, the network. Only clients connect to a host's address directly.
 
+mod controlled_mount;
 mod local;
 mod loopback;
 mod namespaces;
@@ -55,6 +56,14 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// # Errors
     /// When it cannot be made or mounted.
     fn disk(&self, name: &str, medium: Medium) -> anyhow::Result<Arc<dyn Volume>>;
+
+    /// Makes an empty disk that also answers the `quotafs` command, where the host supports that.
+    ///
+    /// # Errors
+    /// When it cannot be made or mounted.
+    fn disk_with_control_socket(&self, name: &str, medium: Medium) -> anyhow::Result<Arc<dyn Volume>> {
+        self.disk(name, medium)
+    }
 
     /// Writes a file for programs on the host; its path there.
     ///
@@ -134,6 +143,11 @@ pub trait Volume: fmt::Debug + Send + Sync {
     /// # Errors
     /// When it cannot be broken on purpose, or a rule is wrong.
     fn set_faults(&self, rules: Vec<Rule>) -> anyhow::Result<()>;
+
+    /// The faults in effect, where others than [`Self::set_faults`] can change them.
+    fn faults(&self) -> Option<Vec<Rule>> {
+        None
+    }
 
     /// Loses the power: what was not synced is gone. The server that uses it has to be killed before.
     ///

@@ -6,49 +6,89 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use quotafs::QuotaDir;
 use quotafs::durability::Survives;
-use quotafs::fault::Rule;
+use quotafs::fault::{Faults, Rule};
 use quotafs::quota::Limits;
 
+use super::controlled_mount::ControlledMount;
 use super::{Usage, Volume};
 
 /// A mounted quotafs.
 #[derive(Debug)]
-pub(super) struct QuotaVolume(QuotaDir);
+pub(super) enum QuotaVolume {
+    Private(QuotaDir),
+    Controlled(ControlledMount),
+}
 
 impl QuotaVolume {
     /// Mounts it somewhere in `home`.
     pub(super) fn mount(home: &Path, bytes: u64, power_loss: bool) -> anyhow::Result<Self> {
         let builder = QuotaDir::builder().parent(home).quota(bytes);
         let builder = if power_loss { builder.power_loss() } else { builder };
-        builder.build().map(Self).context("mounting quotafs")
+        builder.build().map(Self::Private).context("mounting quotafs")
+    }
+
+    /// Mounts it at `home/name`, with the socket that the `quotafs` command looks for.
+    pub(super) fn mount_with_control_socket(
+        home: &Path,
+        name: &str,
+        bytes: u64,
+        power_loss: bool,
+    ) -> anyhow::Result<Self> {
+        ControlledMount::new(home, name, bytes, power_loss).map(Self::Controlled).context("mounting quotafs")
+    }
+
+    fn volume(&self) -> &quotafs::volume::Volume {
+        match self {
+            Self::Private(directory) => directory.volume(),
+            Self::Controlled(controlled) => controlled.mount.volume(),
+        }
+    }
+
+    fn rules(&self) -> &Faults {
+        match self {
+            Self::Private(directory) => directory.faults(),
+            Self::Controlled(controlled) => controlled.mount.faults(),
+        }
     }
 }
 
 impl Volume for QuotaVolume {
     fn path(&self) -> &Path {
-        self.0.path()
+        match self {
+            Self::Private(directory) => directory.path(),
+            Self::Controlled(controlled) => controlled.mount.path(),
+        }
     }
 
     fn usage(&self) -> anyhow::Result<Usage> {
-        // Without a limit of its own, statfs tells of all files of the filesystem below.
-        Ok(Usage { files: self.0.status()?.mount.used_inodes, ..usage(self.path())? })
+        // Bypasses the mount, where a fault rule could block or falsify statfs.
+        let status = self.volume().status()?.mount;
+        let size_bytes = self.volume().limits().bytes.unwrap_or(status.used_bytes + status.free_bytes);
+        Ok(Usage { used_bytes: status.used_bytes.min(size_bytes), size_bytes, files: status.used_inodes })
     }
 
     fn resize(&self, bytes: u64) -> anyhow::Result<()> {
-        Ok(self.0.set_quota(bytes)?)
+        Ok(self.volume().set_limits(Limits { bytes: Some(bytes), ..self.volume().limits() })?)
     }
 
     fn limit_files(&self, files: Option<u64>) -> anyhow::Result<()> {
-        let volume = self.0.volume();
-        Ok(volume.set_limits(Limits { inodes: files, ..volume.limits() })?)
+        Ok(self.volume().set_limits(Limits { inodes: files, ..self.volume().limits() })?)
     }
 
     fn set_faults(&self, rules: Vec<Rule>) -> anyhow::Result<()> {
-        Ok(self.0.faults().replace(rules)?)
+        Ok(self.rules().replace(rules)?)
+    }
+
+    fn faults(&self) -> Option<Vec<Rule>> {
+        Some(self.rules().list().into_iter().map(|status| status.rule).collect())
     }
 
     fn lose_power(&self) -> anyhow::Result<()> {
-        Ok(self.0.crash(Survives::Nothing).map(drop)?)
+        match self {
+            Self::Private(directory) => directory.crash(Survives::Nothing)?,
+            Self::Controlled(controlled) => controlled.mount.crash(Survives::Nothing)?,
+        };
+        Ok(())
     }
 }
 

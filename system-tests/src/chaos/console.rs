@@ -1,119 +1,218 @@
 //! The console's state and key bindings, without terminal I/O.
 
-use ratatui::crossterm::event::KeyCode;
+use std::fmt;
+use std::time::{Duration, Instant};
 
+use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+
+use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, SLOW_BYTES_PER_SECOND};
 use crate::cluster::MIB;
-use crate::step::{Place, Step};
+use crate::report::Latest;
+use crate::step::Step;
 
-/// A log directory as the console shows it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct DirectoryView {
-    pub(super) used_bytes: u64,
-    pub(super) size_bytes: u64,
-    /// As the broker says it; empty where it says nothing.
-    pub(super) state: String,
-}
+/// Growing a disk stops at the largest size of a scenario file.
+const DISK_BYTES_MAX: u64 = 1 << 40;
 
-/// A node as the console shows it.
+/// The keys, in lines of at most 80 columns.
+pub(super) const KEYS: [&str; 5] = [
+    "space  f fill  e free  s shrink  z squeeze  g grow  n no inodes  D delete files",
+    "disk   w slow  h hang  b break  L lose writes  a corrupt  W wipe  m repair",
+    "node   k kill  x stop  r start  u upgrade  p pause  c resume  o power loss",
+    "all    i partition network  j rejoin  R restore files  l elect leaders  H heal",
+    "flood  d recreate  y delete records  t retention  v move away  ↑↓ select  q quit",
+];
+
 #[derive(Clone, Debug)]
 pub(super) struct NodeView {
     pub(super) id: i32,
-    pub(super) running: bool,
-    pub(super) leads: usize,
-    pub(super) directories: Vec<DirectoryView>,
+    /// A word such as `running` or `killed`.
+    pub(super) state: &'static str,
+    pub(super) directories: usize,
 }
 
-/// The action of a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Action {
-    /// Do this to the cluster.
-    Do(Step),
-    /// Leave.
+/// A disk as the console shows it.
+pub(super) struct Row<'a> {
+    pub(super) node: &'a NodeView,
+    pub(super) disk: Disks,
+    pub(super) name: String,
+    pub(super) used_bytes: u64,
+    pub(super) size_bytes: u64,
+    /// As the broker last reported it.
+    pub(super) state: &'a str,
+}
+
+/// A step that has ended, or a node's exit.
+#[derive(Debug)]
+pub(super) struct Event {
+    pub(super) at: Duration,
+    pub(super) text: String,
+    pub(super) is_error: bool,
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = self.text.replace(char::is_control, " ");
+        write!(f, "{} {:5.1} s  {text}", if self.is_error { "✗" } else { "✓" }, self.at.as_secs_f64())
+    }
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Command {
+    Do(Action),
     Quit,
 }
 
-/// The console's state.
+/// Shared by the thread of the terminal and that of the steps.
 #[derive(Debug, Default)]
 pub(super) struct Console {
+    pub(super) bootstrap: String,
     pub(super) nodes: Vec<NodeView>,
+    pub(super) faults: Vec<String>,
+    pub(super) latest: Latest,
     pub(super) selected: usize,
-    pub(super) acknowledged_per_second: u64,
-    pub(super) leaderless: usize,
-    /// The steps and their results, the newest last.
-    pub(super) events: Vec<String>,
+    /// The newest is last.
+    pub(super) events: Vec<Event>,
+    /// The step in progress, and its start.
+    pub(super) running: Option<(String, Instant)>,
+    pub(super) queued: usize,
+    /// Whether the last key was ignored for that reason.
+    pub(super) is_queue_full: bool,
+    pub(super) drops_queued_steps: bool,
+    pub(super) is_closed: bool,
 }
 
-/// The keys, as the bottom line explains them.
-pub(super) const KEYS: &str = "↑↓ directory   f fill  e empty  s shrink  z squeeze  g grow   w slow  h hang  b break  m repair   d \
-     delete flood  y its records  t its old ones  v move it away   k kill  x stop  r start  u upgrade  p \
-     pause  c continue   q quit";
-
 impl Console {
-    /// Every directory, in the order of the rows.
-    fn places(&self) -> impl Iterator<Item = (Place, &DirectoryView)> {
-        self.nodes.iter().flat_map(|node| {
-            let places = node.directories.iter().enumerate();
-            places.map(|(directory, view)| (Place { node: node.id, directory }, view))
+    pub(super) fn new(bootstrap: String) -> Self {
+        Self { bootstrap, ..Self::default() }
+    }
+
+    /// Takes a step from the queue.
+    pub(super) fn begin(&mut self, name: String, now: Instant) {
+        self.running = Some((name, now));
+        self.queued = self.queued.saturating_sub(1);
+    }
+
+    /// Each node's log directories, and then its metadata disk.
+    pub(super) fn rows(&self) -> impl Iterator<Item = Row<'_>> {
+        self.nodes.iter().flat_map(move |node| {
+            let logs = (0..node.directories).map(|index| (Disks::Index(index), format!("data-{index}")));
+            logs.chain([(Disks::Metadata, "metadata".into())]).map(move |(disk, name)| {
+                let sample = self.latest.disks.get(&format!("{}/{name}", node.id));
+                let (used_bytes, size_bytes, state) =
+                    sample.map_or((0, 0, ""), |(used, size, state)| (*used, *size, state.as_str()));
+                Row { node, disk, name, used_bytes, size_bytes, state }
+            })
         })
     }
 
-    /// The action of a key. Moving the selection has none.
-    pub(super) fn press(&mut self, key: KeyCode) -> Option<Action> {
-        let rows = self.places().count();
-        let (place, size_bytes) =
-            self.places().nth(self.selected).map(|(place, view)| (place, view.size_bytes))?;
-        let step = match key {
-            KeyCode::Up => {
-                self.selected = self.selected.saturating_sub(1);
-                return None;
+    /// The command of a key. Moving the selection has none.
+    pub(super) fn press(&mut self, key: KeyEvent) -> Option<Command> {
+        // In raw mode, the terminal sends Ctrl-C as a key and not as a signal.
+        if key.modifiers.contains(KeyModifiers::CONTROL) && matches!(key.code, KeyCode::Char('c' | 'C' | 'd'))
+        {
+            self.drops_queued_steps = true;
+            return Some(Command::Quit);
+        }
+        if !key.modifiers.difference(KeyModifiers::SHIFT).is_empty() {
+            return None;
+        }
+        let last = self.rows().count().saturating_sub(1);
+        match key.code {
+            KeyCode::Char('q') | KeyCode::Esc => return Some(Command::Quit),
+            KeyCode::Char(letter) => {
+                return action(letter, &self.rows().nth(self.selected)?).map(Command::Do);
             }
-            KeyCode::Down => {
-                self.selected = (self.selected + 1).min(rows.saturating_sub(1));
-                return None;
-            }
-            KeyCode::Char('q') | KeyCode::Esc => return Some(Action::Quit),
-            KeyCode::Char('f') => Step::Fill(place),
-            KeyCode::Char('e') => Step::Unfill(place),
-            KeyCode::Char('s') => Step::Shrink(place),
-            KeyCode::Char('g') => Step::Resize(place, size_bytes * 2),
-            KeyCode::Char('z') => Step::Squeeze(place),
-            KeyCode::Char('w') => Step::Slow(place),
-            KeyCode::Char('h') => Step::Hang(place),
-            KeyCode::Char('b') => Step::Break(place),
-            KeyCode::Char('m') => Step::Mend(place),
-            KeyCode::Char('d') => Step::Relieve,
-            KeyCode::Char('y') => Step::DeleteRecords,
-            KeyCode::Char('t') => Step::Retain(4 * MIB),
-            KeyCode::Char('v') => Step::Evacuate(place.node),
-            KeyCode::Char('k') => Step::Kill(place.node),
-            KeyCode::Char('x') => Step::Stop(place.node),
-            KeyCode::Char('r') => Step::Start(place.node),
-            KeyCode::Char('u') => Step::Upgrade(place.node),
-            KeyCode::Char('p') => Step::Pause(place.node),
-            KeyCode::Char('c') => Step::Continue(place.node),
-            _ => return None,
-        };
-        Some(Action::Do(step))
+            KeyCode::Up => self.selected = self.selected.saturating_sub(1),
+            KeyCode::Down => self.selected = (self.selected + 1).min(last),
+            KeyCode::Home => self.selected = 0,
+            KeyCode::End => self.selected = last,
+            _ => {}
+        }
+        None
     }
 }
 
+fn action(key: char, row: &Row<'_>) -> Option<Action> {
+    let disk = |action| Action::Disk(action, row.node.id.into(), row.disk);
+    let node = |action| Action::Node(action, row.node.id.into());
+    Some(match key {
+        'f' => disk(DiskAction::Fill),
+        'e' => disk(DiskAction::Free),
+        's' => disk(DiskAction::Shrink),
+        'z' => disk(DiskAction::Squeeze),
+        'g' if row.size_bytes > 0 => {
+            disk(DiskAction::Resize(row.size_bytes.saturating_mul(2).min(DISK_BYTES_MAX)))
+        }
+        'n' => disk(DiskAction::LimitFiles(0)),
+        'D' => disk(DiskAction::DeleteFiles),
+        'w' => disk(DiskAction::Slow(SLOW_BYTES_PER_SECOND)),
+        'h' => disk(DiskAction::Hang),
+        'b' => disk(DiskAction::Break),
+        'L' => disk(DiskAction::LoseWrites),
+        'a' => disk(DiskAction::Corrupt),
+        'W' => disk(DiskAction::Wipe),
+        'm' => disk(DiskAction::Repair),
+        'k' => node(NodeAction::Kill),
+        'x' => node(NodeAction::Stop),
+        'r' => node(NodeAction::Start),
+        'u' => node(NodeAction::Upgrade),
+        'p' => node(NodeAction::Pause),
+        'c' => node(NodeAction::Resume),
+        'o' => node(NodeAction::PowerLoss),
+        'i' => node(NodeAction::Isolate),
+        'R' => node(NodeAction::RestoreFiles),
+        'j' => Action::Rejoin,
+        'l' => Action::ElectLeaders,
+        'H' => Action::Node(NodeAction::Heal, Nodes::All),
+        'd' => Step::Relieve.into(),
+        'y' => Step::DeleteRecords.into(),
+        't' => Step::Retain(4 * MIB).into(),
+        'v' => Step::Evacuate(row.node.id).into(),
+        _ => return None,
+    })
+}
+
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
+    pub(in crate::chaos) fn console(nodes: i32) -> Console {
+        let addresses: Vec<_> = (1..=nodes).map(|id| format!("127.200.200.{id}:29092")).collect();
+        let mut console = Console::new(addresses.join(","));
+        console.nodes = (1..=nodes).map(|id| NodeView { id, state: "running", directories: 2 }).collect();
+        let names: Vec<_> = console.rows().map(|row| format!("{}/{}", row.node.id, row.name)).collect();
+        console.latest.disks =
+            names.into_iter().map(|name| (name, (MIB, 10 * MIB, "online".into()))).collect();
+        console
+    }
+
     #[test]
-    fn keys_act_on_the_selected_directory() {
-        let directories = vec![DirectoryView { used_bytes: 1, size_bytes: 10, state: String::new() }; 2];
-        let node = |id| NodeView { id, running: true, leads: 0, directories: directories.clone() };
-        let mut console = Console { nodes: vec![node(1), node(2)], ..Console::default() };
-        assert_eq!(console.press(KeyCode::Up), None);
-        for _ in 0..9 {
-            assert_eq!(console.press(KeyCode::Down), None);
+    fn keys_act_on_the_selected_disk() {
+        let mut console = console(2);
+        for key in [KeyCode::Up, KeyCode::End, KeyCode::Down, KeyCode::Up] {
+            assert_eq!(console.press(key.into()), None);
         }
-        let place = Place { node: 2, directory: 1 };
-        assert_eq!(console.press(KeyCode::Char('f')), Some(Action::Do(Step::Fill(place))));
-        assert_eq!(console.press(KeyCode::Char('g')), Some(Action::Do(Step::Resize(place, 20))));
-        assert_eq!(console.press(KeyCode::Char('k')), Some(Action::Do(Step::Kill(2))));
-        assert_eq!(console.press(KeyCode::Char('q')), Some(Action::Quit));
+        let mut press = |letter| console.press(KeyCode::Char(letter).into());
+        let disk = |action| Some(Command::Do(Action::Disk(action, 2.into(), Disks::Index(1))));
+        assert_eq!(press('f'), disk(DiskAction::Fill));
+        assert_eq!(press('g'), disk(DiskAction::Resize(20 * MIB)));
+        assert_eq!(press('k'), Some(Command::Do(Action::Node(NodeAction::Kill, 2.into()))));
+        assert_eq!(press('q'), Some(Command::Quit));
+    }
+
+    #[test]
+    fn ctrl_c_quits_and_other_control_keys_inject_nothing() {
+        let mut console = console(1);
+        let mut press = |letter| console.press(KeyEvent::new(KeyCode::Char(letter), KeyModifiers::CONTROL));
+        assert_eq!([press('z'), press('s'), press('l'), press('c')], [None, None, None, Some(Command::Quit)]);
+    }
+
+    #[test]
+    fn the_help_lists_exactly_the_bound_keys() {
+        let mut console = console(1);
+        for letter in ('a'..='z').chain('A'..='Z') {
+            let is_listed = KEYS.iter().any(|line| line.contains(&format!("  {letter} ")));
+            assert_eq!(console.press(KeyCode::Char(letter).into()).is_some(), is_listed, "{letter}");
+        }
     }
 }

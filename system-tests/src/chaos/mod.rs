@@ -1,138 +1,158 @@
-//! A console to break a running cluster by hand; what was done can be done again.
+//! A console to break a running cluster by hand. The session is saved as a scenario file.
+//!
+//! The steps run on the calling thread, which owns the nodes' processes. The terminal has a thread of its own,
+//! so it responds while a step waits.
 
 mod console;
+mod recording;
 mod screen;
+mod terminal;
 
-use std::collections::HashMap;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::path::Path;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
+use anyhow::{Context as _, anyhow};
 use parking_lot::Mutex;
-use ratatui::crossterm::event::{self, Event, KeyEventKind};
 
-use crate::cluster::{Cluster, Disk};
-use crate::step::{Script, flood, flooding};
+pub(crate) use recording::Recording;
+
+use crate::action::Action;
+use crate::cluster::Cluster;
+use crate::plan::{ClusterShape, Plan};
+use crate::scenario::TestContext;
+use crate::session::Session;
+use crate::step::{REFUSAL_TIMEOUT, Script, standard_plan};
 use crate::wait;
-use crate::workload::{Clock, Producers};
-use console::{Action, Console, DirectoryView, NodeView};
+use console::{Console, Event, NodeView};
 
-const FRAME: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The most steps that wait for an earlier one.
+const QUEUE_LENGTH: usize = 16;
 
-/// Loads the cluster, and does what keys ask for until the person has had enough. The steps are saved in
-/// `file`.
+/// Loads the cluster and runs the console, then heals the cluster and checks the records. The steps are saved in
+/// `file`, and with their timing beside it. A name that is taken gets a number.
 ///
 /// # Errors
-/// When the topic cannot be made, there is no terminal or the file cannot be written.
-pub fn run(cluster: &mut Cluster, mut script: Script, file: &Path) -> anyhow::Result<()> {
-    cluster.operator().create_topic(&flood(script.nodes))?;
-    let load = flooding().start(&cluster.bootstrap(), Clock::start())?;
-    let seen = Seen::watch(cluster);
-    let mut terminal = ratatui::try_init()?;
-    let result = serve(&mut terminal, cluster, &load, &seen, &mut script);
-    ratatui::restore();
-    seen.stop.store(true, Ordering::Relaxed);
-    script.write(file)?;
-    result
+/// When the topics cannot be made, there is no terminal, a file cannot be written or the checks fail.
+pub fn run(cluster: &mut Cluster, script: Script, file: &Path) -> anyhow::Result<()> {
+    let mut plan = plan(script.shape());
+    plan.steps = script.steps.into_iter().map(|step| Action::from(step).into()).collect();
+    let mut recording = Recording::create(plan.clone(), &file.with_extension("toml"), Some(file.into()))?;
+    session(&TestContext::attach(cluster)?, cluster, &plan, &mut recording)
 }
 
-fn serve(
-    terminal: &mut ratatui::DefaultTerminal,
+/// The workload of a console session.
+pub(crate) fn plan(shape: ClusterShape) -> Plan {
+    Plan { description: "A session at the console.".into(), ..standard_plan("chaos", shape) }
+}
+
+/// Runs the console until the user leaves it, and then the final checks.
+pub(crate) fn session(
+    context: &TestContext,
     cluster: &mut Cluster,
-    load: &Producers,
-    seen: &Seen,
-    script: &mut Script,
+    plan: &Plan,
+    recording: &mut Recording,
 ) -> anyhow::Result<()> {
-    let mut console = Console::default();
-    let (mut counted, mut counted_at) = (0, Instant::now());
-    while !wait::is_interrupted() {
-        look(&mut console, cluster, seen);
-        if counted_at.elapsed() >= Duration::from_secs(1) {
-            let acknowledged = load.acknowledged();
-            console.acknowledged_per_second =
-                (acknowledged - counted) * 1_000 / u64::try_from(counted_at.elapsed().as_millis())?;
-            (counted, counted_at) = (acknowledged, Instant::now());
-        }
-        terminal.draw(|frame| screen::draw(frame, &console))?;
-        if !event::poll(FRAME)? {
-            continue;
-        }
-        let Event::Key(key) = event::read()? else { continue };
-        if key.kind != KeyEventKind::Press {
-            continue;
-        }
-        match console.press(key.code) {
-            None => {}
-            Some(Action::Quit) => break,
-            Some(Action::Do(step)) => {
-                let event = match step.apply(cluster) {
-                    Ok(()) => step.to_string(),
-                    Err(error) => format!("{step}: {error:#}"),
-                };
-                console.events.push(event);
-                script.steps.push(step);
+    let console = Mutex::new(Console::new(cluster.bootstrap()));
+    let session = Session::start(context, cluster, plan)?;
+    recording.write()?;
+    let mut worker = Worker { context, session, recording, console: &console, failure: None };
+    worker.publish();
+    let (sender, receiver) = sync_channel(QUEUE_LENGTH);
+    let served = std::thread::scope(|scope| {
+        let terminal = scope.spawn(|| terminal::serve(&console, context.recorder(), sender));
+        worker.work(receiver);
+        terminal.join().unwrap_or_else(|_| Err(anyhow!("the console panicked")))
+    });
+    let Worker { session, recording, failure, .. } = worker;
+    let say = |line: &str| context.recorder().say(line);
+    console.lock().events.iter().for_each(|event| say(&format!("  {event}")));
+    let saved = recording.finish(session.elapsed()).map(|lines| lines.iter().for_each(|line| say(line)));
+    served.context("running the console")?;
+    say("checking the cluster; Ctrl-C skips this");
+    let checked = session.finish();
+    failure.map_or(checked, Err).and(saved)
+}
+
+struct Worker<'a, 'b> {
+    context: &'a TestContext,
+    session: Session<'b>,
+    recording: &'a mut Recording,
+    console: &'a Mutex<Console>,
+    /// The first unexpected exit of a node.
+    failure: Option<anyhow::Error>,
+}
+
+impl Worker<'_, '_> {
+    /// Runs steps until the terminal's thread has ended.
+    fn work(&mut self, steps: Receiver<Action>) {
+        let _closer = Closer(self.console);
+        while !wait::is_interrupted() {
+            self.context.recorder().keep_alive();
+            let step = steps.recv_timeout(POLL_INTERVAL);
+            self.reap();
+            match step {
+                Ok(_) if self.console.lock().drops_queued_steps => {}
+                Ok(action) => self.perform(action),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
             }
+            self.publish();
         }
     }
-    Ok(())
-}
 
-fn look(console: &mut Console, cluster: &Cluster, seen: &Seen) {
-    let seen = seen.latest.lock().clone();
-    console.leaderless = seen.leaders.iter().filter(|leader| leader.is_none()).count();
-    let directory = |disk: &Disk| {
-        let usage = disk.usage().ok();
-        DirectoryView {
-            used_bytes: usage.map_or(0, |usage| usage.used_bytes),
-            size_bytes: usage.map_or(0, |usage| usage.size_bytes),
-            state: seen.states.get(disk.path()).cloned().unwrap_or_default(),
-        }
-    };
-    let nodes = cluster.nodes().iter().map(|node| NodeView {
-        id: node.id,
-        running: node.is_running(),
-        leads: seen.leaders.iter().filter(|leader| **leader == Some(node.id)).count(),
-        directories: node.directories.iter().map(directory).collect(),
-    });
-    console.nodes = nodes.collect();
-}
-
-/// The state that the brokers report.
-#[derive(Clone, Default)]
-struct Reported {
-    /// The leader of each partition.
-    leaders: Vec<Option<i32>>,
-    /// The state of each log directory.
-    states: HashMap<PathBuf, String>,
-}
-
-/// Asks the brokers beside the console, which one that hangs must not block.
-struct Seen {
-    latest: Arc<Mutex<Reported>>,
-    stop: Arc<AtomicBool>,
-}
-
-impl Seen {
-    fn watch(cluster: &Cluster) -> Self {
-        let watch = Self { latest: Arc::default(), stop: Arc::default() };
-        let (latest, stop) = (Arc::clone(&watch.latest), Arc::clone(&watch.stop));
-        let operator = cluster.operator();
-        let brokers: Vec<_> = cluster.nodes().iter().map(|node| node.address.ip()).collect();
-        std::thread::spawn(move || {
-            while !stop.load(Ordering::Relaxed) {
-                let states = brokers.iter().flat_map(|broker| Cluster::states_at(*broker));
-                let states = states.collect();
-                let leaders = operator.leaders().map(|leaders| leaders.into_values().collect());
-                let mut latest = latest.lock();
-                latest.states = states;
-                if let Ok(leaders) = leaders {
-                    latest.leaders = leaders;
-                }
-                drop(latest);
-                std::thread::sleep(FRAME);
-            }
+    fn perform(&mut self, action: Action) {
+        let (at, name) = (self.session.elapsed(), action.to_string());
+        self.console.lock().begin(name.clone(), Instant::now());
+        self.session.injector.timeout = REFUSAL_TIMEOUT;
+        let result = self.context.recorder().attempt_silently(&name, || self.session.injector.apply(&action));
+        let saved = self.recording.add(at, action, result.is_err().then_some(REFUSAL_TIMEOUT));
+        let mut console = self.console.lock();
+        console.running = None;
+        console.events.push(match result {
+            Ok(()) => Event { at, text: name, is_error: false },
+            Err(error) => Event { at, text: format!("{name}: {error:#}"), is_error: true },
         });
-        watch
+        console.events.extend(saved.err().map(|error| Event {
+            at,
+            text: format!("{error:#}"),
+            is_error: true,
+        }));
+    }
+
+    fn reap(&mut self) {
+        let text = match self.session.injector.reap(&[]) {
+            Ok(None) => return,
+            Ok(Some(line)) => line,
+            Err(error) => {
+                let text = error.to_string();
+                self.failure.get_or_insert(error);
+                let mut lines = text.lines();
+                format!("{} {}", lines.next().unwrap_or_default(), lines.last().unwrap_or_default())
+            }
+        };
+        self.console.lock().events.push(Event { at: self.session.elapsed(), text, is_error: true });
+    }
+
+    fn publish(&self) {
+        let injector = &self.session.injector;
+        let nodes = injector.cluster.nodes().iter().map(|node| NodeView {
+            id: node.id,
+            state: injector.process_state(node),
+            directories: node.directories.len(),
+        });
+        let (nodes, faults) = (nodes.collect(), injector.active_faults());
+        let mut console = self.console.lock();
+        (console.nodes, console.faults) = (nodes, faults);
+    }
+}
+
+/// Ends the terminal's thread when the worker ends, also by a panic.
+struct Closer<'a>(&'a Mutex<Console>);
+
+impl Drop for Closer<'_> {
+    fn drop(&mut self) {
+        self.0.lock().is_closed = true;
     }
 }

@@ -1,7 +1,9 @@
 //! The command line.
 
 mod bench;
+mod chaos;
 mod conformance;
+mod files;
 mod run;
 mod soak;
 mod up;
@@ -40,16 +42,18 @@ struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run scenarios; without a name the default ones. This is also what happens without any command.
+    /// Run built-in scenarios or scenario files; without a name the default ones. This is also what happens without any command.
     Run(run::Arguments),
     /// List every scenario with what it shows.
     List,
+    /// Validate scenario files without running them, and list their steps.
+    Check(files::Arguments),
     /// Apply random faults to clusters under load until the time is up or a check fails.
     Soak(soak::Arguments),
     /// Start a cluster and leave it running until Ctrl-C.
     Up(up::Arguments),
     /// Break a running cluster by hand, at a console.
-    Chaos(up::ChaosArguments),
+    Chaos(chaos::Arguments),
     /// Measure brokers side by side.
     Bench(bench::Arguments),
     /// Send the same requests to Plimsoll and to Apache Kafka, and compare the responses.
@@ -123,6 +127,7 @@ pub fn main() -> ExitCode {
             list();
             Ok(true)
         }
+        Command::Check(arguments) => arguments.run(),
         Command::Soak(arguments) => arguments.run(),
         Command::Up(arguments) => arguments.run(),
         Command::Bench(arguments) => arguments.run(),

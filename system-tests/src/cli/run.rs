@@ -1,12 +1,15 @@
 //! `system-tests run`
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::iter;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 
-use super::{Machines, TargetName, verdict};
+use super::{BackendName, Machines, TargetName, files, verdict};
+use crate::plan::Plan;
 use crate::report;
 use crate::sabotage::Sabotage;
 use crate::scenario::{self, Options, Scenario, Suite, Tier};
@@ -16,7 +19,7 @@ use crate::wait;
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
-    /// Names of scenarios, as `list` shows them.
+    /// Names of scenarios, as `list` shows them, or paths of scenario files.
     scenarios: Vec<String>,
     /// Run every scenario, not only the default ones.
     #[arg(long, conflicts_with = "scenarios")]
@@ -29,6 +32,9 @@ pub(super) struct Arguments {
     /// Break every broker on purpose, to see which scenario notices.
     #[arg(long, value_enum, conflicts_with = "hosts")]
     sabotage: Option<Sabotage>,
+    /// Use SASL_SSL on every listener, and ACLs. Clients connect through the runner's TLS forwarders.
+    #[arg(long, conflicts_with_all = ["hosts", "sabotage", "upgrade_from"])]
+    secure: bool,
     /// The binary that nodes are upgraded to [default: the same one].
     #[arg(long, value_enum)]
     upgrade_to: Option<TargetName>,
@@ -50,6 +56,10 @@ impl Arguments {
     /// Runs the scenarios; whether every one held on every target.
     pub(super) fn run(self) -> anyhow::Result<bool> {
         let scenarios = self.chosen()?;
+        ensure!(
+            !self.secure || self.machines.backend == BackendName::Loopback,
+            "--secure needs the loopback backend"
+        );
         let view = View::new();
         let names = if self.target.is_empty() { vec![TargetName::Plimsoll] } else { self.target };
         let next = self.upgrade_to.map(|name| cast(name, &view)).transpose()?.map(|cast| cast.brokers);
@@ -69,13 +79,19 @@ impl Arguments {
         let patience = self.patience.unwrap_or(wait::TIMEOUT);
         let options = Options { cast, seed, patience, report: self.report.clone(), view };
         let mut suite = Suite::new(options)?;
+        if self.secure {
+            suite.secure();
+        }
         let started_at_ms = suite.record().started_at_ms;
         suite.report_failures_in(std::env::temp_dir().join(format!("plimsoll-failed-{started_at_ms}")));
-        for scenario in scenarios {
+        for scenario in &scenarios {
             for cast in &casts {
                 if !wait::is_interrupted() {
                     suite.switch_to(cast);
-                    suite.run(scenario)?;
+                    match scenario {
+                        Chosen::BuiltIn(scenario) => suite.run(scenario)?,
+                        Chosen::File(plan) => files::run(&mut suite, plan)?,
+                    };
                 }
             }
         }
@@ -89,19 +105,34 @@ impl Arguments {
         Ok(suite.record().scenarios.iter().all(|scenario| scenario.verdict.failure().is_none()))
     }
 
-    fn chosen(&self) -> anyhow::Result<Vec<&'static Scenario>> {
+    /// Reads every file now, so that a mistake in the last one does not show after the others have run.
+    fn chosen(&self) -> anyhow::Result<Vec<Chosen>> {
         if self.scenarios.is_empty() {
-            return Ok(scenario::ALL
-                .iter()
-                .filter(|scenario| self.all || scenario.tier == Tier::Default)
-                .collect());
+            let chosen = scenario::ALL.iter().filter(|scenario| self.all || scenario.tier == Tier::Default);
+            return Ok(chosen.map(Chosen::BuiltIn).collect());
         }
+        let built_in = self.scenarios.iter().filter(|name| scenario::find(name).is_some());
+        let mut taken: BTreeSet<String> = built_in.cloned().collect();
         let find = |name: &String| {
-            scenario::find(name)
-                .with_context(|| format!("no scenario is called `{name}`: see `system-tests list`"))
+            if let Some(scenario) = scenario::find(name) {
+                return Ok(Chosen::BuiltIn(scenario));
+            }
+            let is_path = name.contains(['/', '.']) || Path::new(name).exists();
+            ensure!(is_path, "no scenario is called `{name}`: see `system-tests list`");
+            let mut plan = files::read(Path::new(name))?;
+            // The report finds a result by its name.
+            let mut names =
+                iter::once(plan.name.clone()).chain((2..).map(|number| format!("{}-{number}", plan.name)));
+            plan.name = names.find(|name| taken.insert(name.clone())).unwrap_or_default();
+            Ok(Chosen::File(plan.into()))
         };
         self.scenarios.iter().map(find).collect()
     }
+}
+
+enum Chosen {
+    BuiltIn(&'static Scenario),
+    File(Box<Plan>),
 }
 
 /// Prepares the brokers that a name stands for.

@@ -11,22 +11,35 @@ pub(super) fn table(run: &RunRecord) -> String {
         let _ = write!(text, "{target:22}");
     }
     for name in run.names() {
-        let _ = write!(text, "\n{name:26}");
+        let _ = write!(text, "\n{name:25} ");
         for target in run.targets() {
             let played = run.find(name, target).map(|(_, scenario)| cell(scenario));
             let _ = write!(text, "{:22}", played.unwrap_or_default());
         }
     }
     text.push('\n');
-    for scenario in &run.scenarios {
-        let (TestOutcome::Failed(reason) | TestOutcome::Skipped(reason)) = &scenario.verdict else {
-            continue;
-        };
-        let reason = reason.lines().next().unwrap_or_default();
-        let _ = write!(text, "\n{} on {}: {reason}", scenario.name, scenario.target);
+    for note in notes(run) {
+        let _ = write!(text, "\n{note}");
     }
     let _ = write!(text, "\nseed {}", run.seed);
     text
+}
+
+/// The reasons for failures and skips, and the steps that failed in scenarios that passed.
+pub(super) fn notes(run: &RunRecord) -> Vec<String> {
+    let notes = run.scenarios.iter().flat_map(|scenario| {
+        let reasons = match &scenario.verdict {
+            TestOutcome::Failed(reason) | TestOutcome::Skipped(reason) => vec![reason.clone()],
+            TestOutcome::Held => {
+                let failed = scenario.steps.iter().filter(|step| !step.held);
+                failed.map(|step| format!("allowed failure: {}", step.name)).collect()
+            }
+        };
+        reasons.into_iter().map(|reason| {
+            format!("{} on {}: {}", scenario.name, scenario.target, reason.lines().next().unwrap_or_default())
+        })
+    });
+    notes.collect()
 }
 
 fn cell(scenario: &ScenarioRecord) -> String {

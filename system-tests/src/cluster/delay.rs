@@ -9,11 +9,9 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 
 use super::Node;
-use super::properties::CONTROLLER_PORT;
+use super::properties::{CONTROLLER_PORT, move_behind_proxy};
 use crate::backend::Skip;
 
-/// The port of a controller behind a proxy.
-const HIDDEN_PORT: u16 = 29_193;
 const CHUNK_BYTES: usize = 64 << 10;
 const CHUNKS_IN_FLIGHT: usize = 256;
 
@@ -28,9 +26,9 @@ impl DelayProxy {
         if !client.ip().is_loopback() {
             return Err(Skip("latency can be added only on the loopback backend").into());
         }
-        let [front, back] = [CONTROLLER_PORT, HIDDEN_PORT].map(|port| SocketAddr::new(client.ip(), port));
-        node.configure("listeners", Some(&format!("PLAINTEXT://{client},CONTROLLER://{back}")))?;
-        node.configure("advertised.listeners", Some(&format!("PLAINTEXT://{client},CONTROLLER://{front}")))?;
+        let front = SocketAddr::new(client.ip(), CONTROLLER_PORT);
+        let back = move_behind_proxy(&mut node.settings, front).context("the node is no controller")?;
+        node.write_properties()?;
         let listener = TcpListener::bind(front).with_context(|| format!("listening at {front}"))?;
         let proxy = Self(listener.try_clone()?);
         thread::spawn(move || {

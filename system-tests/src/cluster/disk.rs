@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, ensure};
+use parking_lot::Mutex;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 
@@ -16,7 +16,8 @@ const STRANGER: &str = "not-the-brokers.bin";
 /// Uses up all space, in ever smaller pieces so that the last block is taken too, and looks why it ended.
 const FILL: &str = r#"
 fill() { LC_ALL=C dd if=/dev/zero bs="$1" status=none 2>&1 >>"$2"; }
-fill 1M "$1"; fill 64K "$1"; fill 4K "$1" | grep -E 'No space left|quota exceeded'"#;
+fill 1M "$1"; fill 64K "$1"; error=$(fill 4K "$1" 2>&1)
+echo "$error" | grep -E 'No space left|quota exceeded' || { echo "$error" >&2; exit 1; }"#;
 
 /// A filesystem of a chosen size, unmounted and removed when dropped; or a plain directory, to measure speed.
 #[derive(Debug)]
@@ -25,7 +26,38 @@ pub struct Disk {
     pub name: String,
     volume: Arc<dyn Volume>,
     host: Arc<dyn Host>,
-    hangs: AtomicBool,
+    /// The rules last set, for volumes that do not list their own.
+    rules: Mutex<Vec<Rule>>,
+}
+
+/// Puts a disk's suspended rules back in effect when dropped.
+pub(crate) struct Suspension<'a> {
+    disk: &'a Disk,
+    rules: Vec<Rule>,
+}
+
+impl Drop for Suspension<'_> {
+    fn drop(&mut self) {
+        if let Err(error) = self.disk.set_faults(std::mem::take(&mut self.rules)) {
+            eprintln!("warning: the faults of {} were not restored: {error:#}", self.disk.name);
+        }
+    }
+}
+
+/// Whether a rule can block a call.
+pub(crate) const fn is_blocking(rule: &Rule) -> bool {
+    use Effect::{
+        BytesPerSecond, DelayMs, DelayNormalMs, DelayParetoMs, DelayUniformMs, Hang, OperationsPerSecond,
+    };
+    matches!(
+        rule.effect,
+        Hang | BytesPerSecond(_)
+            | OperationsPerSecond(_)
+            | DelayMs(_)
+            | DelayUniformMs(..)
+            | DelayNormalMs(..)
+            | DelayParetoMs(..)
+    )
 }
 
 impl Disk {
@@ -34,10 +66,16 @@ impl Disk {
         host: &Arc<dyn Host>,
         name: impl Into<String>,
         medium: Medium,
+        control_socket: bool,
     ) -> anyhow::Result<Self> {
         let name = name.into();
-        let volume = host.disk(&name, medium).with_context(|| format!("making {name}"))?;
-        Ok(Self { name, volume, host: Arc::clone(host), hangs: AtomicBool::new(false) })
+        let volume = if control_socket {
+            host.disk_with_control_socket(&name, medium)
+        } else {
+            host.disk(&name, medium)
+        };
+        let volume = volume.with_context(|| format!("making {name}"))?;
+        Ok(Self { name, volume, host: Arc::clone(host), rules: Mutex::default() })
     }
 
     /// Where it is mounted on its host.
@@ -72,8 +110,31 @@ impl Disk {
     /// When the filesystem refuses.
     pub fn set_faults(&self, rules: impl Into<Vec<Rule>>) -> anyhow::Result<()> {
         let rules = rules.into();
-        self.hangs.store(rules.iter().any(|rule| rule.effect == Effect::Hang), Ordering::Relaxed);
-        self.volume.set_faults(rules).with_context(|| format!("breaking {}", self.name))
+        self.volume
+            .set_faults(rules.clone())
+            .with_context(|| format!("setting the faults of {}", self.name))?;
+        *self.rules.lock() = rules;
+        Ok(())
+    }
+
+    /// The fault rules in effect.
+    pub(crate) fn faults(&self) -> Vec<Rule> {
+        self.volume.faults().unwrap_or_else(|| self.rules.lock().clone())
+    }
+
+    /// Whether a rule blocks calls until it is removed.
+    pub(crate) fn hangs(&self) -> bool {
+        self.faults().iter().any(|rule| rule.effect == Effect::Hang)
+    }
+
+    /// Releases blocked calls, and blocks no others while the result lives.
+    pub(crate) fn suspend_blocking_faults(&self) -> anyhow::Result<Option<Suspension<'_>>> {
+        let rules = self.faults();
+        if !rules.iter().any(is_blocking) {
+            return Ok(None);
+        }
+        self.set_faults(rules.iter().filter(|rule| !is_blocking(rule)).cloned().collect::<Vec<_>>())?;
+        Ok(Some(Suspension { disk: self, rules }))
     }
 
     /// Has every write to the disk fail with EIO, as a broken one does, until [`Self::mend`].
@@ -117,6 +178,7 @@ impl Disk {
     /// # Errors
     /// When the cluster was not made for it (see [`super::Layout::power_loss`]).
     pub fn lose_power(&self) -> anyhow::Result<()> {
+        let _suspension = self.suspend_blocking_faults()?;
         self.volume.lose_power().with_context(|| format!("cutting the power of {}", self.name))
     }
 
@@ -183,6 +245,9 @@ impl Disk {
     /// # Errors
     /// When writing fails for another reason than the disk being full.
     pub fn fill(&self) -> anyhow::Result<()> {
+        ensure!(!self.hangs(), "{} hangs", self.name);
+        // Filling a slow disk at its own rate would take minutes.
+        let _suspension = self.suspend_blocking_faults()?;
         let mut shell = Command::new("sh");
         shell.args(["-c", FILL, "fill"]).arg(self.path().join(STRANGER));
         self.succeed(shell).map(drop)
@@ -198,7 +263,7 @@ impl Disk {
 
     /// Runs a command on the disk's host; what it printed.
     fn succeed(&self, command: Command) -> anyhow::Result<String> {
-        ensure!(!self.hangs.load(Ordering::Relaxed), "{} hangs", self.name);
+        ensure!(!self.hangs(), "{} hangs", self.name);
         let program = command.get_program().to_owned();
         let output = self.host.run(command)?;
         ensure!(
@@ -206,7 +271,7 @@ impl Disk {
             "{} failed on {}: {}",
             program.display(),
             self.name,
-            String::from_utf8_lossy(&output.stderr)
+            String::from_utf8_lossy(&output.stderr).trim()
         );
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }

@@ -3,10 +3,12 @@
 mod delay;
 mod disk;
 mod layout;
+mod link_proxy;
 mod metrics;
 mod node;
 mod properties;
 mod run_folder;
+mod secure;
 mod wall_clock;
 mod watch;
 
@@ -20,22 +22,42 @@ use anyhow::Context as _;
 
 pub(crate) use delay::DelayProxy;
 pub use disk::Disk;
+pub(crate) use disk::is_blocking;
 pub use layout::{Layout, MIB};
 pub use node::Node;
 pub use run_folder::RunFolder;
 
 pub use crate::backend::Usage;
-use crate::backend::{Host, Link};
+use crate::backend::{Host, Link, Skip};
 use crate::operator::Operator;
 use crate::report::Recorder;
 use crate::target::{ClusterSpec, Target};
 use crate::wait::{self, Probe, TIMEOUT};
+use link_proxy::LinkProxies;
 use properties::{Addresses, CONTROLLER_ID, Role};
+use secure::Security;
 use wall_clock::WallClock;
+pub(crate) use wall_clock::has_libfaketime;
 use watch::Watch;
 
 /// The number of log lines shown for a node that exited.
 const LOG_TAIL_LINES: usize = 12;
+
+/// The highest id of a broker. The next one is that of the separate controller.
+pub(crate) const NODES_MAX: u8 = CONTROLLER_ID - 1;
+/// The most log directories of a node. Each is a mount with threads of its own.
+pub(crate) const DIRECTORIES_MAX: u8 = 32;
+
+/// Optional parts of a cluster.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Features {
+    /// Every listener uses SASL_SSL, and ACLs are enforced.
+    pub(crate) secure: bool,
+    /// On a backend that cannot cut links, proxies do it instead of network namespaces.
+    pub(crate) link_proxies: bool,
+    /// The disks answer the `quotafs` command.
+    pub(crate) control_sockets: bool,
+}
 
 /// A running cluster. Dropping it ends every process and unmounts every disk.
 #[derive(Debug)]
@@ -44,9 +66,13 @@ pub struct Cluster {
     watch: Option<Watch>,
     nodes: Vec<Node>,
     /// The node that is a controller only, where there is one.
-    _controller: Option<Node>,
+    controller: Option<Node>,
     /// Nodes that the others cannot reach, or could not until now: they may not know what has changed since.
     doubtful: Vec<i32>,
+    /// The nodes that are cut off now.
+    isolated: Vec<i32>,
+    link_proxies: Option<LinkProxies>,
+    _security: Option<Security>,
 }
 
 impl Cluster {
@@ -55,29 +81,60 @@ impl Cluster {
     /// # Errors
     /// When a disk cannot be mounted, or a node does not start and answer.
     pub fn start(folder: &Path, layout: &Layout, cast: &ClusterSpec) -> anyhow::Result<Self> {
+        Self::start_with(folder, layout, cast, Features::default())
+    }
+
+    pub(crate) fn start_with(
+        folder: &Path,
+        layout: &Layout,
+        cast: &ClusterSpec,
+        features: Features,
+    ) -> anyhow::Result<Self> {
         let role = if cast.controller.is_some() { Role::Broker } else { Role::Both };
         let mut players: Vec<_> = layout.node_ids().map(|id| (id, role, &cast.brokers)).collect();
         players.extend(cast.controller.as_ref().map(|target| (CONTROLLER_ID, Role::Controller, target)));
         let ids: Vec<_> = players.iter().map(|(id, _, _)| *id).collect();
-        let backend = if layout.links { cast.backend_with_links() } else { Arc::clone(&cast.backend) };
+        // The TLS forwarders cannot listen in the nodes' namespaces.
+        let has_proxies =
+            layout.links && !cast.backend.has_links() && (features.link_proxies || features.secure);
+        let backend =
+            if layout.links && !has_proxies { cast.backend_with_links() } else { Arc::clone(&cast.backend) };
         let hosts = backend.hosts(folder, &ids).context("finding hosts for the nodes")?;
+        if (has_proxies || features.secure) && !hosts.iter().all(|host| host.address().is_loopback()) {
+            return Err(Skip("the runner's proxies need the loopback backend").into());
+        }
         let addresses = ids.into_iter().zip(hosts.iter().map(|host| host.address())).collect();
         let cluster_id = random_id();
         let mut nodes = Vec::new();
         for ((id, role, target), host) in players.into_iter().zip(hosts) {
             let home = folder.join(format!("node-{id}"));
-            let mut node = create_node(&home, layout, &cluster_id, &addresses, (id, role), target, host)?;
+            let mut node =
+                create_node(&home, (layout, features), &cluster_id, &addresses, (id, role), target, host)?;
             node.next = cast.next.clone().filter(|_| role != Role::Controller);
             nodes.push(node);
         }
+        let link_proxies = has_proxies.then(|| LinkProxies::start(&mut nodes)).transpose()?;
+        let security = features.secure.then(|| Security::configure(&mut nodes)).transpose()?;
         // The controller is there before those who look for it.
         for node in nodes.iter_mut().rev() {
             node.format()?;
             node.start()?;
         }
         let controller = nodes.pop_if(|node| node.id == i32::from(CONTROLLER_ID));
-        let cluster = Self { watch: None, nodes, _controller: controller, doubtful: Vec::new() };
+        let mut cluster = Self {
+            watch: None,
+            nodes,
+            controller,
+            doubtful: Vec::new(),
+            isolated: Vec::new(),
+            link_proxies,
+            _security: None,
+        };
         cluster.wait_until_ready()?;
+        if let Some(security) = &security {
+            security.create_acls(&cluster.nodes).context("creating the ACLs")?;
+        }
+        cluster._security = security;
         Ok(cluster)
     }
 
@@ -111,6 +168,25 @@ impl Cluster {
         self.nodes.iter_mut().find(|node| node.id == id).with_context(|| format!("there is no node {id}"))
     }
 
+    /// Like [`Self::node`], for a shared reference.
+    pub(crate) fn find(&self, id: i32) -> anyhow::Result<&Node> {
+        self.nodes.iter().find(|node| node.id == id).with_context(|| format!("there is no node {id}"))
+    }
+
+    /// The program that the brokers run.
+    pub(crate) fn target(&self) -> Option<Arc<dyn Target>> {
+        self.nodes.first().map(|node| Arc::clone(&node.target))
+    }
+
+    pub(crate) const fn has_separate_controller(&self) -> bool {
+        self.controller.is_some()
+    }
+
+    /// The nodes that [`Self::split`] has cut off.
+    pub(crate) fn isolated(&self) -> &[i32] {
+        &self.isolated
+    }
+
     /// A log directory.
     ///
     /// # Errors
@@ -138,12 +214,12 @@ impl Cluster {
         metrics::scrape(broker).map(|metrics| metrics::directory_states(&metrics)).unwrap_or_default()
     }
 
-    /// An operator who knows every node, and asks those last that were cut off.
+    /// An operator who knows every node, and asks those last that are paused or were cut off.
     #[must_use]
     pub fn operator(&self) -> Operator {
-        let mut nodes: Vec<_> = self.nodes.iter().map(|node| (node.id, node.address)).collect();
-        nodes.sort_by_key(|(id, _)| self.doubtful.contains(id));
-        Operator::new(nodes)
+        let mut nodes: Vec<_> = self.nodes.iter().collect();
+        nodes.sort_by_key(|node| (node.is_paused(), self.doubtful.contains(&node.id)));
+        Operator::new(nodes.into_iter().map(|node| (node.id, node.address)).collect())
     }
 
     /// Cuts these nodes off from the others, in place of those that were: nothing passes between the two
@@ -152,12 +228,18 @@ impl Cluster {
     /// # Errors
     /// When the network cannot be changed (see [`Layout::links`]).
     pub fn split(&mut self, away: &[i32]) -> anyhow::Result<()> {
-        for node in &self.nodes {
-            let is_away = away.contains(&node.id);
-            let others = self.nodes.iter().filter(|other| away.contains(&other.id) != is_away);
-            let cut_from = others.map(|other| other.address.ip()).collect();
-            node.link(&Link { cut_from, ..Link::default() })?;
+        away.iter().try_for_each(|id| self.find(*id).map(drop))?;
+        if let Some(proxies) = &self.link_proxies {
+            proxies.isolate(away);
+        } else {
+            for node in &self.nodes {
+                let is_away = away.contains(&node.id);
+                let others = self.nodes.iter().filter(|other| away.contains(&other.id) != is_away);
+                let cut_from = others.map(|other| other.address.ip()).collect();
+                node.link(&Link { cut_from, ..Link::default() })?;
+            }
         }
+        self.isolated = away.to_vec();
         if !away.is_empty() {
             self.doubtful = away.to_vec();
         }
@@ -237,7 +319,7 @@ impl Drop for Cluster {
 /// Makes a node's disks and its configuration. What the runner keeps of it is in `home`.
 fn create_node(
     home: &Path,
-    layout: &Layout,
+    (layout, features): (&Layout, Features),
     cluster_id: &str,
     addresses: &Addresses,
     (id, role): (u8, Role),
@@ -248,9 +330,12 @@ fn create_node(
     let logs = if role == Role::Controller { &[] } else { layout.directories_bytes.as_slice() };
     let directories = (0..)
         .zip(logs)
-        .map(|(index, bytes)| Disk::create(&host, format!("data-{index}"), layout.medium(*bytes)))
+        .map(|(index, bytes)| {
+            Disk::create(&host, format!("data-{index}"), layout.medium(*bytes), features.control_sockets)
+        })
         .collect::<anyhow::Result<Vec<_>>>()?;
-    let metadata = Disk::create(&host, "metadata", layout.medium(layout.metadata_bytes))?;
+    let metadata =
+        Disk::create(&host, "metadata", layout.medium(layout.metadata_bytes), features.control_sockets)?;
     let folders = properties::NodeFolders {
         logs: directories.iter().map(Disk::path).collect(),
         metadata: metadata.path(),
@@ -272,8 +357,17 @@ fn create_node(
         clock: layout.clocks.then(|| WallClock::new(&host)).transpose()?,
         target: Arc::clone(target),
         next: None,
+        latest_process: Arc::default(),
+        paused: false.into(),
+        command_config: None,
         host,
     })
+}
+
+/// The runtime for a cluster's proxies. Dropping it closes their connections.
+fn proxy_runtime() -> anyhow::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(2).thread_name("proxy").enable_all().build().context("starting the proxies")
 }
 
 /// An id as Kafka writes them: 16 bytes in URL-safe base64. The last character carries only two bits: `A` has

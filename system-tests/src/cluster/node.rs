@@ -5,17 +5,18 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 
-use super::disk::Disk;
+use super::disk::{Disk, Suspension};
 use super::wall_clock::WallClock;
 use super::{metrics, properties};
 use crate::backend::{Host, Link, Process};
 use crate::target::Target;
-use crate::wait::TIMEOUT;
+use crate::wait::{self, TIMEOUT, WaitError};
 
 /// The interval at which a process is checked for exit.
 const END_INTERVAL: Duration = Duration::from_millis(20);
@@ -42,12 +43,29 @@ pub struct Node {
     pub(super) cluster_id: String,
     pub(super) log: PathBuf,
     pub(super) clock: Option<WallClock>,
+    /// The id of its latest process, for the link proxies.
+    pub(super) latest_process: Arc<AtomicU32>,
+    pub(super) paused: AtomicBool,
+    /// The TLS address and the client properties for the target's own commands, in a secured cluster.
+    pub(super) command_config: Option<(SocketAddr, PathBuf)>,
 }
 
 impl Node {
     /// Formats the node's directories.
     pub(super) fn format(&self) -> anyhow::Result<()> {
-        let output = self.host.run(self.target.format(&self.properties, &self.cluster_id))?;
+        self.run_format(&[])
+    }
+
+    /// Formats those directories of a stopped node that are empty, as after replacing their disks.
+    pub(crate) fn format_replaced(&self) -> anyhow::Result<()> {
+        let _suspensions = self.suspend_blocking_faults()?;
+        self.run_format(&["--ignore-formatted"])
+    }
+
+    fn run_format(&self, flags: &[&str]) -> anyhow::Result<()> {
+        let mut command = self.target.format(&self.properties, &self.cluster_id);
+        command.args(flags);
+        let output = self.host.run(command)?;
         ensure!(
             output.status.success(),
             "node {} could not be formatted:\n{}{}",
@@ -64,12 +82,21 @@ impl Node {
         self.format()
     }
 
+    /// A property of the next start.
+    pub(crate) fn setting(&self, key: &str) -> Option<String> {
+        self.settings.get(key).cloned()
+    }
+
     /// Sets or removes a property for the next start.
     pub(crate) fn configure(&mut self, key: &str, value: Option<&str>) -> anyhow::Result<()> {
         match value {
             Some(value) => self.settings.insert(key.into(), value.into()),
             None => self.settings.remove(key),
         };
+        self.write_properties()
+    }
+
+    pub(super) fn write_properties(&mut self) -> anyhow::Result<()> {
         self.properties = self.host.write("server.properties", &properties::to_text(&self.settings))?;
         Ok(())
     }
@@ -79,6 +106,7 @@ impl Node {
     /// # Errors
     /// When the program cannot be run.
     pub fn start(&mut self) -> anyhow::Result<()> {
+        self.kill();
         let mut command = self.target.server(&self.properties);
         if let Some(clock) = &self.clock {
             clock.give_to(&mut command);
@@ -88,6 +116,7 @@ impl Node {
         if let Some(clock) = &mut self.clock {
             clock.given_to(process.id());
         }
+        self.latest_process.store(process.id(), Ordering::Relaxed);
         self.process = Some(process);
         Ok(())
     }
@@ -117,8 +146,25 @@ impl Node {
     }
 
     /// Ends the process at once, as a power cut or the kernel's out-of-memory killer would.
+    ///
+    /// A process cannot exit while it waits for a FUSE response, so its blocked calls are released. The faults
+    /// are in effect again afterwards.
     pub fn kill(&mut self) {
-        self.process = None;
+        let Some(process) = self.process.take() else { return };
+        self.paused.store(false, Ordering::Relaxed);
+        process.signal(Signal::KILL);
+        // This fails only if the host is lost, and the process with it.
+        let _suspensions = self.suspend_blocking_faults();
+        drop(process);
+    }
+
+    fn suspend_blocking_faults(&self) -> anyhow::Result<Vec<Option<Suspension<'_>>>> {
+        self.disks().map(Disk::suspend_blocking_faults).collect()
+    }
+
+    /// Whether the process is stopped by SIGSTOP.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.paused.load(Ordering::Relaxed) && self.is_running()
     }
 
     /// Asks the process to end and waits for it.
@@ -126,21 +172,24 @@ impl Node {
     /// # Errors
     /// When it has not exited within `patience`; it is then killed.
     pub fn stop(&mut self, patience: Duration) -> anyhow::Result<Option<ExitStatus>> {
-        let Some(process) = self.process.take() else { return Ok(None) };
-        process.signal(Signal::TERM);
+        if self.process.is_none() {
+            return Ok(None);
+        }
+        self.signal(Signal::TERM);
+        // A paused process handles no signal.
+        self.signal(Signal::CONT);
         let asked = Instant::now();
-        loop {
-            if let Some(status) = process.ended() {
-                return Ok(Some(status));
-            }
-            let patience_s = patience.as_secs();
-            ensure!(
-                asked.elapsed() < patience,
-                "node {} did not exit within {patience_s} s of SIGTERM",
-                self.id
-            );
+        while self.is_running() && asked.elapsed() < patience && !wait::is_interrupted() {
             std::thread::sleep(END_INTERVAL);
         }
+        let status = self.ended();
+        self.kill();
+        if status.is_none() && wait::is_interrupted() {
+            return Err(WaitError::Interrupted.into());
+        }
+        let (id, timeout_s) = (self.id, patience.as_secs());
+        ensure!(status.is_some(), "node {id} did not exit within {timeout_s} s of SIGTERM, and was killed");
+        Ok(status)
     }
 
     /// Ends the process in good order and starts the program that the node is upgraded to, on the same disks.
@@ -180,10 +229,14 @@ impl Node {
     /// # Errors
     /// When not everything could be put back.
     pub fn restore_files(&mut self) -> anyhow::Result<()> {
-        let Some(command) = self.target.restore(self.address) else {
+        let address = self.command_config.as_ref().map_or(self.address, |(address, _)| *address);
+        let Some(mut command) = self.target.restore(address) else {
             self.stop(TIMEOUT)?;
             return self.start();
         };
+        if let Some((_, file)) = &self.command_config {
+            command.arg("--command-config").arg(file);
+        }
         let output =
             self.host.run(command).with_context(|| format!("restoring the files of node {}", self.id))?;
         let said = [output.stdout, output.stderr].concat();
@@ -212,6 +265,9 @@ impl Node {
     pub fn signal(&self, signal: Signal) {
         if let Some(process) = &self.process {
             process.signal(signal);
+            if signal == Signal::STOP || signal == Signal::CONT {
+                self.paused.store(signal == Signal::STOP, Ordering::Relaxed);
+            }
         }
     }
 

@@ -11,6 +11,11 @@ use super::layout::Layout;
 pub(super) const CLIENT_PORT: u16 = 29_092;
 /// Where controllers and brokers speak to each other about metadata.
 pub(super) const CONTROLLER_PORT: u16 = 29_093;
+/// Where brokers replicate, if that must be apart from the clients.
+pub(super) const INTERNAL_PORT: u16 = 29_094;
+
+/// The contents of a `server.properties`.
+pub(super) type Properties = BTreeMap<String, String>;
 
 /// Small segments and quick background work, so that a scenario sees within seconds what production sees in
 /// hours.
@@ -108,9 +113,65 @@ pub(super) fn node(
     all
 }
 
+/// Gives a broker a listener for replication, unless it has one.
+pub(super) fn add_internal_listener(all: &mut Properties, address: IpAddr) {
+    if all.insert("inter.broker.listener.name".into(), "INTERNAL".into()).is_some() {
+        return;
+    }
+    append(all, "listener.security.protocol.map", "INTERNAL:PLAINTEXT");
+    if all.get("process.roles").is_some_and(|roles| roles != Role::Controller.name()) {
+        let listener = format!("INTERNAL://{}", SocketAddr::new(address, INTERNAL_PORT));
+        append(all, "listeners", &listener);
+        append(all, "advertised.listeners", &listener);
+    }
+}
+
+/// Moves the listener at `front` to another port and keeps advertising `front`, where a proxy can then listen.
+/// Returns the new address, or nothing if the node has no such listener.
+pub(super) fn move_behind_proxy(all: &mut Properties, front: SocketAddr) -> Option<SocketAddr> {
+    let back = SocketAddr::new(front.ip(), front.port() + 100);
+    let listeners = all.get_mut("listeners")?;
+    let listener =
+        listeners.split(',').find(|listener| listener.ends_with(&format!("//{front}")))?.to_owned();
+    *listeners = listeners.replace(&format!("//{front}"), &format!("//{back}"));
+    append(all, "advertised.listeners", &listener);
+    Some(back)
+}
+
+/// Adds an item to a comma-separated list that lacks it.
+fn append(all: &mut Properties, key: &str, item: &str) {
+    let list = all.entry(key.into()).or_default();
+    if list.is_empty() {
+        *list = item.into();
+    } else if !list.split(',').any(|found| found == item) {
+        *list = format!("{list},{item}");
+    }
+}
+
+/// Escapes a value as `java.util.Properties` expects.
+fn escape(value: &str) -> String {
+    let unit = |(index, unit): (usize, u16)| match u8::try_from(unit) {
+        Ok(b'\\') => "\\\\".to_owned(),
+        Ok(byte) if byte.is_ascii_graphic() || (byte == b' ' && index > 0) => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    value.encode_utf16().enumerate().map(unit).collect()
+}
+
 pub(super) fn to_text(properties: &BTreeMap<String, String>) -> String {
     properties.iter().fold(String::new(), |mut text, (key, value)| {
-        let _ = writeln!(text, "{key}={value}");
+        let _ = writeln!(text, "{key}={}", escape(value));
         text
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_stays_on_its_line() {
+        let all = Properties::from([("key".into(), "a\\b\nnode.id=7 é".into())]);
+        assert_eq!(to_text(&all), "key=a\\\\b\\u000anode.id=7 \\u00e9\n");
+    }
 }

@@ -3,7 +3,9 @@
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
+use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 
 const PREFIX: &str = "plimsoll-run-";
@@ -69,7 +71,14 @@ fn clean(parent: &Path) {
 
 fn remove(path: &Path) {
     for mount in mounts_below(path) {
-        if let Err(error) = unmount(&mount, UnmountFlags::DETACH) {
+        let result = match unmount(&mount, UnmountFlags::DETACH) {
+            // Only root may unmount directly.
+            Err(Errno::PERM) => {
+                Command::new("fusermount3").args(["-uqz", "--"]).arg(&mount).status().map(drop)
+            }
+            result => result.map_err(io::Error::from),
+        };
+        if let Err(error) = result {
             tracing::warn!(mount = %mount.display(), %error, "cannot unmount");
         }
     }

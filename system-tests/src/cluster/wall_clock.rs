@@ -24,8 +24,7 @@ pub(super) struct WallClock {
 impl WallClock {
     /// A clock that is right.
     pub(super) fn new(host: &Arc<dyn Host>) -> anyhow::Result<Self> {
-        let library =
-            format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH).into();
+        let library = library();
         let mut exists = Command::new("test");
         exists.arg("-e").arg(&library);
         if !host.run(exists)?.status.success() {
@@ -72,6 +71,15 @@ impl Drop for WallClock {
         // Nothing depends on it.
         let _ = self.host.run(remove);
     }
+}
+
+fn library() -> PathBuf {
+    format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH).into()
+}
+
+/// Whether the clocks of nodes on this machine can be set.
+pub(crate) fn has_libfaketime() -> bool {
+    library().exists()
 }
 
 fn ahead(ahead_s: i64) -> String {

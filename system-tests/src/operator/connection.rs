@@ -10,6 +10,8 @@ use kafka_protocol::protocol::{
     Decodable, HeaderVersion, Request, StrBytes, encode_request_header_into_buffer,
 };
 
+/// The `client.id` of every request.
+pub(crate) const CLIENT_ID: &str = "system-tests";
 /// The largest answer that an operator's request can bring.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
@@ -109,11 +111,12 @@ impl Connection {
     }
 }
 
-fn encode<R: Request>(request: &R, version: i16) -> anyhow::Result<BytesMut> {
+/// A request with its header and length.
+pub(crate) fn encode<R: Request>(request: &R, version: i16) -> anyhow::Result<BytesMut> {
     let mut header = RequestHeader::default();
     header.request_api_key = R::KEY;
     header.request_api_version = version;
-    header.client_id = Some(StrBytes::from_static_str("system-tests"));
+    header.client_id = Some(StrBytes::from_static_str(CLIENT_ID));
     let mut body = BytesMut::new();
     encode_request_header_into_buffer(&mut body, &header)?;
     request.encode(&mut body, version)?;

@@ -1,12 +1,14 @@
-//! DescribeLogDirs results (KIP-113, KIP-827).
+//! Log directories, and moves between them (KIP-113, KIP-827).
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use kafka_protocol::error::ResponseError;
-use kafka_protocol::messages::DescribeLogDirsRequest;
+use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 
-use super::{Operator, OperatorError};
+use super::topics::{name, text};
+use super::{Operator, OperatorError, accepted};
 
 /// One log directory as its broker describes it.
 #[derive(Clone, Debug)]
@@ -24,6 +26,24 @@ pub struct LogDir {
 }
 
 impl Operator {
+    /// Starts moving replicas of the broker `node` into its log directory `path`.
+    pub(crate) fn move_replicas(
+        &self,
+        node: i32,
+        topic: &str,
+        partitions: Vec<i32>,
+        path: &Path,
+    ) -> Result<(), OperatorError> {
+        let moved = AlterReplicaLogDirTopic::default().with_name(name(topic)).with_partitions(partitions);
+        let directory =
+            AlterReplicaLogDir::default().with_path(text(&path.to_string_lossy())).with_topics(vec![moved]);
+        let response =
+            self.ask(node, &AlterReplicaLogDirsRequest::default().with_dirs(vec![directory]), 2)?;
+        response.results.iter().flat_map(|result| &result.partitions).try_for_each(|result| {
+            accepted(|| format!("moving {topic}-{}", result.partition_index), result.error_code, None)
+        })
+    }
+
     /// The log directories of the broker `node`.
     ///
     /// # Errors

@@ -19,7 +19,7 @@ use kafka_protocol::error::ResponseError;
 
 use connection::Answered;
 pub use connection::CallError;
-pub(crate) use connection::Connection;
+pub(crate) use connection::{CLIENT_ID, Connection, encode};
 pub use leaders::QuorumView;
 pub use log_dirs::LogDir;
 pub use topics::{NewTopic, PartitionView};

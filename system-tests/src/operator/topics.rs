@@ -6,6 +6,7 @@ use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
@@ -15,8 +16,8 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, DeleteRecordsRequest,
-    DeleteTopicsRequest, IncrementalAlterConfigsRequest, MetadataRequest, TopicName,
+    AlterPartitionReassignmentsRequest, BrokerId, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteRecordsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest, MetadataRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -141,6 +142,20 @@ impl Operator {
         Ok(())
     }
 
+    /// Raises the number of a topic's partitions to `count`.
+    pub(crate) fn create_partitions(&self, topic: &str, count: i32) -> Result<(), OperatorError> {
+        let grown =
+            CreatePartitionsTopic::default().with_name(name(topic)).with_count(count).with_assignments(None);
+        let request = CreatePartitionsRequest::default().with_topics(vec![grown]).with_timeout_ms(TIMEOUT_MS);
+        self.ask_any(&request, 3)?.results.iter().try_for_each(|result| {
+            accepted(
+                || format!("adding partitions to {topic}"),
+                result.error_code,
+                result.error_message.as_deref(),
+            )
+        })
+    }
+
     /// Deletes a topic.
     ///
     /// # Errors
@@ -195,15 +210,20 @@ impl Operator {
     /// # Errors
     /// When no broker answers.
     pub fn leaders(&self) -> Result<BTreeMap<String, Option<i32>>, OperatorError> {
-        let topics = self.ask_any(&MetadataRequest::default().with_topics(None), 12)?.topics;
-        let leaders = topics.into_iter().flat_map(|topic| {
-            let name = topic.name.unwrap_or_default();
-            topic.partitions.into_iter().map(PartitionView::from).map(move |partition| {
-                let leader = partition.leader.filter(|_| partition.is_led());
-                (format!("{}-{}", name.as_str(), partition.partition), leader)
-            })
+        let leaders = self.all_partitions()?.into_iter().map(|(topic, partition)| {
+            (format!("{topic}-{}", partition.partition), partition.leader.filter(|_| partition.is_led()))
         });
         Ok(leaders.collect())
+    }
+
+    /// Every partition of the cluster, with the name of its topic.
+    pub(crate) fn all_partitions(&self) -> Result<Vec<(String, PartitionView)>, OperatorError> {
+        let topics = self.ask_any(&MetadataRequest::default().with_topics(None), 12)?.topics;
+        let partitions = topics.into_iter().flat_map(|topic| {
+            let name = topic.name.unwrap_or_default();
+            topic.partitions.into_iter().map(move |partition| (name.as_str().to_owned(), partition.into()))
+        });
+        Ok(partitions.collect())
     }
 
     /// Sets properties of a topic.

@@ -10,8 +10,8 @@ mod recorder;
 pub use folder::{read, write};
 pub(crate) use html::document;
 pub use record::{DiskSeries, LoadSeries, RunRecord, ScenarioRecord, Step, TestOutcome};
-pub(crate) use recorder::Activity;
 pub use recorder::Recorder;
+pub(crate) use recorder::{Activity, Latest};
 
 #[deprecated(note = "renamed to `TestOutcome`")]
 pub use self::TestOutcome as Verdict;

@@ -44,6 +44,17 @@ struct Running {
     counters: Vec<Arc<AtomicU64>>,
     counted: u64,
     counted_at: Duration,
+    per_second: u64,
+}
+
+/// The most recent samples.
+#[derive(Debug, Default)]
+pub(crate) struct Latest {
+    pub(crate) acknowledged_per_second: u64,
+    /// The leader of each partition, -1 for none.
+    pub(crate) leaders: Vec<i32>,
+    /// Used bytes, size and reported state, by names such as `1/data-0`.
+    pub(crate) disks: BTreeMap<String, (u64, u64, String)>,
 }
 
 /// The width of a load's samples.
@@ -88,6 +99,59 @@ impl Recorder {
         result.map_err(|error| error.context(name.to_owned()))
     }
 
+    /// Does a step whose failure does not end the scenario. The error is shown, recorded and returned.
+    pub(crate) fn attempt(
+        &self,
+        name: &str,
+        step: impl FnOnce() -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let from_s = self.now_s();
+        self.view.step_begins(name);
+        let result = self.attempt_silently(name, step);
+        match &result {
+            Ok(()) => self.view.step_ends(name, self.now_s() - from_s, true),
+            Err(error) => self.say(&format!("  ! {name} failed, which is allowed: {error:#}")),
+        }
+        result
+    }
+
+    /// Like [`Self::attempt`], for a caller that shows the result itself.
+    pub(crate) fn attempt_silently(
+        &self,
+        name: &str,
+        step: impl FnOnce() -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let from_s = self.now_s();
+        self.set_activity(Activity::Running(name.into()));
+        let result = step();
+        let recorded = result.as_ref().map_or_else(|error| format!("{name}: {error:#}"), |()| name.into());
+        self.record().steps.push(Step { name: recorded, from_s, to_s: self.now_s(), held: result.is_ok() });
+        self.set_activity(Activity::Passed(name.into()));
+        result
+    }
+
+    /// Tells the watchdog that the scenario waits on purpose.
+    pub(crate) fn keep_alive(&self) {
+        self.activity.lock().1 = self.clock.now();
+    }
+
+    /// Prints a line between the steps.
+    pub(crate) fn say(&self, line: &str) {
+        self.view.say(line);
+    }
+
+    pub(crate) fn latest(&self) -> Latest {
+        let acknowledged_per_second = self.running.lock().per_second;
+        let record = self.record();
+        let disks = record.disks.iter().filter_map(|disk| {
+            let (_, used_bytes, size_bytes) = disk.samples.last()?;
+            let state = disk.states.last().map(|(_, state)| state.clone()).unwrap_or_default();
+            Some((disk.name.clone(), (*used_bytes, *size_bytes, state)))
+        });
+        let leaders = record.leaders.values().filter_map(|series| Some(series.last()?.1));
+        Latest { acknowledged_per_second, leaders: leaders.collect(), disks: disks.collect() }
+    }
+
     fn set_activity(&self, activity: Activity) {
         *self.activity.lock() = (activity, self.clock.now());
     }
@@ -118,7 +182,8 @@ impl Recorder {
         let counted = all.iter().map(|counter| counter.load(Ordering::Relaxed)).sum::<u64>();
         let since_s = now.saturating_sub(running.counted_at).as_secs_f64();
         if since_s >= 1.0 {
-            self.view.rate((counted.saturating_sub(running.counted) as f64 / since_s) as u64);
+            running.per_second = (counted.saturating_sub(running.counted) as f64 / since_s) as u64;
+            self.view.rate(running.per_second);
             (running.counted, running.counted_at) = (counted, now);
         }
     }

@@ -1,17 +1,19 @@
 //! The test context of a scenario.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 
+use crate::backend::Loopback;
 use crate::check::{self, Anomaly};
-use crate::cluster::{Cluster, Layout};
+use crate::cluster::{Cluster, Features, Layout};
 use crate::operator::{NewTopic, PartitionView};
-use crate::report::Recorder;
+use crate::report::{Recorder, ScenarioRecord};
 use crate::target::ClusterSpec;
+use crate::view::View;
 use crate::wait::{self, Probe};
 use crate::workload::{Clock, Group, History, Load, Outcome, Producers, Read, Written, read_all};
 
@@ -25,29 +27,57 @@ pub struct TestContext {
     pub(super) folder: PathBuf,
     pub(super) recorder: Arc<Recorder>,
     pub(super) patience: Duration,
+    pub(super) secure: bool,
     /// Repeats the scenario's choices.
     pub seed: u64,
 }
 
 impl TestContext {
+    /// A context outside a suite, for a cluster that runs already.
+    pub(crate) fn attach(cluster: &mut Cluster) -> anyhow::Result<Self> {
+        let brokers = cluster.target().context("the cluster has no nodes")?;
+        let cast = ClusterSpec { brokers, controller: None, next: None, backend: Arc::new(Loopback) };
+        let recorder = Arc::new(Recorder::new(Clock::start(), View::lines(), ScenarioRecord::default()));
+        cluster.record(&recorder);
+        Ok(Self { cast, folder: PathBuf::new(), recorder, patience: wait::TIMEOUT, secure: false, seed: 0 })
+    }
+
+    pub(crate) fn recorder(&self) -> &Recorder {
+        &self.recorder
+    }
+
+    /// The directory for the scenario's files.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.folder
+    }
+
     /// Starts a cluster and waits until it answers.
     ///
     /// # Errors
     /// When it does not.
     pub fn cluster(&self, layout: &Layout) -> anyhow::Result<Cluster> {
-        self.start_cluster(layout, &self.cast)
+        self.cluster_with(layout, false, Features::default())
     }
 
     /// Starts a cluster whose controller is a separate node, so that any number of brokers can be down.
     pub(crate) fn cluster_with_controller(&self, layout: &Layout) -> anyhow::Result<Cluster> {
-        let mut cast = self.cast.clone();
-        cast.controller.get_or_insert_with(|| Arc::clone(&self.cast.brokers));
-        self.start_cluster(layout, &cast)
+        self.cluster_with(layout, true, Features::default())
     }
 
-    fn start_cluster(&self, layout: &Layout, cast: &ClusterSpec) -> anyhow::Result<Cluster> {
-        self.step(&format!("start {} node(s)", layout.nodes), || {
-            let mut cluster = Cluster::start(&self.folder, layout, cast)?;
+    pub(crate) fn cluster_with(
+        &self,
+        layout: &Layout,
+        separate_controller: bool,
+        features: Features,
+    ) -> anyhow::Result<Cluster> {
+        let mut cast = self.cast.clone();
+        if separate_controller {
+            cast.controller.get_or_insert_with(|| Arc::clone(&self.cast.brokers));
+        }
+        let features = Features { secure: self.secure, ..features };
+        let security = if self.secure { " with SASL_SSL and ACLs" } else { "" };
+        self.step(&format!("start {} node(s){security}", layout.nodes), || {
+            let mut cluster = Cluster::start_with(&self.folder, layout, &cast, features)?;
             cluster.record(&self.recorder);
             Ok(cluster)
         })

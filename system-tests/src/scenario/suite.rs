@@ -40,6 +40,7 @@ pub struct Suite {
     folder: RunFolder,
     record: RunRecord,
     failure_report: Option<PathBuf>,
+    secure: bool,
 }
 
 impl Suite {
@@ -55,7 +56,12 @@ impl Suite {
             seed: options.seed,
             scenarios: Vec::new(),
         };
-        Ok(Self { options, folder, record, failure_report: None })
+        Ok(Self { options, folder, record, failure_report: None, secure: false })
+    }
+
+    /// Gives every cluster from now on SASL_SSL listeners and ACLs.
+    pub fn secure(&mut self) {
+        self.secure = true;
     }
 
     /// Names the directory that receives the report and logs once a scenario fails, unless
@@ -107,6 +113,7 @@ impl Suite {
             folder: folder.clone(),
             recorder: Arc::clone(&recorder),
             seed: self.options.seed,
+            secure: self.secure,
             patience: self.options.patience,
         };
         let result = self.supervise(&context, play);
@@ -209,13 +216,13 @@ fn verdict(result: anyhow::Result<()>) -> TestOutcome {
     }
 }
 
-/// Copies each node's log out of the run's directory, and puts its last metrics beside it.
+/// Copies the logs of nodes and applications out of the run's directory, and adds each node's last metrics.
 fn keep(folder: &Path, metrics: &BTreeMap<i32, String>, kept: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(kept).with_context(|| format!("creating {}", kept.display()))?;
     for node in fs::read_dir(folder).with_context(|| format!("listing {}", folder.display()))?.flatten() {
-        let log = node.path().join("server.log");
-        if log.exists() {
-            let copy = kept.join(node.file_name()).with_extension("log");
+        let logs = ["server.log", "output.log"].map(|name| node.path().join(name));
+        if let Some(log) = logs.into_iter().find(|log| log.exists()) {
+            let copy = kept.join(format!("{}.log", node.file_name().display()));
             fs::copy(&log, &copy).with_context(|| format!("writing {}", copy.display()))?;
         }
     }

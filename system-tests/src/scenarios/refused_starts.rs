@@ -21,9 +21,10 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let written = context.write(&cluster, ORDERS, 50)?;
     context.stop(&mut cluster, 1)?;
 
+    let authorizer = cluster.node(1)?.setting(AUTHORIZER);
     cluster.node(1)?.configure(AUTHORIZER, Some("com.example.UnknownAuthorizer"))?;
     context.start_is_refused(&mut cluster, 1, AUTHORIZER)?;
-    cluster.node(1)?.configure(AUTHORIZER, None)?;
+    cluster.node(1)?.configure(AUTHORIZER, authorizer.as_deref())?;
 
     context.step("empty every meta.properties", || {
         cluster

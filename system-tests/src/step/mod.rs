@@ -1,21 +1,24 @@
-//! Things that are done to a running cluster: by a seeded soak, by a person at the console, or from a file.
+//! The steps of `steps.json` files. They run as the equivalent scenario file would.
 
+mod convert;
 mod flood;
 mod random;
 
 use std::fmt;
 use std::path::Path;
-use std::time::Duration;
 
-use anyhow::Context as _;
-use rustix::process::Signal;
+use anyhow::{Context as _, ensure};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use convert::{DWELL, REFUSAL_TIMEOUT, standard_plan};
+pub(crate) use flood::FLOOD;
 pub use flood::{flood, flooding};
 pub use random::Steps;
 
-use crate::cluster::{Cluster, Disk, Layout};
-use crate::wait::{self, TIMEOUT};
+use crate::action::{Action, Disks, Injector, Nodes};
+use crate::cluster::{Cluster, DIRECTORIES_MAX, Layout, MIB, NODES_MAX};
+use crate::plan;
+use crate::wait::TIMEOUT;
 
 /// A log directory: the node's id, and the directory's index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,10 +73,51 @@ impl Script {
     /// Reads what [`Self::write`] wrote.
     ///
     /// # Errors
-    /// When the file cannot be read or holds no steps.
+    /// When the file cannot be read, holds no steps, or names a node or directory that its cluster lacks.
     pub fn read(file: &Path) -> anyhow::Result<Self> {
-        let text = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
-        serde_json::from_str(&text).with_context(|| format!("{} holds no steps", file.display()))
+        Self::parse(&plan::read_text(file)?, file)
+    }
+
+    pub(crate) fn parse(text: &str, file: &Path) -> anyhow::Result<Self> {
+        let script: Self =
+            serde_json::from_str(text).with_context(|| format!("{} holds no steps", file.display()))?;
+        script.validate().with_context(|| file.display().to_string())?;
+        Ok(script)
+    }
+
+    pub(crate) fn validate(&self) -> anyhow::Result<()> {
+        ensure!((1..=NODES_MAX).contains(&self.nodes), "`nodes` must be from 1 to {NODES_MAX}");
+        ensure!(
+            (1..=usize::from(DIRECTORIES_MAX)).contains(&self.directories),
+            "`directories` must be from 1 to {DIRECTORIES_MAX}"
+        );
+        ensure!(
+            (MIB..=1 << 40).contains(&self.directory_bytes),
+            "`directory_bytes` must be from 1 MiB to 1 TiB"
+        );
+        (1..).zip(&self.steps).try_for_each(|(number, step)| {
+            self.validate_step(&Action::from(*step)).with_context(|| format!("step {number} ({step})"))
+        })
+    }
+
+    fn validate_step(&self, action: &Action) -> anyhow::Result<()> {
+        if let Some(Nodes::Ids(ids)) = action.nodes() {
+            for id in ids {
+                ensure!(
+                    (1..=self.nodes.into()).contains(id),
+                    "there is no node {id}; the ids are 1 to {}",
+                    self.nodes
+                );
+            }
+        }
+        if let Action::Disk(_, _, Disks::Index(index)) = action {
+            ensure!(
+                *index < self.directories,
+                "there is no data-{index}; each node has {} directories",
+                self.directories
+            );
+        }
+        Ok(())
     }
 
     /// Saves the steps, to be done again by `system-tests soak --steps FILE`.
@@ -134,12 +178,6 @@ pub enum Step {
     Rejoin,
 }
 
-/// The throughput of a slow disk.
-const SLOW_BYTES_PER_SECOND: u64 = 500_000;
-/// In how many parts a directory is squeezed, and the time between them.
-const SQUEEZES: u64 = 10;
-const SQUEEZE_INTERVAL: Duration = Duration::from_millis(200);
-
 impl Step {
     /// Whether it is asked of the cluster, which may refuse while nodes are away.
     #[must_use]
@@ -152,52 +190,16 @@ impl Step {
     /// # Errors
     /// When the node or the directory does not exist, or the system refuses.
     pub fn apply(self, cluster: &mut Cluster) -> anyhow::Result<()> {
-        let disk = |place: Place| cluster.disk(place.node, place.directory);
         match self {
-            Self::Fill(place) => disk(place)?.fill(),
-            Self::Unfill(place) => disk(place)?.unfill(),
-            Self::Shrink(place) => disk(place)?.resize(disk(place)?.usage()?.used_bytes),
-            Self::Squeeze(place) => squeeze(disk(place)?),
-            Self::Resize(place, bytes) => disk(place)?.resize(bytes),
-            Self::Slow(place) => disk(place)?.slow_down(SLOW_BYTES_PER_SECOND),
-            Self::Hang(place) => disk(place)?.hang(),
-            Self::Break(place) => disk(place)?.break_writes(),
-            Self::Mend(place) => disk(place)?.mend(),
-            Self::Relieve => flood::relieve(cluster),
-            Self::DeleteRecords => flood::delete_records(cluster),
-            Self::Retain(bytes) => flood::retain(cluster, bytes),
-            Self::Evacuate(node) => flood::evacuate(cluster, node),
-            Self::Kill(node) => {
-                cluster.node(node)?.kill();
-                Ok(())
+            // For a node that is down, these have nothing to do.
+            Self::Pause(node) | Self::Continue(node) if !cluster.node(node)?.is_running() => Ok(()),
+            _ => {
+                let topics = vec![flood(u8::try_from(cluster.nodes().len())?)];
+                let timeout = if self.can_be_refused() { REFUSAL_TIMEOUT } else { TIMEOUT };
+                Injector::new(cluster, topics, timeout)?.apply(&self.into())
             }
-            Self::Stop(node) => cluster.node(node)?.stop(TIMEOUT).map(drop),
-            Self::Start(node) => {
-                let node = cluster.node(node)?;
-                if node.is_running() { Ok(()) } else { node.start() }
-            }
-            Self::Upgrade(node) => cluster.node(node)?.upgrade(TIMEOUT),
-            Self::Pause(node) => signal(cluster, node, Signal::STOP),
-            Self::Continue(node) => signal(cluster, node, Signal::CONT),
-            Self::Cut(node) => cluster.split(&[node]),
-            Self::Rejoin => cluster.split(&[]),
         }
     }
-}
-
-fn squeeze(disk: &Disk) -> anyhow::Result<()> {
-    for left in (0..SQUEEZES).rev() {
-        let usage = disk.usage()?;
-        let free = usage.size_bytes.saturating_sub(usage.used_bytes);
-        disk.resize(usage.used_bytes + free * left / (left + 1))?;
-        wait::pause(SQUEEZE_INTERVAL);
-    }
-    Ok(())
-}
-
-fn signal(cluster: &mut Cluster, node: i32, signal: Signal) -> anyhow::Result<()> {
-    cluster.node(node)?.signal(signal);
-    Ok(())
 }
 
 impl fmt::Display for Place {

@@ -1,5 +1,6 @@
 //! Members of a consumer group, each a real client on a thread of its own.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -11,7 +12,7 @@ use rdkafka::ClientContext;
 use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext, Rebalance};
 use rdkafka::message::Message as _;
 
-use super::history::{Clock, Read};
+use super::history::{Clock, Read, highest};
 use super::reader;
 use super::record::Stamp;
 use super::threads::join_or_detach;
@@ -77,6 +78,11 @@ impl Group {
     #[must_use]
     pub fn count(&self) -> u64 {
         self.shared.count.load(Ordering::Relaxed)
+    }
+
+    /// The highest offset that a member has read, by partition.
+    pub(crate) fn last_offsets(&self) -> BTreeMap<i32, i64> {
+        highest(self.shared.read.lock().iter().map(|read| (read.partition, read.offset)))
     }
 
     /// Makes the members leave, and hands over what they read.

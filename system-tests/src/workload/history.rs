@@ -116,3 +116,12 @@ impl History {
         })
     }
 }
+
+/// The highest offset of each partition.
+pub(super) fn highest(offsets: impl Iterator<Item = (i32, i64)>) -> BTreeMap<i32, i64> {
+    offsets.fold(BTreeMap::new(), |mut highest, (partition, offset)| {
+        let last = highest.entry(partition).or_insert(offset);
+        *last = offset.max(*last);
+        highest
+    })
+}

@@ -1,5 +1,6 @@
 //! Producers: each a real client on a thread of its own.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -16,7 +17,7 @@ use rdkafka::producer::{
 };
 use rdkafka::util::Timeout;
 
-use super::history::{Clock, Fate, Fates, Outcome, Sent};
+use super::history::{Clock, Fate, Fates, Outcome, Sent, highest};
 use super::record::{RecordId, Stamp};
 use super::threads::join_or_detach;
 use super::transaction::patiently;
@@ -199,14 +200,26 @@ impl Written {
     /// The number of acknowledged records outside aborted transactions.
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
-        let committed = |sent: &Sent| {
-            let fate = |transaction| self.transactions.get(&(sent.stamp.id.producer, transaction));
-            sent.stamp.transaction.is_none_or(|transaction| fate(transaction) == Some(&Fate::Committed))
-        };
         let acknowledged =
             self.sent.iter().filter(|sent| matches!(sent.outcome, Outcome::Acknowledged { .. }));
-        acknowledged.filter(|sent| committed(sent)).count() as u64
+        acknowledged.filter(|sent| self.is_committed(sent)).count() as u64
     }
+
+    /// The highest acknowledged offset outside aborted transactions, by partition.
+    pub(crate) fn last_offsets(&self) -> BTreeMap<i32, i64> {
+        highest(self.sent.iter().filter(|sent| self.is_committed(sent)).filter_map(position))
+    }
+
+    fn is_committed(&self, sent: &Sent) -> bool {
+        let fate = |transaction| self.transactions.get(&(sent.stamp.id.producer, transaction));
+        sent.stamp.transaction.is_none_or(|transaction| fate(transaction) == Some(&Fate::Committed))
+    }
+}
+
+/// The partition and offset of an acknowledged record.
+fn position(sent: &Sent) -> Option<(i32, i64)> {
+    let Outcome::Acknowledged { offset } = sent.outcome else { return None };
+    Some((sent.partition, offset?))
 }
 
 impl Producers {
@@ -214,6 +227,11 @@ impl Producers {
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
         self.shared.acknowledged.load(Ordering::Relaxed)
+    }
+
+    /// The highest offset acknowledged so far, by partition.
+    pub(crate) fn last_offsets(&self) -> BTreeMap<i32, i64> {
+        highest(self.shared.sent.lock().iter().filter_map(position))
     }
 
     /// A counter of acknowledged records that outlives the producers.

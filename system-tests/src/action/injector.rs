@@ -1,0 +1,218 @@
+//! Applies actions to a cluster, and tracks the faults that they leave in effect.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use quotafs::Size;
+
+use super::{Action, Disks, Nodes};
+use crate::cluster::{Cluster, Disk, Node, is_blocking, tail};
+use crate::operator::NewTopic;
+use crate::wait::{self, Probe};
+
+/// The log lines shown for a node that exited.
+const LOG_TAIL_LINES: usize = 12;
+
+pub(crate) struct Injector<'a> {
+    pub(crate) cluster: &'a mut Cluster,
+    /// The timeout of an action that needs the cluster's cooperation.
+    pub(crate) timeout: Duration,
+    /// The definitions from which topics are recreated.
+    pub(super) topics: Vec<NewTopic>,
+    pub(super) deleted_topics: BTreeSet<String>,
+    states: BTreeMap<i32, NodeState>,
+    /// The initial size of each disk, by node and name.
+    sizes: BTreeMap<(i32, String), u64>,
+    previous: Vec<i32>,
+}
+
+/// The faults of a node that cannot be read from the cluster.
+#[derive(Debug, Default)]
+pub(super) struct NodeState {
+    /// The reason why it is down, such as `killed`.
+    pub(super) down: Option<&'static str>,
+    /// A disk has failed under this process, which therefore may exit.
+    pub(super) may_exit: bool,
+    /// A disk has failed in a way that only a restart recovers from.
+    pub(super) needs_restart: bool,
+    /// Files were deleted and not restored.
+    pub(super) lost_files: bool,
+    /// The process that still has the deleted files open.
+    pub(super) lost_files_open_in: Option<u32>,
+    pub(super) clock_ahead_s: i64,
+    /// Disk names with conditions such as `filled`.
+    pub(super) marks: BTreeSet<(String, &'static str)>,
+}
+
+impl<'a> Injector<'a> {
+    pub(crate) fn new(
+        cluster: &'a mut Cluster,
+        topics: Vec<NewTopic>,
+        timeout: Duration,
+    ) -> anyhow::Result<Self> {
+        let disks = cluster.nodes().iter().flat_map(|node| node.disks().map(|disk| (node.id, disk)));
+        let sizes = disks.map(|(id, disk)| Ok(((id, disk.name.clone()), disk.usage()?.size_bytes)));
+        let sizes = sizes.collect::<anyhow::Result<_>>()?;
+        let (deleted_topics, states, previous) = Default::default();
+        Ok(Self { cluster, timeout, topics, deleted_topics, states, sizes, previous })
+    }
+
+    pub(crate) fn apply(&mut self, action: &Action) -> anyhow::Result<()> {
+        let ids = action.nodes().map(|nodes| self.resolve(nodes)).transpose()?.unwrap_or_default();
+        self.observe_rules();
+        let result = match action {
+            Action::Disk(action, _, disks) => {
+                ids.iter().try_for_each(|id| self.on_disks(action, *id, *disks))
+            }
+            Action::Node(action, _) => self.on_nodes(*action, &ids),
+            Action::Topic(action, topic) => self.on_topic(action, topic, &ids),
+            Action::Rejoin => self.cluster.split(&[]),
+            Action::ElectLeaders => self.retry(|operator| operator.elect_preferred_leaders()),
+            Action::ConfigureBrokers(settings) => {
+                self.retry(|operator| operator.configure_brokers(None, &super::topic::pairs(settings)))
+            }
+        };
+        self.observe_rules();
+        result
+    }
+
+    /// The ids of the selected nodes, all of which exist.
+    pub(crate) fn resolve(&mut self, nodes: &Nodes) -> anyhow::Result<Vec<i32>> {
+        let operator = self.cluster.operator();
+        // The metadata names a dead leader until its session has expired.
+        let running = |id: Option<i32>| match id {
+            Some(id) if self.cluster.find(id).map_or(true, Node::is_running) => Probe::Ready(id),
+            _ => Probe::NotYet(format!("{nodes} is not elected")),
+        };
+        let ids = match nodes {
+            Nodes::Ids(ids) => ids.clone(),
+            Nodes::All => self.cluster.nodes().iter().map(|node| node.id).collect(),
+            Nodes::Previous => self.previous.clone(),
+            Nodes::Controller => {
+                vec![wait::until(self.timeout, || Ok(running(Some(operator.quorum()?.leader))))?]
+            }
+            Nodes::Leader(topic, index) => vec![wait::until(self.timeout, || {
+                let partitions = operator.partitions(topic)?.unwrap_or_default();
+                let partition = partitions.iter().find(|found| found.partition == *index && found.is_led());
+                Ok(running(partition.and_then(|partition| partition.leader)))
+            })?],
+        };
+        ensure!(!ids.is_empty(), "no earlier step has selected a node");
+        ids.iter().try_for_each(|id| self.cluster.find(*id).map(drop))?;
+        self.previous.clone_from(&ids);
+        Ok(ids)
+    }
+
+    /// The selected disks of a node.
+    pub(crate) fn disks(&self, id: i32, disks: Disks) -> anyhow::Result<Vec<&Disk>> {
+        let node = self.cluster.find(id)?;
+        Ok(match disks {
+            Disks::Index(index) => vec![self.cluster.disk(id, index)?],
+            Disks::Logs => node.directories.iter().collect(),
+            Disks::Metadata => vec![&node.metadata],
+            Disks::All => node.disks().collect(),
+        })
+    }
+
+    pub(super) fn state(&mut self, id: i32) -> &mut NodeState {
+        self.states.entry(id).or_default()
+    }
+
+    pub(super) fn initial_size(&self, id: i32, disk: &Disk) -> anyhow::Result<u64> {
+        self.sizes.get(&(id, disk.name.clone())).copied().context("the disk is unknown")
+    }
+
+    pub(crate) fn is_deleted(&self, topic: &str) -> bool {
+        self.deleted_topics.contains(topic)
+    }
+
+    /// Rules also arrive through the disks' control sockets.
+    fn observe_rules(&mut self) {
+        for node in self.cluster.nodes() {
+            let rules: Vec<_> = node.disks().flat_map(Disk::faults).collect();
+            let state = self.states.entry(node.id).or_default();
+            state.may_exit |= !rules.iter().all(is_blocking) || node.disks().any(Disk::hangs);
+            state.needs_restart |= !rules.iter().all(is_blocking);
+        }
+    }
+
+    /// Takes note of a node that has exited by itself, and returns a line about it.
+    ///
+    /// # Errors
+    /// When the node is not among the `expected`, and no failed disk explains the exit. A full disk explains none.
+    pub(crate) fn reap(&mut self, expected: &[i32]) -> anyhow::Result<Option<String>> {
+        self.observe_rules();
+        let exited = self.cluster.nodes().iter().find_map(|node| Some((node.id, node.ended()?, node.log())));
+        let Some((id, status, log)) = exited else { return Ok(None) };
+        self.accept_exit(id)?;
+        if !self.state(id).may_exit && !expected.contains(&id) {
+            bail!(
+                "node {id} exited unexpectedly ({status}); the end of its log:\n{}",
+                tail(&log, LOG_TAIL_LINES)
+            );
+        }
+        Ok(Some(format!("node {id} exited ({status}): {}", tail(&log, 1))))
+    }
+
+    /// Whether a node has exited by itself, which from now on is no failure.
+    pub(crate) fn accept_exit(&mut self, id: i32) -> anyhow::Result<bool> {
+        let node = self.cluster.node(id)?;
+        if node.has_died() {
+            node.kill();
+            self.state(id).down = Some("exited");
+        }
+        Ok(self.state(id).down == Some("exited"))
+    }
+
+    /// A word for the state of a node's process.
+    pub(crate) fn process_state(&self, node: &Node) -> &'static str {
+        match self.states.get(&node.id).and_then(|state| state.down) {
+            _ if node.is_paused() => "paused",
+            _ if node.is_running() => "running",
+            reason => reason.unwrap_or("exited"),
+        }
+    }
+
+    /// A short description of every fault in effect, grouped by node and disk.
+    pub(crate) fn active_faults(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        let mut add = |subject: String, faults: Vec<String>| {
+            if !faults.is_empty() {
+                lines.push(format!("{subject} {}", faults.join(", ")));
+            }
+        };
+        for node in self.cluster.nodes() {
+            let state = self.states.get(&node.id);
+            let process = Some(self.process_state(node)).filter(|state| *state != "running");
+            let isolated = self.cluster.isolated().contains(&node.id).then_some("isolated");
+            let mut faults: Vec<_> = process.into_iter().chain(isolated).map(String::from).collect();
+            let ahead_s = state.map_or(0, |state| state.clock_ahead_s);
+            faults.extend((ahead_s != 0).then(|| format!("clock {ahead_s:+} s")));
+            add(format!("node {}", node.id), faults);
+            for disk in node.disks() {
+                let marks =
+                    state.iter().flat_map(|state| &state.marks).filter(|(name, _)| *name == disk.name);
+                let mut faults: Vec<_> = marks.map(|(_, mark)| (*mark).to_owned()).collect();
+                let size = disk.usage().map(|usage| usage.size_bytes).ok();
+                let shrunk =
+                    size.filter(|size| self.initial_size(node.id, disk).is_ok_and(|initial| *size < initial));
+                faults.extend(shrunk.map(|size| format!("shrunk to {}", Size(size))));
+                faults.extend(disk.faults().into_iter().map(|rule| rule.name));
+                add(format!("{}/{}", node.id, disk.name), faults);
+            }
+        }
+        lines
+    }
+
+    /// Makes every disk large enough for its replicas to catch up.
+    pub(crate) fn enlarge_disks(&self) -> anyhow::Result<()> {
+        let disks = || self.cluster.nodes().iter().flat_map(|node| node.disks().map(|disk| (node.id, disk)));
+        let mut bytes = 0;
+        for (id, disk) in disks() {
+            let usage = disk.usage()?;
+            bytes = bytes.max(self.initial_size(id, disk)?.max(usage.used_bytes).saturating_mul(4));
+        }
+        disks().try_for_each(|(_, disk)| disk.resize(bytes.max(disk.usage()?.size_bytes)))
+    }
+}

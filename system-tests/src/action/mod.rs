@@ -1,0 +1,255 @@
+//! Faults and admin actions, as data. [`Injector`] applies them to a cluster.
+
+mod disk;
+mod injector;
+mod node;
+mod topic;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use quotafs::Size;
+use quotafs::fault::Rule;
+
+pub(crate) use injector::Injector;
+
+/// Kafka properties.
+pub(crate) type Settings = BTreeMap<String, String>;
+
+/// The throughput of a slow disk, unless a step names another.
+pub(crate) const SLOW_BYTES_PER_SECOND: u64 = 500_000;
+
+/// Selects nodes when a step runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Nodes {
+    Ids(Vec<i32>),
+    All,
+    /// The active controller.
+    Controller,
+    /// The leader of a topic's partition.
+    Leader(String, i32),
+    /// Those that the last step with nodes selected.
+    Previous,
+}
+
+impl From<i32> for Nodes {
+    fn from(id: i32) -> Self {
+        Self::Ids(vec![id])
+    }
+}
+
+/// Selects disks of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disks {
+    Index(usize),
+    /// Every log directory.
+    Logs,
+    Metadata,
+    All,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Action {
+    Disk(DiskAction, Nodes, Disks),
+    Node(NodeAction, Nodes),
+    Topic(TopicAction, String),
+    /// Ends the network partition.
+    Rejoin,
+    ElectLeaders,
+    ConfigureBrokers(Settings),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum DiskAction {
+    Fill,
+    /// Undoes `Fill` and `LimitFiles`.
+    Free,
+    Shrink,
+    Squeeze,
+    Resize(u64),
+    /// Allows only this many more files.
+    LimitFiles(u64),
+    /// Allows only this many bytes a second.
+    Slow(u64),
+    Hang,
+    Break,
+    LoseWrites,
+    Fault(Box<Rule>),
+    /// Removes every fault rule.
+    Repair,
+    Corrupt,
+    DeleteFiles,
+    Wipe,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NodeAction {
+    Kill,
+    Stop,
+    Start,
+    Restart,
+    Upgrade,
+    Pause,
+    Resume,
+    PowerLoss,
+    RestoreFiles,
+    /// Sets the clock this many seconds ahead.
+    SetClock(i64),
+    Isolate,
+    /// Undoes every fault and leaves the node running.
+    Heal,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum TopicAction {
+    Delete,
+    Recreate,
+    DeleteRecords,
+    Configure(Settings),
+    AddPartitions(i32),
+    Reassign(Vec<i32>),
+    /// Moves the topic's replicas off these nodes.
+    Evacuate(Nodes),
+    /// Moves the topic's replicas on these nodes into the log directory of this index.
+    MoveReplicas(Nodes, usize),
+}
+
+impl Action {
+    /// Its name in scenario files.
+    pub(crate) const fn name(&self) -> &'static str {
+        match self {
+            Self::Disk(action, ..) => action.name(),
+            Self::Node(action, _) => action.name(),
+            Self::Topic(action, _) => action.name(),
+            Self::Rejoin => "rejoin",
+            Self::ElectLeaders => "elect-leaders",
+            Self::ConfigureBrokers(_) => "configure-brokers",
+        }
+    }
+
+    /// The nodes that it selects.
+    pub(crate) const fn nodes(&self) -> Option<&Nodes> {
+        match self {
+            Self::Disk(_, nodes, _)
+            | Self::Node(_, nodes)
+            | Self::Topic(TopicAction::Evacuate(nodes) | TopicAction::MoveReplicas(nodes, _), _) => {
+                Some(nodes)
+            }
+            _ => None,
+        }
+    }
+}
+
+impl DiskAction {
+    pub(crate) const fn name(&self) -> &'static str {
+        match self {
+            Self::Fill => "fill",
+            Self::Free => "free",
+            Self::Shrink => "shrink",
+            Self::Squeeze => "squeeze",
+            Self::Resize(_) => "resize",
+            Self::LimitFiles(_) => "limit-files",
+            Self::Slow(_) => "slow",
+            Self::Hang => "hang",
+            Self::Break => "break",
+            Self::LoseWrites => "lose-writes",
+            Self::Fault(_) => "fault",
+            Self::Repair => "repair",
+            Self::Corrupt => "corrupt",
+            Self::DeleteFiles => "delete-files",
+            Self::Wipe => "wipe",
+        }
+    }
+}
+
+impl NodeAction {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Kill => "kill",
+            Self::Stop => "stop",
+            Self::Start => "start",
+            Self::Restart => "restart",
+            Self::Upgrade => "upgrade",
+            Self::Pause => "pause",
+            Self::Resume => "resume",
+            Self::PowerLoss => "power-loss",
+            Self::RestoreFiles => "restore-files",
+            Self::SetClock(_) => "set-clock",
+            Self::Isolate => "isolate",
+            Self::Heal => "heal",
+        }
+    }
+}
+
+impl TopicAction {
+    pub(crate) const fn name(&self) -> &'static str {
+        match self {
+            Self::Delete => "delete-topic",
+            Self::Recreate => "recreate-topic",
+            Self::DeleteRecords => "delete-records",
+            Self::Configure(_) => "configure-topic",
+            Self::AddPartitions(_) => "add-partitions",
+            Self::Reassign(_) => "reassign",
+            Self::Evacuate(_) => "evacuate",
+            Self::MoveReplicas(..) => "move-replicas",
+        }
+    }
+}
+
+impl fmt::Display for Nodes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ids(ids) => match ids.as_slice() {
+                [id] => write!(f, "node {id}"),
+                ids => write!(f, "nodes {ids:?}"),
+            },
+            Self::All => f.write_str("every node"),
+            Self::Controller => f.write_str("the active controller"),
+            Self::Leader(topic, partition) => write!(f, "the leader of {topic}-{partition}"),
+            Self::Previous => f.write_str("the same node"),
+        }
+    }
+}
+
+impl fmt::Display for Disks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Index(index) => write!(f, "data-{index}"),
+            Self::Logs => f.write_str("the log directories"),
+            Self::Metadata => f.write_str("the metadata disk"),
+            Self::All => f.write_str("all disks"),
+        }
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let list = |settings: &Settings| {
+            settings.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
+        };
+        f.write_str(self.name())?;
+        match self {
+            Self::Disk(_, nodes, disks) => write!(f, " {disks} of {nodes}")?,
+            Self::Node(_, nodes) => write!(f, " {nodes}")?,
+            Self::Topic(_, topic) => write!(f, " {topic}")?,
+            Self::Rejoin | Self::ElectLeaders | Self::ConfigureBrokers(_) => {}
+        }
+        match self {
+            Self::Disk(DiskAction::Resize(bytes), ..) => write!(f, " to {}", Size(*bytes)),
+            Self::Disk(DiskAction::LimitFiles(files), ..) => write!(f, " to {files} more"),
+            Self::Disk(DiskAction::Slow(rate), ..) => write!(f, " to {}/s", Size(*rate)),
+            Self::Disk(DiskAction::Fault(rule), ..) => write!(f, " with rule {}", rule.name),
+            Self::Node(NodeAction::SetClock(ahead_s), _) => write!(f, " to {ahead_s:+} s"),
+            Self::Topic(TopicAction::Configure(settings), _) | Self::ConfigureBrokers(settings) => {
+                write!(f, " with {}", list(settings))
+            }
+            Self::Topic(TopicAction::AddPartitions(count), _) => write!(f, " by {count}"),
+            Self::Topic(TopicAction::Reassign(replicas), _) => write!(f, " to {replicas:?}"),
+            Self::Topic(TopicAction::Evacuate(nodes), _) => write!(f, " from {nodes}"),
+            Self::Topic(TopicAction::MoveReplicas(nodes, index), _) => {
+                write!(f, " to data-{index} of {nodes}")
+            }
+            _ => Ok(()),
+        }
+    }
+}

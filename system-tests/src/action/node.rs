@@ -1,0 +1,162 @@
+//! Actions on processes and their network.
+
+use std::os::unix::process::ExitStatusExt as _;
+use std::time::Duration;
+
+use anyhow::ensure;
+use rustix::process::Signal;
+
+use super::disk::FILES_DELETED;
+use super::{Injector, NodeAction};
+use crate::cluster::{Disk, tail};
+use crate::wait::{self, Probe};
+
+/// A controlled shutdown waits up to 30 s for replicas to catch up.
+const STOP_TIMEOUT_MIN: Duration = Duration::from_secs(45);
+/// A node cannot finish its shutdown while a disk hangs.
+const STOP_TIMEOUT_HANGING: Duration = Duration::from_secs(10);
+/// The exit code of a JVM after SIGTERM.
+const TERMINATED: i32 = 143;
+
+impl Injector<'_> {
+    pub(super) fn on_nodes(&mut self, action: NodeAction, ids: &[i32]) -> anyhow::Result<()> {
+        match action {
+            NodeAction::Isolate => {
+                ensure!(
+                    ids.len() < self.cluster.nodes().len() || self.cluster.has_separate_controller(),
+                    "no other node is left to be cut off from"
+                );
+                return self.cluster.split(ids);
+            }
+            // All go down before the first disk loses data, as in one outage.
+            NodeAction::PowerLoss => ids.iter().try_for_each(|id| self.kill(*id, "power lost"))?,
+            // Restoring files needs a quorum.
+            NodeAction::Heal => ids.iter().try_for_each(|id| self.remove_faults(*id))?,
+            _ => {}
+        }
+        ids.iter().try_for_each(|id| self.on_node(action, *id))
+    }
+
+    fn on_node(&mut self, action: NodeAction, id: i32) -> anyhow::Result<()> {
+        match action {
+            NodeAction::Kill => self.kill(id, "killed"),
+            NodeAction::Stop => self.stop(id),
+            NodeAction::Start => self.start(id),
+            NodeAction::Restart => self.stop(id).and_then(|()| self.start(id)),
+            NodeAction::Upgrade => {
+                self.stop(id)?;
+                self.cluster.node(id)?.upgrade(self.timeout)?;
+                self.started(id);
+                Ok(())
+            }
+            NodeAction::Pause => {
+                let node = self.cluster.find(id)?;
+                ensure!(node.is_running(), "node {id} is not running");
+                node.signal(Signal::STOP);
+                Ok(())
+            }
+            NodeAction::Resume => {
+                let node = self.cluster.find(id)?;
+                ensure!(node.is_running(), "node {id} is not running");
+                node.signal(Signal::CONT);
+                Ok(())
+            }
+            NodeAction::PowerLoss => self.cluster.find(id)?.disks().try_for_each(Disk::lose_power),
+            NodeAction::RestoreFiles => self.restore_files(id),
+            NodeAction::SetClock(ahead_s) => self.set_clock(id, ahead_s),
+            NodeAction::Isolate => self.cluster.split(&[id]),
+            NodeAction::Heal if self.state(id).lost_files => self.restore_files(id),
+            NodeAction::Heal => Ok(()),
+        }
+    }
+
+    fn kill(&mut self, id: i32, reason: &'static str) -> anyhow::Result<()> {
+        self.cluster.node(id)?.kill();
+        self.state(id).down = Some(reason);
+        Ok(())
+    }
+
+    fn stop(&mut self, id: i32) -> anyhow::Result<()> {
+        let hangs = self.cluster.find(id)?.disks().any(Disk::hangs);
+        let timeout = if hangs { STOP_TIMEOUT_HANGING } else { self.timeout.max(STOP_TIMEOUT_MIN) };
+        self.state(id).down = Some("stopped");
+        let Some(status) = self.cluster.node(id)?.stop(timeout)? else { return Ok(()) };
+        let is_orderly = status.success()
+            || status.code() == Some(TERMINATED)
+            || status.signal() == Some(Signal::TERM.as_raw());
+        ensure!(
+            is_orderly || self.state(id).may_exit,
+            "node {id} failed while it stopped ({status}): {}",
+            tail(&self.cluster.find(id)?.log(), 1)
+        );
+        Ok(())
+    }
+
+    fn start(&mut self, id: i32) -> anyhow::Result<()> {
+        let node = self.cluster.node(id)?;
+        if !node.is_running() {
+            node.start()?;
+            self.started(id);
+        }
+        Ok(())
+    }
+
+    fn started(&mut self, id: i32) {
+        let state = self.state(id);
+        (state.down, state.needs_restart, state.may_exit) = (None, false, state.lost_files);
+    }
+
+    fn set_clock(&mut self, id: i32, ahead_s: i64) -> anyhow::Result<()> {
+        self.cluster.find(id)?.set_clock(ahead_s)?;
+        self.state(id).clock_ahead_s = ahead_s;
+        Ok(())
+    }
+
+    fn restore_files(&mut self, id: i32) -> anyhow::Result<()> {
+        let node = self.cluster.node(id)?;
+        ensure!(node.is_running() && !node.is_paused(), "node {id} is not running");
+        ensure!(!node.disks().any(Disk::hangs), "a disk of node {id} hangs");
+        wait::until(self.timeout, || node.restore_files().map(Probe::Ready))?;
+        self.files_are_back(id);
+        Ok(())
+    }
+
+    pub(super) fn format_replaced(&mut self, id: i32) -> anyhow::Result<()> {
+        self.cluster.find(id)?.format_replaced()?;
+        self.files_are_back(id);
+        Ok(())
+    }
+
+    fn files_are_back(&mut self, id: i32) {
+        let state = self.state(id);
+        state.lost_files = false;
+        state.marks.retain(|(_, mark)| *mark != FILES_DELETED);
+    }
+
+    /// Does everything of [`NodeAction::Heal`] except restoring the files that a running process has open.
+    fn remove_faults(&mut self, id: i32) -> anyhow::Result<()> {
+        let node = self.cluster.find(id)?;
+        node.disks().try_for_each(|disk| self.reset(id, disk))?;
+        node.signal(Signal::CONT);
+        let process = node.process_id().filter(|_| node.is_running());
+        if self.cluster.isolated().contains(&id) {
+            let others: Vec<_> =
+                self.cluster.isolated().iter().copied().filter(|other| *other != id).collect();
+            self.cluster.split(&others)?;
+        }
+        if self.state(id).clock_ahead_s != 0 {
+            self.set_clock(id, 0)?;
+        }
+        let state = self.state(id);
+        state.marks.retain(|(_, mark)| *mark == FILES_DELETED);
+        let is_restorable = process.is_some() && process == state.lost_files_open_in && !state.needs_restart;
+        let needs_format = state.lost_files && !is_restorable;
+        if state.needs_restart || needs_format {
+            self.kill(id, "killed")?;
+        }
+        if needs_format {
+            self.format_replaced(id)?;
+        }
+        self.start(id)
+    }
+}

@@ -1,0 +1,60 @@
+//! A quotafs mount that the `quotafs` command can inspect and change.
+
+use std::fs;
+use std::path::Path;
+use std::sync::mpsc::channel;
+
+use anyhow::Context as _;
+use parking_lot::Mutex;
+use quotafs::Mount;
+use quotafs::control::{Server, Stop, socket_of};
+use quotafs::fault::Faults;
+use quotafs::quota::Limits;
+use quotafs::volume::Volume;
+
+/// Unmounted when dropped. Its files are removed with the run's directory.
+///
+/// The runner must make no system call on it: a process that is killed during a call on its own mount cannot
+/// exit.
+#[derive(Debug)]
+pub(super) struct ControlledMount {
+    pub(super) mount: Mount,
+    /// The lock only makes it `Sync`.
+    server: Mutex<Option<Server>>,
+}
+
+impl ControlledMount {
+    pub(super) fn new(home: &Path, name: &str, bytes: u64, power_loss: bool) -> anyhow::Result<Self> {
+        let home = home.canonicalize()?;
+        let (backing, mountpoint) = (home.join("backing").join(name), home.join(name));
+        for path in [&backing, &mountpoint] {
+            fs::create_dir_all(path).with_context(|| format!("creating {}", path.display()))?;
+        }
+        let limits = Limits { bytes: Some(bytes), ..Limits::default() };
+        limits.check()?;
+        let volume = Volume::open(&backing, limits, &mut |_| ())?;
+        let volume = if power_loss { volume.with_record() } else { volume };
+        let mount = Mount::new(volume, Faults::new(0, power_loss), &mountpoint, channel().0)?;
+        let (stop, stops) = channel::<Stop>();
+        let server =
+            Server::start(&socket_of(&mountpoint), &mount, stop).context("opening the control socket")?;
+        std::thread::spawn(move || {
+            for stop in stops {
+                // The client may have gone.
+                let _ =
+                    stop.done.send(Err("system-tests owns this disk, and unmounts it when it exits".into()));
+            }
+        });
+        Ok(Self { mount, server: Mutex::new(Some(server)) })
+    }
+}
+
+impl Drop for ControlledMount {
+    fn drop(&mut self) {
+        *self.server.get_mut() = None;
+        if let Err(error) = self.mount.unmount(true) {
+            // Removing the run's directory tries again.
+            tracing::warn!(mount = %self.mount.path().display(), %error, "cannot unmount");
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Saves a console session, in new files only.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+
+use crate::action::Action;
+use crate::plan::{Plan, PlanStep, Start, Task};
+use crate::step::{Script, Step};
+
+const NUMBER_MAX: u32 = 10_000;
+
+/// The scenario file is complete after every step, so a session that is killed is saved too.
+pub(crate) struct Recording {
+    plan: Plan,
+    file: File,
+    path: PathBuf,
+    /// The part of the plan's text that is in the file.
+    written_bytes: usize,
+    json: Option<PathBuf>,
+}
+
+impl Recording {
+    /// Creates the scenario file now, so that a bad path costs no session.
+    pub(crate) fn create(plan: Plan, toml: &Path, json: Option<PathBuf>) -> anyhow::Result<Self> {
+        let (file, path) = create_new(toml)?;
+        Ok(Self { plan, file, path, written_bytes: 0, json })
+    }
+
+    /// The scenario file, once the console has opened.
+    pub(crate) fn saved(&self) -> Option<&Path> {
+        (self.written_bytes > 0).then_some(&self.path)
+    }
+
+    pub(super) fn add(
+        &mut self,
+        at: Duration,
+        action: Action,
+        failed_within: Option<Duration>,
+    ) -> anyhow::Result<()> {
+        let (timeout, may_fail) = (failed_within, failed_within.is_some());
+        self.plan.steps.push(PlanStep { start: Start::At(at), task: Task::Do(action), timeout, may_fail });
+        self.write()
+    }
+
+    /// Appends the new steps, which are at the end of the text.
+    pub(super) fn write(&mut self) -> anyhow::Result<()> {
+        let text = self.plan.to_toml()?;
+        let new = text.as_bytes().get(self.written_bytes..).unwrap_or_default();
+        self.file.write_all(new).with_context(|| format!("writing {}", self.path.display()))?;
+        self.written_bytes = text.len();
+        Ok(())
+    }
+
+    /// Records the end of the session, and returns a line about each file.
+    pub(super) fn finish(&mut self, at: Duration) -> anyhow::Result<Vec<String>> {
+        let steps = self.plan.steps.iter().filter(|step| !step.may_fail).map(|step| match &step.task {
+            Task::Do(action) => Step::of(action),
+            _ => None,
+        });
+        let steps: Option<Vec<_>> = steps.collect();
+        self.plan.steps.push(PlanStep { start: Start::At(at), ..Task::Sleep(Duration::ZERO).into() });
+        self.write()?;
+        let mut lines = vec![format!("saved the session as {}", self.path.display())];
+        match (&self.json, steps) {
+            (Some(path), Some(steps)) => {
+                let shape = self.plan.cluster;
+                let script = Script {
+                    nodes: shape.nodes,
+                    directories: shape.directories,
+                    directory_bytes: shape.directory_bytes,
+                    links: self.plan.layout().links,
+                    steps,
+                };
+                let (file, path) = create_new(path)?;
+                serde_json::to_writer_pretty(file, &script)
+                    .with_context(|| format!("writing {}", path.display()))?;
+                lines.push(format!("saved its steps, without their timing, as {}", path.display()));
+            }
+            (Some(path), None) => {
+                lines.push(format!("{} is not written: that format lacks some of the steps", path.display()))
+            }
+            (None, _) => {}
+        }
+        Ok(lines)
+    }
+}
+
+impl Drop for Recording {
+    fn drop(&mut self) {
+        if self.written_bytes == 0 {
+            // At worst, an empty file stays.
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+/// Creates `name.ext`, or else the first free one of `name-2.ext`, `name-3.ext` and so on.
+fn create_new(wanted: &Path) -> anyhow::Result<(File, PathBuf)> {
+    if wanted.is_dir() {
+        bail!("{} is a directory, not a file name", wanted.display());
+    }
+    let mut path = wanted.to_owned();
+    for number in 2..=NUMBER_MAX {
+        match File::create_new(&path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            result => return Ok((result.with_context(|| format!("creating {}", path.display()))?, path)),
+        }
+        let mut name = wanted.file_stem().unwrap_or_default().to_owned();
+        name.push(format!("-{number}"));
+        if let Some(extension) = wanted.extension() {
+            name.push(".");
+            name.push(extension);
+        }
+        path.set_file_name(name);
+    }
+    bail!("{} and its numbered forms up to {NUMBER_MAX} all exist", wanted.display())
+}

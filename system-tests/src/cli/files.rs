@@ -1,0 +1,72 @@
+//! Scenario files on the command line, and `system-tests check`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use crate::plan::{self, Plan, Start};
+use crate::scenario::Suite;
+use crate::session;
+use crate::step::Script;
+
+#[derive(Debug, Args)]
+pub(super) struct Arguments {
+    /// Scenario files in TOML, or steps.json files.
+    #[arg(required = true)]
+    files: Vec<PathBuf>,
+    /// Print each as a scenario file with its defaults filled in. This converts a steps.json.
+    #[arg(long)]
+    print: bool,
+}
+
+impl Arguments {
+    pub(super) fn run(&self) -> anyhow::Result<bool> {
+        for path in &self.files {
+            let plan = read(path)?;
+            if self.print {
+                print!("{}", plan.to_toml()?);
+                continue;
+            }
+            println!(
+                "{} is valid: {} node(s), {} step(s)",
+                path.display(),
+                plan.cluster.nodes,
+                plan.steps.len()
+            );
+            for step in &plan.steps {
+                match step.start {
+                    Start::At(time) => println!("  at {}: {}", humantime::format_duration(time), step.task),
+                    Start::After(delay) if delay.is_zero() => println!("  {}", step.task),
+                    Start::After(delay) => {
+                        println!("  after {}: {}", humantime::format_duration(delay), step.task)
+                    }
+                }
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// Reads a scenario file or a `steps.json`, whatever its name. No TOML document begins with a brace.
+pub(super) fn read(path: &Path) -> anyhow::Result<Plan> {
+    let text = plan::read_text(path)?;
+    if !text.trim_start().starts_with('{') {
+        return plan::parse(&text, path);
+    }
+    Ok(Plan {
+        description: format!("The steps of {}.", path.display()),
+        ..Script::parse(&text, path)?.plan()
+    })
+}
+
+/// Whether the plan passed.
+pub(super) fn run(suite: &mut Suite, plan: &Plan) -> anyhow::Result<bool> {
+    suite.run_as(&plan.name, &plan.description, |context| session::run(context, plan))
+}
+
+/// A path as one argument of a suggested command.
+pub(super) fn quoted(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    let text = if text.starts_with('-') { format!("./{text}") } else { text.into_owned() };
+    shlex::try_quote(&text).map_or_else(|_| text.clone(), String::from)
+}

@@ -1,0 +1,112 @@
+//! The ACLs of a secured cluster. Only the nodes are super users.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use kafka_protocol::error::ResponseError;
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::{CreateAclsRequest, DescribeAclsRequest};
+use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
+use tokio::runtime::Runtime;
+
+use super::forwarder::{Connector, call};
+use super::{APPLICATION, NODE, OPERATOR, UNPRIVILEGED};
+use crate::wait::{self, Probe, TIMEOUT};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+// The protocol's codes for resource types, operations, pattern types and permissions.
+const ANY: i8 = 1;
+const TOPIC: i8 = 2;
+const GROUP: i8 = 3;
+const CLUSTER: i8 = 4;
+const TRANSACTIONAL_ID: i8 = 5;
+const READ: i8 = 3;
+const WRITE: i8 = 4;
+const CREATE: i8 = 5;
+const DELETE: i8 = 6;
+const ALTER: i8 = 7;
+const ALTER_CONFIGS: i8 = 11;
+const LITERAL: i8 = 3;
+const ALLOW: i8 = 3;
+
+/// User, resource type and the operations allowed on every resource of that type.
+const GRANTS: &[(&str, i8, &[i8])] = &[
+    (APPLICATION, TOPIC, &[READ, WRITE]),
+    (APPLICATION, GROUP, &[READ]),
+    (APPLICATION, TRANSACTIONAL_ID, &[WRITE]),
+    (OPERATOR, TOPIC, &[READ, CREATE, DELETE, ALTER, ALTER_CONFIGS]),
+    (OPERATOR, GROUP, &[READ]),
+    (OPERATOR, CLUSTER, &[ALTER, ALTER_CONFIGS]),
+];
+
+/// Creates the ACLs, waits until every broker has them, and checks that each denies a user without any.
+pub(super) fn create(runtime: &Runtime, connector: &Connector, brokers: &[SocketAddr]) -> anyhow::Result<()> {
+    let client = Client { runtime, connector };
+    let first = *brokers.first().context("there is no broker")?;
+    let request = CreateAclsRequest::default().with_creations(creations());
+    wait::until(TIMEOUT, || {
+        let results = client.ask(first, NODE, &request)?.results;
+        Ok(Probe::holds(results.iter().all(|result| result.error_code == 0), || format!("{results:?}")))
+    })?;
+    let describe = DescribeAclsRequest::default()
+        .with_resource_type_filter(ANY)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(ANY)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(ANY)
+        .with_permission_type(ANY);
+    for broker in brokers {
+        wait::until(TIMEOUT, || {
+            let resources = client.ask(*broker, NODE, &describe)?.resources;
+            let count: usize = resources.iter().map(|resource| resource.acls.len()).sum();
+            Ok(Probe::holds(count == request.creations.len(), || format!("{broker} has {count} ACLs")))
+        })?;
+        let code = client.ask(*broker, UNPRIVILEGED, &describe)?.error_code;
+        ensure!(
+            code == ResponseError::ClusterAuthorizationFailed.code(),
+            "{broker} serves a user without ACLs"
+        );
+    }
+    Ok(())
+}
+
+fn creations() -> Vec<AclCreation> {
+    let grants = GRANTS.iter().flat_map(|(user, resource, operations)| {
+        operations.iter().map(move |operation| {
+            AclCreation::default()
+                .with_resource_type(*resource)
+                .with_resource_name(StrBytes::from_static_str(if *resource == CLUSTER {
+                    "kafka-cluster"
+                } else {
+                    "*"
+                }))
+                .with_resource_pattern_type(LITERAL)
+                .with_principal(StrBytes::from_string(format!("User:{user}")))
+                .with_host(StrBytes::from_static_str("*"))
+                .with_operation(*operation)
+                .with_permission_type(ALLOW)
+        })
+    });
+    grants.collect()
+}
+
+struct Client<'a> {
+    runtime: &'a Runtime,
+    connector: &'a Connector,
+}
+
+impl Client<'_> {
+    /// Sends version 3 of an ACL request as `user`.
+    fn ask<R: Request<Response: Decodable + HeaderVersion>>(
+        &self,
+        broker: SocketAddr,
+        user: &str,
+        request: &R,
+    ) -> anyhow::Result<R::Response> {
+        let exchange = async { call(&mut self.connector.log_in(broker, user).await?, request, 3).await };
+        self.runtime.block_on(async { tokio::time::timeout(REQUEST_TIMEOUT, exchange).await })?
+    }
+}

@@ -1,0 +1,130 @@
+//! A cluster with SASL_SSL on every listener, and ACLs.
+
+mod acls;
+mod forwarder;
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use rand::distr::{Alphanumeric, SampleString as _};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
+
+use super::properties::{Properties, add_internal_listener, move_behind_proxy, to_text};
+use super::{Node, proxy_runtime};
+use forwarder::Connector;
+
+/// The super user, as which nodes log in to each other.
+const NODE: &str = "node";
+/// The user of the runner's admin requests.
+const OPERATOR: &str = "operator";
+/// The user of all other clients.
+const APPLICATION: &str = "application";
+/// A user without ACLs, who shows that they are enforced.
+const UNPRIVILEGED: &str = "unprivileged";
+
+const LOGIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+
+/// The credentials and forwarders of one cluster. The forwarders stop when this is dropped.
+pub(super) struct Security {
+    connector: Arc<Connector>,
+    runtime: Runtime,
+}
+
+impl fmt::Debug for Security {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Security").finish_non_exhaustive()
+    }
+}
+
+impl Security {
+    /// Configures nodes that have not started, and puts a forwarder at each client address.
+    pub(super) fn configure(nodes: &mut [Node]) -> anyhow::Result<Self> {
+        let mut params = named("system-tests CA", Vec::new())?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+        let password = Alphanumeric.sample_string(&mut rand::rng(), 24);
+        let connector = Arc::new(Connector::new(authority.der().clone(), password.clone())?);
+        let runtime = proxy_runtime()?;
+        for node in nodes {
+            let (key, address) = (KeyPair::generate()?, node.address);
+            let params = named(&format!("node {}", node.id), vec![address.ip().to_string()])?;
+            let key_store = key.serialize_pem() + &params.signed_by(&key, &authority)?.pem();
+            let key_store = node.host.write("key-store.pem", &key_store)?.display().to_string();
+            let trust_store = node.host.write("trust-store.pem", &authority.pem())?.display().to_string();
+            add_internal_listener(&mut node.settings, address.ip());
+            secure_listeners(&mut node.settings, &key_store, &trust_store, &password);
+            if let Some(back) = move_behind_proxy(&mut node.settings, address) {
+                let listener = runtime.block_on(TcpListener::bind(address));
+                let listener = listener.with_context(|| format!("listening at {address}"))?;
+                runtime.spawn(forwarder::serve(listener, back, Arc::clone(&connector)));
+                let client = to_text(&operator_properties(&trust_store, &password));
+                node.command_config = Some((back, node.host.write("operator.properties", &client)?));
+            }
+            node.write_properties()?;
+        }
+        Ok(Self { connector, runtime })
+    }
+
+    /// Grants the operator and the applications their rights, and waits until every broker enforces them.
+    pub(super) fn create_acls(&self, brokers: &[Node]) -> anyhow::Result<()> {
+        let addresses: Vec<SocketAddr> =
+            brokers.iter().filter_map(|node| Some(node.command_config.as_ref()?.0)).collect();
+        acls::create(&self.runtime, &self.connector, &addresses)
+    }
+}
+
+fn named(name: &str, hosts: Vec<String>) -> Result<CertificateParams, rcgen::Error> {
+    let mut params = CertificateParams::new(hosts)?;
+    params.distinguished_name.push(DnType::CommonName, name);
+    Ok(params)
+}
+
+/// Each user has a password of their own, so that a broker that confuses users refuses the login.
+fn password_of(user: &str, secret: &str) -> String {
+    format!("{user}-{secret}")
+}
+
+fn login(user: &str, secret: &str) -> String {
+    format!("{LOGIN_MODULE} username=\"{user}\" password=\"{}\"", password_of(user, secret))
+}
+
+fn secure_listeners(all: &mut Properties, key_store: &str, trust_store: &str, secret: &str) {
+    for key in ["listeners", "advertised.listeners"] {
+        all.entry(key.into())
+            .and_modify(|listeners| *listeners = listeners.replace("PLAINTEXT://", "CLIENT://"));
+    }
+    let users = [NODE, OPERATOR, APPLICATION, UNPRIVILEGED];
+    let users = users.map(|user| format!("user_{user}=\"{}\"", password_of(user, secret))).join(" ");
+    for listener in ["client", "internal", "controller"] {
+        let key = format!("listener.name.{listener}.plain.sasl.jaas.config");
+        all.insert(key, format!("{} {users};", login(NODE, secret)));
+    }
+    let settings = [
+        ("listener.security.protocol.map", "CLIENT:SASL_SSL,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL"),
+        ("ssl.keystore.type", "PEM"),
+        ("ssl.keystore.location", key_store),
+        ("ssl.truststore.type", "PEM"),
+        ("ssl.truststore.location", trust_store),
+        ("sasl.enabled.mechanisms", "PLAIN"),
+        ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+        ("sasl.mechanism.controller.protocol", "PLAIN"),
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", &format!("User:{NODE}")),
+    ];
+    all.extend(settings.map(|(key, value)| (key.into(), value.into())));
+}
+
+fn operator_properties(trust_store: &str, secret: &str) -> Properties {
+    let settings = [
+        ("security.protocol", "SASL_SSL"),
+        ("ssl.truststore.type", "PEM"),
+        ("ssl.truststore.location", trust_store),
+        ("sasl.mechanism", "PLAIN"),
+        ("sasl.jaas.config", &format!("{};", login(OPERATOR, secret))),
+    ];
+    settings.map(|(key, value)| (key.into(), value.into())).into()
+}

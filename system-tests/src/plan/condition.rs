@@ -1,0 +1,103 @@
+//! The conditions that a step can wait for or expect.
+
+use std::fmt;
+
+use quotafs::Size;
+
+use super::CommandLine;
+use crate::action::{Disks, Nodes};
+
+/// The states that a broker reports for a log directory.
+pub(crate) const DIRECTORY_STATES: [&str; 5] = ["online", "saturated", "stalled", "detached", "offline"];
+
+/// An optional topic restricts a condition to its partitions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Condition {
+    InSync(Option<String>),
+    HasLeader(Option<String>),
+    NoLeader(Option<String>),
+    LeadsNothing(Nodes, Option<String>),
+    OutOfSync(Nodes, Option<String>),
+    QuorumInSync,
+    /// One of [`DIRECTORY_STATES`]. Without an index, `online` means every directory and the others mean any.
+    Directory(&'static str, Nodes, Option<usize>),
+    UsedBelow(Nodes, Disks, u64),
+    /// So many records of the topic were acknowledged since the step began.
+    Progress(String, u64),
+    /// The group has read all that was acknowledged when the step began.
+    CaughtUp(String),
+    Running(Nodes),
+    Exited(Nodes),
+    Log(Nodes, String),
+    /// The application of this name has printed a text.
+    Output(String, String),
+    Finished(String),
+    Command(CommandLine),
+}
+
+impl Condition {
+    /// Its name in scenario files.
+    pub(crate) const fn name(&self) -> &'static str {
+        match self {
+            Self::InSync(_) => "in-sync",
+            Self::HasLeader(_) => "has-leader",
+            Self::NoLeader(_) => "no-leader",
+            Self::LeadsNothing(..) => "leads-nothing",
+            Self::OutOfSync(..) => "out-of-sync",
+            Self::QuorumInSync => "quorum-in-sync",
+            Self::Directory(state, ..) => state,
+            Self::UsedBelow(..) => "used-below",
+            Self::Progress(..) => "progress",
+            Self::CaughtUp(_) => "caught-up",
+            Self::Running(_) => "running",
+            Self::Exited(_) => "exited",
+            Self::Log(..) => "log",
+            Self::Output(..) => "output",
+            Self::Finished(_) => "finished",
+            Self::Command(_) => "command",
+        }
+    }
+
+    /// The nodes that it selects.
+    pub(crate) const fn nodes(&self) -> Option<&Nodes> {
+        match self {
+            Self::LeadsNothing(nodes, _)
+            | Self::OutOfSync(nodes, _)
+            | Self::Directory(_, nodes, _)
+            | Self::UsedBelow(nodes, ..)
+            | Self::Running(nodes)
+            | Self::Exited(nodes)
+            | Self::Log(nodes, _) => Some(nodes),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let of =
+            |topic: &Option<String>| topic.as_ref().map(|topic| format!(" of {topic}")).unwrap_or_default();
+        match self {
+            Self::InSync(topic) => write!(f, "every replica{} is in sync", of(topic)),
+            Self::HasLeader(topic) => write!(f, "every partition{} has a leader", of(topic)),
+            Self::NoLeader(topic) => write!(f, "no partition{} has a leader", of(topic)),
+            Self::LeadsNothing(nodes, topic) => write!(f, "{nodes} leads no partition{}", of(topic)),
+            Self::OutOfSync(nodes, topic) => write!(f, "{nodes} is in no ISR{}", of(topic)),
+            Self::QuorumInSync => f.write_str("every controller has caught up"),
+            Self::Directory(state, nodes, Some(index)) => write!(f, "data-{index} of {nodes} is {state}"),
+            Self::Directory("online", nodes, None) => write!(f, "every log directory of {nodes} is online"),
+            Self::Directory(state, nodes, None) => write!(f, "a log directory of {nodes} is {state}"),
+            Self::UsedBelow(nodes, disks, bytes) => {
+                write!(f, "less than {} is used in {disks} of {nodes}", Size(*bytes))
+            }
+            Self::Progress(topic, records) => write!(f, "{records} more records of {topic} are acknowledged"),
+            Self::CaughtUp(group) => write!(f, "group {group} has caught up"),
+            Self::Running(nodes) => write!(f, "{nodes} serves requests"),
+            Self::Exited(nodes) => write!(f, "{nodes} has exited"),
+            Self::Log(nodes, text) => write!(f, "{nodes} has logged {text:?}"),
+            Self::Output(application, text) => write!(f, "{application} has printed {text:?}"),
+            Self::Finished(application) => write!(f, "{application} has finished"),
+            Self::Command(command) => write!(f, "{command} succeeds"),
+        }
+    }
+}

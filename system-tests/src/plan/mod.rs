@@ -1,0 +1,208 @@
+//! A scenario as data: the content of a scenario file, a soak run or a console session.
+
+mod condition;
+mod read;
+mod write;
+
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+pub(crate) use condition::{Condition, DIRECTORY_STATES};
+pub(crate) use read::{parse, read_text};
+
+use crate::action::{Action, DiskAction, NodeAction, Settings};
+use crate::cluster::{Layout, MIB};
+use crate::operator::NewTopic;
+use crate::workload::Load;
+
+/// The version of the file format that this release writes.
+const VERSION: u32 = 1;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Plan {
+    pub(crate) name: String,
+    pub(crate) description: String,
+    /// The timeout of each step, in place of the run's.
+    pub(crate) timeout: Option<Duration>,
+    /// Whether all faults are undone before the final checks.
+    pub(crate) heal: bool,
+    pub(crate) cluster: ClusterShape,
+    /// Properties of every node.
+    pub(crate) broker: Settings,
+    pub(crate) topics: Vec<NewTopic>,
+    pub(crate) producers: Vec<Producer>,
+    pub(crate) consumers: Vec<Consumer>,
+    pub(crate) applications: Vec<Application>,
+    pub(crate) steps: Vec<PlanStep>,
+    /// The working directory of commands.
+    pub(crate) directory: PathBuf,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ClusterShape {
+    pub(crate) nodes: u8,
+    pub(crate) directories: usize,
+    pub(crate) directory_bytes: u64,
+    pub(crate) metadata_bytes: u64,
+    pub(crate) separate_controller: bool,
+}
+
+impl Default for ClusterShape {
+    fn default() -> Self {
+        Self {
+            nodes: 3,
+            directories: 1,
+            directory_bytes: 256 * MIB,
+            metadata_bytes: 256 * MIB,
+            separate_controller: false,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Producer {
+    pub(crate) load: Load,
+    /// Whether its records are read back and checked.
+    pub(crate) check: bool,
+    /// The longest allowed wait for an acknowledgement.
+    pub(crate) max_latency: Option<Duration>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Consumer {
+    pub(crate) group: String,
+    pub(crate) topic: String,
+    pub(crate) members: u32,
+}
+
+/// A program of the user's that runs against the cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Application {
+    pub(crate) name: String,
+    pub(crate) command: CommandLine,
+    pub(crate) environment: Settings,
+    /// Whether it starts with the other workloads.
+    pub(crate) autostart: bool,
+    /// Whether the scenario waits for its exit, instead of sending SIGTERM.
+    pub(crate) wait_for_exit: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum CommandLine {
+    Shell(String),
+    /// A program and its arguments.
+    Words(Vec<String>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct PlanStep {
+    pub(crate) start: Start,
+    pub(crate) task: Task,
+    pub(crate) timeout: Option<Duration>,
+    /// Whether the scenario continues after an error, which is still reported.
+    pub(crate) may_fail: bool,
+}
+
+/// The time at which a step begins. It never begins before the previous one has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Start {
+    /// Since the workloads started.
+    At(Duration),
+    /// Since the previous step ended.
+    After(Duration),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Task {
+    Do(Action),
+    Sleep(Duration),
+    Run(CommandLine),
+    StartApplication(String),
+    StopApplication(String),
+    Wait(Condition),
+    /// The condition must hold now, and for so long.
+    Expect(Condition, Duration),
+}
+
+impl From<Task> for PlanStep {
+    fn from(task: Task) -> Self {
+        Self { start: Start::After(Duration::ZERO), task, timeout: None, may_fail: false }
+    }
+}
+
+impl From<Action> for PlanStep {
+    fn from(action: Action) -> Self {
+        Task::Do(action).into()
+    }
+}
+
+impl Plan {
+    /// A cluster without workloads or steps.
+    pub(crate) fn new(name: &str, cluster: ClusterShape) -> Self {
+        Self {
+            name: name.into(),
+            description: String::new(),
+            timeout: None,
+            heal: true,
+            cluster,
+            broker: Settings::new(),
+            topics: Vec::new(),
+            producers: Vec::new(),
+            consumers: Vec::new(),
+            applications: Vec::new(),
+            steps: Vec::new(),
+            directory: ".".into(),
+        }
+    }
+
+    /// The cluster, prepared for the faults among the steps.
+    pub(crate) fn layout(&self) -> Layout {
+        let uses = |wanted: fn(&Action) -> bool| {
+            self.steps.iter().any(|step| matches!(&step.task, Task::Do(action) if wanted(action)))
+        };
+        let ClusterShape { nodes, directories, directory_bytes, metadata_bytes, .. } = self.cluster;
+        Layout {
+            metadata_bytes,
+            links: uses(|action| matches!(action, Action::Node(NodeAction::Isolate, _) | Action::Rejoin)),
+            clocks: uses(|action| matches!(action, Action::Node(NodeAction::SetClock(_), _))),
+            power_loss: uses(|action| {
+                matches!(
+                    action,
+                    Action::Node(NodeAction::PowerLoss, _) | Action::Disk(DiskAction::Fault(_), ..)
+                )
+            }),
+            properties: self.broker.clone(),
+            ..Layout::new(nodes, directories).directory_bytes(directory_bytes)
+        }
+    }
+}
+
+impl fmt::Display for CommandLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Shell(script) => write!(f, "`{}`", script.trim().replace('\n', "; ")),
+            Self::Words(words) => write!(f, "{words:?}"),
+        }
+    }
+}
+
+impl fmt::Display for Task {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Do(action) => action.fmt(f),
+            Self::Sleep(duration) => write!(f, "sleep for {}", humantime::format_duration(*duration)),
+            Self::Run(command) => write!(f, "run {command}"),
+            Self::StartApplication(name) => write!(f, "start application {name}"),
+            Self::StopApplication(name) => write!(f, "stop application {name}"),
+            Self::Wait(condition) => write!(f, "wait until {condition}"),
+            Self::Expect(condition, duration) if duration.is_zero() => write!(f, "expect that {condition}"),
+            Self::Expect(condition, duration) => {
+                write!(f, "expect for {} that {condition}", humantime::format_duration(*duration))
+            }
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! Reads and validates a scenario file. Every error names its line.
+
+mod fields;
+mod steps;
+mod workloads;
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow, ensure};
+use toml::de::DeTable;
+
+use super::{ClusterShape, Plan, Task, VERSION};
+use crate::cluster::{DIRECTORIES_MAX, MIB, NODES_MAX};
+use fields::{Field, Fields, Invalid, Result};
+
+const FILE_BYTES_MAX: u64 = 4 * MIB;
+const DISK_BYTES_MAX: u64 = 1 << 40;
+const NAME_LENGTH_MAX: usize = 200;
+/// The most of a line that an error quotes.
+const QUOTED_CHARACTERS: usize = 160;
+
+/// Properties through which the runner finds its nodes and disks.
+const RESERVED_PROPERTIES: &[&str] = &[
+    "advertised.listeners",
+    "broker.id",
+    "controller.listener.names",
+    "controller.quorum.bootstrap.servers",
+    "controller.quorum.voters",
+    "inter.broker.listener.name",
+    "listener.security.protocol.map",
+    "listeners",
+    "log.dir",
+    "log.dirs",
+    "metadata.log.dir",
+    "metrics.listener",
+    "node.id",
+    "process.roles",
+];
+
+/// Reads a file in UTF-8, or in UTF-16 with a byte order mark.
+pub(crate) fn read_text(path: &Path) -> anyhow::Result<String> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    let length = read.with_context(|| format!("reading {}", path.display()))?;
+    ensure!(length as u64 <= FILE_BYTES_MAX, "{} is larger than 4 MiB", path.display());
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = bytes.as_chunks();
+        let text = String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>());
+        text.ok()
+            .filter(|_| rest.is_empty())
+            .with_context(|| format!("{} is not valid UTF-16", path.display()))
+    };
+    let text = match bytes.as_slice() {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => {
+            std::str::from_utf8(rest).map(String::from).map_err(|error| {
+                let line = rest.iter().take(error.valid_up_to()).filter(|byte| **byte == b'\n').count() + 1;
+                anyhow!("{}, line {line}: this is not UTF-8; save the file as UTF-8", path.display())
+            })?
+        }
+    };
+    // A carriage return would otherwise reach the shell in a command of several lines.
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Parses the text of the file at `path`, which gives the default name and the directory of commands.
+pub(crate) fn parse(text: &str, path: &Path) -> anyhow::Result<Plan> {
+    let document = DeTable::parse(text).map_err(|error| Invalid {
+        offset: error.span().map_or(0, |span| span.start),
+        message: format!("invalid TOML: {}", error.message()),
+    });
+    let plan =
+        document.and_then(|document| plan(&Fields::new(document.get_ref(), 0, "the file".into()), path));
+    plan.map_err(|Invalid { offset, message }| {
+        let index = text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+        let line = text.lines().nth(index).unwrap_or_default().trim().chars().take(QUOTED_CHARACTERS);
+        let line: String = line.map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
+        anyhow!("{}, line {}: {message}\n    {line}", path.display(), index + 1)
+    })
+}
+
+fn plan(file: &Fields<'_>, path: &Path) -> Result<Plan> {
+    if let Some(version) = file.get("version").filter(|version| version.as_integer() != Some(VERSION.into()))
+    {
+        return Err(version.expected(format!("{VERSION}, the only version that this release reads")));
+    }
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+    let stem: String = stem
+        .chars()
+        .take(NAME_LENGTH_MAX)
+        .map(|letter| if is_in_name(letter) { letter } else { '-' })
+        .collect();
+    let stem = Some(stem.trim_matches('.')).filter(|stem| !stem.is_empty()).unwrap_or("scenario");
+    let mut plan = Plan::new(file.optional("name", name)?.unwrap_or(stem), ClusterShape::default());
+    plan.description = file
+        .optional("description", Field::text)?
+        .map_or_else(|| format!("The scenario in {}.", path.display()), String::from);
+    plan.timeout = file.optional("timeout", Field::duration)?;
+    plan.heal = file.optional("heal", Field::boolean)?.unwrap_or(true);
+    if let Some(directory) = path.parent().filter(|directory| !directory.as_os_str().is_empty()) {
+        plan.directory = directory.into();
+    }
+    let (cluster, broker) = (file.get("cluster"), file.get("broker"));
+    let [topics, producers, consumers, applications, steps] =
+        ["topic", "producer", "consumer", "application", "step"]
+            .map(|key| file.optional(key, Field::tables).map(Option::unwrap_or_default));
+    // A misspelt table would otherwise be reported as a missing topic.
+    file.finish()?;
+    if let Some(cluster) = cluster {
+        plan.cluster = shape(&cluster.table()?)?;
+    }
+    if let Some(broker) = broker {
+        plan.broker = broker.settings(|key, _| {
+            RESERVED_PROPERTIES.contains(&key).then(|| "the runner sets this property itself".into())
+        })?;
+    }
+    add(&mut plan, topics?, workloads::topic, |plan| &mut plan.topics)?;
+    add(&mut plan, producers?, workloads::producer, |plan| &mut plan.producers)?;
+    add(&mut plan, consumers?, workloads::consumer, |plan| &mut plan.consumers)?;
+    let applications = applications?;
+    let autostarts: Vec<_> = applications.iter().map(|table| table.get("autostart")).collect();
+    add(&mut plan, applications, workloads::application, |plan| &mut plan.applications)?;
+    add(&mut plan, steps?, steps::step, |plan| &mut plan.steps)?;
+    for (application, field) in plan.applications.iter().zip(autostarts) {
+        let start = Task::StartApplication(application.name.clone());
+        if let Some(field) =
+            field.filter(|_| !application.autostart && plan.steps.iter().all(|step| step.task != start))
+        {
+            return Err(field.invalid(format!("no step starts {}", application.name)));
+        }
+    }
+    if plan.topics.is_empty() && plan.applications.is_empty() && plan.steps.is_empty() {
+        return Err(file.invalid("has no [[topic]], [[application]] or [[step]], so it would test nothing"));
+    }
+    Ok(plan)
+}
+
+/// Reads tables one by one, each against the plan so far.
+fn add<T>(
+    plan: &mut Plan,
+    tables: Vec<Fields<'_>>,
+    read: fn(&Fields<'_>, &Plan) -> Result<T>,
+    list: fn(&mut Plan) -> &mut Vec<T>,
+) -> Result<()> {
+    for table in tables {
+        let item = read(&table, plan)?;
+        table.finish()?;
+        list(plan).push(item);
+    }
+    Ok(())
+}
+
+fn shape(table: &Fields<'_>) -> Result<ClusterShape> {
+    let default = ClusterShape::default();
+    let size = |key| table.optional(key, |size| size.size(MIB..=DISK_BYTES_MAX));
+    let shape = ClusterShape {
+        nodes: table.optional("nodes", |nodes| nodes.integer(1..=NODES_MAX))?.unwrap_or(default.nodes),
+        directories: table
+            .optional("directories", |count| count.integer(1..=usize::from(DIRECTORIES_MAX)))?
+            .unwrap_or(default.directories),
+        directory_bytes: size("directory_size")?.unwrap_or(default.directory_bytes),
+        metadata_bytes: size("metadata_size")?.unwrap_or(default.metadata_bytes),
+        separate_controller: table.optional("separate_controller", Field::boolean)?.unwrap_or(false),
+    };
+    table.finish()?;
+    Ok(shape)
+}
+
+const fn is_in_name(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '-')
+}
+
+/// A name that is valid for a topic and for a file.
+fn name(field: Field<'_>) -> Result<&str> {
+    let name = field.text()?;
+    let is_valid =
+        name.len() <= NAME_LENGTH_MAX && name.chars().all(is_in_name) && !["", ".", ".."].contains(&name);
+    if is_valid {
+        Ok(name)
+    } else {
+        Err(field.expected(format!("a name of at most {NAME_LENGTH_MAX} letters, digits, `.`, `_` and `-`")))
+    }
+}
+
+/// One of the names that the file defines for a kind of thing.
+fn defined<'a>(field: Field<'_>, kind: &str, names: impl Iterator<Item = &'a String>) -> Result<String> {
+    let (name, names) = (field.text()?, names.map(String::as_str).collect::<Vec<_>>());
+    if names.contains(&name) {
+        return Ok(name.into());
+    }
+    let names = if names.is_empty() { "none".into() } else { names.join(", ") };
+    Err(field.invalid(format!("there is no {kind} {name:?}; the file defines {names}")))
+}
+
+fn topic_name(field: Field<'_>, plan: &Plan) -> Result<String> {
+    defined(field, "[[topic]]", plan.topics.iter().map(|topic| &topic.name))
+}
+
+fn node_id(field: Field<'_>, plan: &Plan) -> Result<i32> {
+    let (id, nodes) = (field.as_integer().ok_or_else(|| field.expected("a node id"))?, plan.cluster.nodes);
+    let found = i32::try_from(id).ok().filter(|id| (1..=nodes.into()).contains(id));
+    found.ok_or_else(|| field.invalid(format!("there is no node {id}; the ids are 1 to {nodes}")))
+}
+
+fn node_ids(field: Field<'_>, plan: &Plan) -> Result<Vec<i32>> {
+    let mut seen = Vec::new();
+    field.list(|item| {
+        let id = node_id(item, plan)?;
+        if seen.contains(&id) {
+            return Err(item.invalid(format!("node {id} is listed twice")));
+        }
+        seen.push(id);
+        Ok(id)
+    })
+}

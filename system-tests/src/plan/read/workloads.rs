@@ -1,0 +1,123 @@
+//! Reads topics, producers, consumers and applications.
+
+use rdkafka::config::ClientConfig;
+use rdkafka::error::KafkaError;
+
+use super::fields::{Field, Fields, Result};
+use super::{name, node_ids, topic_name};
+use crate::operator::NewTopic;
+use crate::plan::{Application, CommandLine, Consumer, Plan, Producer};
+use crate::workload::Load;
+
+pub(super) const PARTITIONS_MAX: i32 = 10_000;
+/// Each client has several threads.
+const CLIENTS_MAX: u32 = 64;
+/// A record has room for its id and checksum.
+const RECORD_BYTES: std::ops::RangeInclusive<u64> = 20..=512 << 10;
+
+pub(super) fn topic(table: &Fields<'_>, plan: &Plan) -> Result<NewTopic> {
+    let name = unique(table.required("name")?, plan.topics.iter().map(|topic| &topic.name))?;
+    let nodes = i32::from(plan.cluster.nodes);
+    let (partitions, factor) = (table.get("partitions"), table.get("replication_factor"));
+    let replicas = match (table.get("replicas"), partitions.or(factor)) {
+        (Some(_), Some(other)) => return Err(other.invalid("`replicas` already determines this")),
+        (Some(field), None) => {
+            let replicas = field.list(|partition| node_ids(partition, plan))?;
+            if replicas.iter().any(|ids| Some(ids.len()) != replicas.first().map(Vec::len)) {
+                return Err(field.invalid("every partition needs the same number of replicas"));
+            }
+            replicas
+        }
+        (None, _) => {
+            let partitions = partitions.map_or(Ok(nodes), |count| count.integer(1..=PARTITIONS_MAX))?;
+            let factor = factor.map_or(Ok(nodes.min(3)), |factor| factor.integer(1..=nodes))?;
+            (0..partitions)
+                .map(|first| (first..first + factor).map(|place| place % nodes + 1).collect())
+                .collect()
+        }
+    };
+    let configs = table.optional("config", |config| config.settings(|_, _| None))?.unwrap_or_default();
+    Ok(NewTopic { name, replicas, configs })
+}
+
+pub(super) fn producer(table: &Fields<'_>, plan: &Plan) -> Result<Producer> {
+    let field = table.required("topic")?;
+    let name = topic_name(field, plan)?;
+    if plan.producers.iter().any(|producer| producer.load.topic == name) {
+        return Err(field.invalid(format!("{name} has a [[producer]] already; raise its `count` instead")));
+    }
+    let topic = plan.topics.iter().find(|topic| topic.name == name);
+    let policy =
+        topic.and_then(|topic| topic.configs.get("cleanup.policy")).or(plan.broker.get("log.cleanup.policy"));
+    let rate = |rate: Field<'_>| match rate.as_text() {
+        Some("unlimited") => Ok(None),
+        Some(_) => Err(rate.expected("records a second, or \"unlimited\"")),
+        None => rate.integer(1..=1_000_000).map(Some),
+    };
+    let load = Load {
+        partitions: topic.and_then(|topic| i32::try_from(topic.replicas.len()).ok()).unwrap_or(1),
+        topic: name,
+        producers: table.optional("count", |count| count.integer(1..=CLIENTS_MAX))?.unwrap_or(1),
+        records_per_second: table.optional("rate", rate)?.unwrap_or(Some(200)),
+        record_bytes: table.optional("record_size", |size| size.size(RECORD_BYTES))?.unwrap_or(1 << 10)
+            as usize,
+        transaction_records: table.optional("transaction_records", |count| count.integer(1..=1_000_000))?,
+        compacted: policy.is_some_and(|policy| policy.contains("compact")),
+        client: table
+            .optional("config", |config| config.settings(client_problem))?
+            .into_iter()
+            .flatten()
+            .collect(),
+    };
+    let check = table.optional("check", Field::boolean)?.unwrap_or(true);
+    let max_latency = table.optional("max_latency", |field| match check {
+        true => field.duration(),
+        false => Err(field.invalid("it needs `check = true`")),
+    })?;
+    Ok(Producer { load, check, max_latency })
+}
+
+fn client_problem(key: &str, value: &str) -> Option<String> {
+    if ["bootstrap.servers", "metadata.broker.list", "transactional.id"].contains(&key) {
+        return Some("the runner sets this property itself".into());
+    }
+    match ClientConfig::new().set(key, value).create_native_config().err()? {
+        KafkaError::ClientConfig(_, reason, ..) => Some(format!("librdkafka refuses it: {reason}")),
+        error => Some(error.to_string()),
+    }
+}
+
+pub(super) fn consumer(table: &Fields<'_>, plan: &Plan) -> Result<Consumer> {
+    Ok(Consumer {
+        group: unique(table.required("group")?, plan.consumers.iter().map(|consumer| &consumer.group))?,
+        topic: topic_name(table.required("topic")?, plan)?,
+        members: table.optional("members", |count| count.integer(1..=CLIENTS_MAX))?.unwrap_or(1),
+    })
+}
+
+pub(super) fn application(table: &Fields<'_>, plan: &Plan) -> Result<Application> {
+    Ok(Application {
+        name: unique(table.required("name")?, plan.applications.iter().map(|other| &other.name))?,
+        command: command(table.required("command")?)?,
+        environment: table.optional("env", |env| env.settings(|_, _| None))?.unwrap_or_default(),
+        autostart: table.optional("autostart", Field::boolean)?.unwrap_or(true),
+        wait_for_exit: table.optional("wait_for_exit", Field::boolean)?.unwrap_or(false),
+    })
+}
+
+pub(super) fn command(field: Field<'_>) -> Result<CommandLine> {
+    match field.as_text() {
+        Some(script) if !script.trim().is_empty() => Ok(CommandLine::Shell(field.text()?.into())),
+        None if field.as_list().is_some() => field.list(Field::scalar).map(CommandLine::Words),
+        _ => Err(field.expected("a shell command, or a list of a program and its arguments")),
+    }
+}
+
+fn unique<'a>(field: Field<'_>, mut taken: impl Iterator<Item = &'a String>) -> Result<String> {
+    let name = name(field)?;
+    if taken.any(|other| other == name) {
+        Err(field.invalid(format!("{name} is defined twice")))
+    } else {
+        Ok(name.into())
+    }
+}

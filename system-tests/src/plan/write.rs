@@ -1,0 +1,219 @@
+//! Writes a plan as a scenario file.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use quotafs::Size;
+use toml::Value;
+
+use super::{CommandLine, Condition, Plan, PlanStep, Start, Task, VERSION};
+use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, Settings, TopicAction};
+
+/// The lines of a TOML table, in the order in which they are set.
+#[derive(Default)]
+struct Table(String);
+
+impl Table {
+    fn set(&mut self, key: &str, value: impl Into<Value>) -> &mut Self {
+        // Writing to a string cannot fail.
+        let _ = writeln!(self.0, "{key} = {}", value.into());
+        self
+    }
+
+    fn set_some(&mut self, key: &str, value: Option<impl Into<Value>>) -> &mut Self {
+        match value {
+            Some(value) => self.set(key, value),
+            None => self,
+        }
+    }
+
+    fn settings(&mut self, key: &str, settings: &Settings) -> &mut Self {
+        self.set_some(key, (!settings.is_empty()).then(|| settings.clone()))
+    }
+
+    fn header(&mut self, header: &str) -> &mut Self {
+        let _ = writeln!(self.0, "\n{header}");
+        self
+    }
+}
+
+impl Plan {
+    /// The text that [`super::parse`] reads back.
+    pub(crate) fn to_toml(&self) -> anyhow::Result<String> {
+        let mut file = Table::default();
+        file.set("version", VERSION)
+            .set("name", self.name.as_str())
+            .set("description", self.description.as_str())
+            .set_some("timeout", self.timeout.map(duration))
+            .set_some("heal", (!self.heal).then_some(false));
+        file.header("[cluster]")
+            .set("nodes", self.cluster.nodes)
+            .set("directories", number(self.cluster.directories))
+            .set("directory_size", size(self.cluster.directory_bytes))
+            .set("metadata_size", size(self.cluster.metadata_bytes))
+            .set_some("separate_controller", self.cluster.separate_controller.then_some(true));
+        if !self.broker.is_empty() {
+            file.header("[broker]");
+        }
+        for (key, value) in &self.broker {
+            file.set(&Value::from(key.as_str()).to_string(), value.as_str());
+        }
+        self.write_workloads(&mut file);
+        self.steps.iter().try_for_each(|step| write_step(file.header("[[step]]"), step))?;
+        Ok(file.0)
+    }
+
+    fn write_workloads(&self, file: &mut Table) {
+        for topic in &self.topics {
+            file.header("[[topic]]")
+                .set("name", topic.name.as_str())
+                .set("replicas", topic.replicas.clone())
+                .settings("config", &topic.configs);
+        }
+        for producer in &self.producers {
+            let load = &producer.load;
+            file.header("[[producer]]")
+                .set("topic", load.topic.as_str())
+                .set("count", load.producers)
+                .set("rate", load.records_per_second.map_or_else(|| "unlimited".into(), Value::from))
+                .set("record_size", size(load.record_bytes as u64))
+                .set_some("transaction_records", load.transaction_records)
+                .set_some("check", (!producer.check).then_some(false))
+                .set_some("max_latency", producer.max_latency.map(duration))
+                .settings("config", &load.client.iter().cloned().collect());
+        }
+        for consumer in &self.consumers {
+            file.header("[[consumer]]")
+                .set("group", consumer.group.as_str())
+                .set("topic", consumer.topic.as_str())
+                .set("members", consumer.members);
+        }
+        for application in &self.applications {
+            file.header("[[application]]")
+                .set("name", application.name.as_str())
+                .set("command", &application.command)
+                .settings("env", &application.environment)
+                .set("autostart", application.autostart)
+                .set("wait_for_exit", application.wait_for_exit);
+        }
+    }
+}
+
+fn write_step(table: &mut Table, step: &PlanStep) -> anyhow::Result<()> {
+    match step.start {
+        Start::At(time) => table.set("at", duration(time)),
+        Start::After(delay) => table.set_some("after", (!delay.is_zero()).then(|| duration(delay))),
+    };
+    match &step.task {
+        Task::Do(action) => write_action(table.set("do", action.name()), action)?,
+        Task::Sleep(time) => table.set("do", "sleep").set("for", duration(*time)),
+        Task::Run(command) => table.set("do", "run").set("command", command),
+        Task::StartApplication(name) => {
+            table.set("do", "start-application").set("application", name.as_str())
+        }
+        Task::StopApplication(name) => table.set("do", "stop-application").set("application", name.as_str()),
+        Task::Wait(condition) => write_condition(table.set("wait", condition.name()), condition),
+        Task::Expect(condition, time) => write_condition(table.set("expect", condition.name()), condition)
+            .set_some("for", (!time.is_zero()).then(|| duration(*time))),
+    };
+    table.set_some("timeout", step.timeout.map(duration)).set_some("may_fail", step.may_fail.then_some(true));
+    Ok(())
+}
+
+fn write_action<'a>(table: &'a mut Table, action: &Action) -> anyhow::Result<&'a mut Table> {
+    table.set_some("node", action.nodes());
+    match action {
+        Action::Disk(_, _, disks) => table.set("directory", *disks),
+        Action::Topic(_, topic) => table.set("topic", topic.as_str()),
+        _ => table,
+    };
+    Ok(match action {
+        Action::Disk(DiskAction::Resize(bytes), ..) => table.set("size", size(*bytes)),
+        Action::Disk(DiskAction::LimitFiles(files), ..) => table.set("files", number(*files)),
+        Action::Disk(DiskAction::Slow(rate), ..) => table.set("rate", size(*rate)),
+        Action::Disk(DiskAction::Fault(rule), ..) => table.set("rule", Value::try_from(rule)?),
+        Action::Node(NodeAction::SetClock(ahead_s), _) => table.set("offset", format!("{ahead_s:+}s")),
+        Action::Topic(TopicAction::Configure(settings), _) | Action::ConfigureBrokers(settings) => {
+            table.set("config", settings.clone())
+        }
+        Action::Topic(TopicAction::AddPartitions(count), _) => table.set("count", *count),
+        Action::Topic(TopicAction::Reassign(replicas), _) => table.set("replicas", replicas.clone()),
+        Action::Topic(TopicAction::MoveReplicas(_, index), _) => table.set("directory", number(*index)),
+        _ => table,
+    })
+}
+
+fn write_condition<'a>(table: &'a mut Table, condition: &Condition) -> &'a mut Table {
+    table.set_some("node", condition.nodes());
+    match condition {
+        Condition::InSync(topic)
+        | Condition::HasLeader(topic)
+        | Condition::NoLeader(topic)
+        | Condition::LeadsNothing(_, topic)
+        | Condition::OutOfSync(_, topic) => table.set_some("topic", topic.as_deref()),
+        Condition::Directory(_, _, index) => table.set_some("directory", index.map(number)),
+        Condition::UsedBelow(_, disks, bytes) => table.set("directory", *disks).set("size", size(*bytes)),
+        Condition::Progress(topic, records) => {
+            table.set("topic", topic.as_str()).set("records", number(*records))
+        }
+        Condition::CaughtUp(group) => table.set("group", group.as_str()),
+        Condition::Log(_, text) => table.set("contains", text.as_str()),
+        Condition::Output(name, text) => {
+            table.set("application", name.as_str()).set("contains", text.as_str())
+        }
+        Condition::Finished(name) => table.set("application", name.as_str()),
+        Condition::Command(command) => table.set("command", command),
+        Condition::QuorumInSync | Condition::Running(_) | Condition::Exited(_) => table,
+    }
+}
+
+fn number(number: impl TryInto<i64>) -> Value {
+    number.try_into().unwrap_or(i64::MAX).into()
+}
+
+/// With a unit where that is exact.
+fn size(bytes: u64) -> Value {
+    let text = Size(bytes).to_string();
+    if text.parse::<Size>().is_ok_and(|size| size.0 == bytes) { text.into() } else { number(bytes) }
+}
+
+/// In whole milliseconds.
+fn duration(duration: Duration) -> String {
+    let text = format!("{}.{:03}", duration.as_secs(), duration.subsec_millis());
+    format!("{}s", text.trim_end_matches('0').trim_end_matches('.'))
+}
+
+impl From<&Nodes> for Value {
+    fn from(nodes: &Nodes) -> Self {
+        match nodes {
+            Nodes::Ids(ids) => match ids.as_slice() {
+                [id] => (*id).into(),
+                _ => ids.clone().into(),
+            },
+            Nodes::All => "all".into(),
+            Nodes::Controller => "controller".into(),
+            Nodes::Leader(topic, partition) => format!("leader of {topic}-{partition}").into(),
+            Nodes::Previous => "same".into(),
+        }
+    }
+}
+
+impl From<Disks> for Value {
+    fn from(disks: Disks) -> Self {
+        match disks {
+            Disks::Index(index) => number(index),
+            Disks::Logs => "logs".into(),
+            Disks::Metadata => "metadata".into(),
+            Disks::All => "all".into(),
+        }
+    }
+}
+
+impl From<&CommandLine> for Value {
+    fn from(command: &CommandLine) -> Self {
+        match command {
+            CommandLine::Shell(script) => script.as_str().into(),
+            CommandLine::Words(words) => words.clone().into(),
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The user's own programs.
+
+use std::fs::{self, File};
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use rustix::process::{
+    Pid, Signal, kill_process_group, set_parent_process_death_signal, test_kill_process_group,
+};
+
+use crate::action::Settings;
+use crate::cluster::tail;
+use crate::plan::CommandLine;
+use crate::wait::{self, Probe};
+
+const BOOTSTRAP_VARIABLE: &str = "BOOTSTRAP_SERVERS";
+const BOOTSTRAP_PLACEHOLDER: &str = "{bootstrap}";
+const OUTPUT_TAIL_LINES: usize = 12;
+/// The exit code of a shell or JVM after SIGTERM.
+const TERMINATED: i32 = 143;
+/// The time that a program's children get to exit after it has.
+const CHILDREN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The surroundings of a scenario's programs.
+pub(super) struct Launcher {
+    pub(super) bootstrap: String,
+    pub(super) working_directory: PathBuf,
+    /// Holds a directory with an `output.log` for each program.
+    pub(super) outputs: PathBuf,
+}
+
+impl Launcher {
+    /// Starts a program whose output is appended to the log of `name`.
+    pub(super) fn start(
+        &self,
+        name: &str,
+        line: &CommandLine,
+        environment: &Settings,
+    ) -> anyhow::Result<Program> {
+        let fill = |text: &String| text.replace(BOOTSTRAP_PLACEHOLDER, &self.bootstrap);
+        let words: Vec<_> = match line {
+            CommandLine::Shell(script) => vec!["sh".into(), "-c".into(), fill(script)],
+            CommandLine::Words(words) => words.iter().map(fill).collect(),
+        };
+        let (program, arguments) = words.split_first().context("the command is empty")?;
+        let directory = self.outputs.join(name);
+        fs::create_dir_all(&directory).with_context(|| format!("creating {}", directory.display()))?;
+        let log = directory.join("output.log");
+        let output = File::options().create(true).append(true).open(&log)?;
+        let output_start = usize::try_from(output.metadata()?.len())?;
+        let working_directory = std::path::absolute(&self.working_directory)?;
+        let mut command = Command::new(if program.contains('/') {
+            working_directory.join(program)
+        } else {
+            program.into()
+        });
+        command
+            .args(arguments)
+            .current_dir(working_directory)
+            .env(BOOTSTRAP_VARIABLE, &self.bootstrap)
+            .envs(environment.iter().map(|(key, value)| (key, fill(value))))
+            .stdin(Stdio::null())
+            .stdout(output.try_clone()?)
+            .stderr(output)
+            .process_group(0);
+        // SAFETY: between fork and exec only a system call is made, nothing is allocated or locked.
+        unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?)) };
+        let child = command.spawn().with_context(|| format!("running {program}"))?;
+        Ok(Program { group: Some(Pid::from_child(&child)), child, log, output_start, is_stopped: false })
+    }
+
+    /// Runs a command until it exits. The inner error says how it failed.
+    pub(super) fn run(&self, line: &CommandLine, timeout: Duration) -> anyhow::Result<anyhow::Result<()>> {
+        let mut program = self.start("commands", line, &Settings::new())?;
+        program.wait(timeout)?;
+        Ok(program.check())
+    }
+}
+
+/// A process and its children, which are killed when this is dropped.
+pub(super) struct Program {
+    child: Child,
+    /// Until the group is seen to be empty, after which its id may be reused.
+    group: Option<Pid>,
+    log: PathBuf,
+    /// The length of the log before this process started.
+    output_start: usize,
+    is_stopped: bool,
+}
+
+impl Program {
+    pub(super) fn status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
+        let status = self.child.try_wait()?;
+        self.group = self.group.filter(|group| status.is_none() || test_kill_process_group(*group).is_ok());
+        Ok(status)
+    }
+
+    pub(super) fn output(&self) -> anyhow::Result<String> {
+        read_from(&self.log, self.output_start)
+    }
+
+    /// Fails if the program has failed.
+    pub(super) fn check(&mut self) -> anyhow::Result<()> {
+        let Some(status) = self.status()? else { return Ok(()) };
+        let is_terminated =
+            status.code() == Some(TERMINATED) || status.signal() == Some(Signal::TERM.as_raw());
+        ensure!(status.success() || (self.is_stopped && is_terminated), "{status}{}", self.last_lines());
+        Ok(())
+    }
+
+    pub(super) fn wait(&mut self, timeout: Duration) -> anyhow::Result<()> {
+        Ok(wait::until(timeout, || {
+            Ok(Probe::holds(self.status()?.is_some(), || "it is still running".into()))
+        })?)
+    }
+
+    /// Sends SIGTERM, and fails unless the program then exits without an error.
+    pub(super) fn stop(&mut self, timeout: Duration) -> anyhow::Result<()> {
+        self.check()?;
+        self.is_stopped = true;
+        self.signal(Signal::TERM);
+        self.wait(timeout).context("waiting for its exit after SIGTERM")?;
+        // Children that are still there after this are killed.
+        let _ = wait::until(CHILDREN_TIMEOUT, || {
+            self.status().map(|_| Probe::holds(self.group.is_none(), String::new))
+        });
+        self.signal(Signal::KILL);
+        self.check()
+    }
+
+    fn signal(&self, signal: Signal) {
+        if let Some(group) = self.group {
+            // The group may have emptied meanwhile.
+            let _ = kill_process_group(group, signal);
+        }
+    }
+
+    fn last_lines(&self) -> String {
+        match self.output().map(|output| tail(&output, OUTPUT_TAIL_LINES)) {
+            Ok(lines) if lines.is_empty() => String::new(),
+            Ok(lines) => format!("; the end of its output:\n{lines}"),
+            Err(error) => format!("; {error:#}"),
+        }
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        self.signal(Signal::KILL);
+        // This fails only if it was already waited for.
+        let _ = self.child.wait();
+    }
+}
+
+fn read_from(log: &Path, start: usize) -> anyhow::Result<String> {
+    let bytes = fs::read(log).with_context(|| format!("reading {}", log.display()))?;
+    Ok(String::from_utf8_lossy(bytes.get(start..).unwrap_or_default()).into_owned())
+}

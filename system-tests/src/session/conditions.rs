@@ -1,0 +1,271 @@
+//! Evaluates the conditions of `wait` and `expect` steps.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+
+use super::Session;
+use crate::action::Disks;
+use crate::cluster::Cluster;
+use crate::operator::{Operator, PartitionView};
+use crate::plan::Condition;
+use crate::wait::{self, Probe};
+
+/// The number of partitions that a failure lists.
+const PARTITIONS_NAMED: usize = 5;
+
+/// The values that a condition refers to, as they were when its step began.
+#[derive(Default)]
+struct Baseline {
+    nodes: Vec<i32>,
+    acknowledged: u64,
+    last_offsets: BTreeMap<i32, i64>,
+}
+
+impl Session<'_> {
+    pub(super) fn wait_for(&mut self, condition: &Condition, timeout: Duration) -> anyhow::Result<()> {
+        let baseline = self.baseline(condition)?;
+        self.wait(timeout, |session| session.probe(condition, &baseline, timeout))
+    }
+
+    pub(super) fn expect(
+        &mut self,
+        condition: &Condition,
+        duration: Duration,
+        timeout: Duration,
+    ) -> anyhow::Result<()> {
+        let baseline = self.baseline(condition)?;
+        // A request that gets no response is repeated, but a condition that is false fails at once.
+        let check = |session: &mut Self| {
+            session.wait(timeout, |session| {
+                Ok(match session.probe(condition, &baseline, timeout)? {
+                    Probe::NotYet(found) => Probe::Hopeless(found),
+                    probe => probe,
+                })
+            })
+        };
+        if matches!(condition, Condition::Progress(..)) {
+            self.sleep(duration, Self::check_processes)?;
+            return check(self);
+        }
+        self.sleep(duration, check)
+    }
+
+    /// Waits for a probe, and fails at once if a node or an application does.
+    pub(super) fn wait(
+        &mut self,
+        timeout: Duration,
+        mut probe: impl FnMut(&mut Self) -> anyhow::Result<Probe<()>>,
+    ) -> anyhow::Result<()> {
+        wait::until(timeout, || {
+            self.context.recorder().keep_alive();
+            let probe = probe(self);
+            if let Err(failure) = self.check_processes() {
+                return Ok(Probe::Ready(Err(failure)));
+            }
+            Ok(match probe? {
+                Probe::Ready(()) => Probe::Ready(Ok(())),
+                Probe::NotYet(found) => Probe::NotYet(found),
+                Probe::Hopeless(reason) => Probe::Hopeless(reason),
+            })
+        })?
+    }
+
+    fn baseline(&mut self, condition: &Condition) -> anyhow::Result<Baseline> {
+        let nodes =
+            condition.nodes().map(|nodes| self.injector.resolve(nodes)).transpose()?.unwrap_or_default();
+        let mut baseline = Baseline { nodes, ..Baseline::default() };
+        match condition {
+            Condition::Progress(topic, _) => {
+                baseline.acknowledged =
+                    self.producers.get(topic).context("it has no producer")?.acknowledged();
+            }
+            Condition::CaughtUp(group) => {
+                let consumer = self.plan.consumers.iter().find(|consumer| consumer.group == *group);
+                let producers = consumer.and_then(|consumer| self.producers.get(&consumer.topic));
+                baseline.last_offsets = producers.context("its topic has no producer")?.last_offsets();
+            }
+            Condition::Output(name, _) | Condition::Finished(name) => _ = self.application(name)?,
+            Condition::Exited(_) => self.expected_exits.clone_from(&baseline.nodes),
+            _ => {}
+        }
+        Ok(baseline)
+    }
+
+    fn probe(
+        &mut self,
+        condition: &Condition,
+        baseline: &Baseline,
+        timeout: Duration,
+    ) -> anyhow::Result<Probe<()>> {
+        let ids = &baseline.nodes;
+        match condition {
+            Condition::InSync(topic) => self.partitions(topic.as_deref(), |partition| {
+                partition.is_whole() && partition.replicas.iter().all(|id| self.is_available(*id))
+            }),
+            Condition::HasLeader(topic) => {
+                self.partitions(topic.as_deref(), |partition| self.is_led(partition))
+            }
+            Condition::NoLeader(topic) => self.partitions(topic.as_deref(), |partition| !partition.is_led()),
+            Condition::LeadsNothing(_, topic) => self.partitions(topic.as_deref(), |partition| {
+                !partition.is_led() || partition.leader.is_none_or(|leader| !ids.contains(&leader))
+            }),
+            Condition::OutOfSync(_, topic) => self.partitions(topic.as_deref(), |partition| {
+                !partition.in_sync.iter().any(|id| ids.contains(id))
+            }),
+            Condition::QuorumInSync => self.quorum_in_sync(),
+            Condition::Directory(state, _, index) => {
+                every(ids, |id| self.directory_problem(id, *index, state))
+            }
+            Condition::UsedBelow(_, disks, bytes) => every(ids, |id| self.usage_problem(id, *disks, *bytes)),
+            Condition::Progress(topic, records) => {
+                self.has_acknowledged(topic, baseline.acknowledged + records)
+            }
+            Condition::CaughtUp(group) => self.has_read(group, &baseline.last_offsets),
+            Condition::Running(_) => every(ids, |id| {
+                let node = self.injector.cluster.find(id)?;
+                match self.injector.process_state(node) {
+                    "running" => Ok((self.injector.cluster.operator().brokers_known_to(id)? == 0)
+                        .then(|| "is starting".into())),
+                    state => Ok(Some(format!("is {state}"))),
+                }
+            }),
+            Condition::Exited(_) => {
+                every(ids, |id| Ok((!self.injector.accept_exit(id)?).then(|| "has not exited".into())))
+            }
+            Condition::Log(_, text) => every(ids, |id| {
+                Ok((!self.injector.cluster.find(id)?.log().contains(text))
+                    .then(|| "has not logged it".into()))
+            }),
+            Condition::Output(name, text) => {
+                let program = self.application(name)?;
+                let has_exited = program.status()?.is_some();
+                Ok(match program.output()?.contains(text) {
+                    false if has_exited => Probe::Hopeless("it exited without printing that".into()),
+                    found => Probe::holds(found, || "it has not printed that".into()),
+                })
+            }
+            Condition::Finished(name) => {
+                Ok(Probe::holds(self.application(name)?.status()?.is_some(), || "it is still running".into()))
+            }
+            Condition::Command(command) => Ok(match self.launcher.run(command, timeout) {
+                Ok(Ok(())) => Probe::Ready(()),
+                Ok(Err(failure)) => Probe::NotYet(format!("{failure:#}")),
+                Err(error) => Probe::Hopeless(format!("{error:#}")),
+            }),
+        }
+    }
+
+    pub(super) fn has_acknowledged(&self, topic: &str, goal: u64) -> anyhow::Result<Probe<()>> {
+        let count = self.producers.get(topic).context("it has no producer")?.acknowledged();
+        Ok(Probe::holds(count >= goal, || format!("{} records are missing", goal - count)))
+    }
+
+    pub(super) fn has_read(&self, group: &str, goal: &BTreeMap<i32, i64>) -> anyhow::Result<Probe<()>> {
+        let read = self.groups.get(group).context("it is not running")?.last_offsets();
+        let is_read = goal.iter().all(|(partition, offset)| read.get(partition) >= Some(offset));
+        Ok(Probe::holds(is_read, || format!("it has read up to the offsets {read:?} of {goal:?}")))
+    }
+
+    /// Whether the leader runs. The metadata names a dead one until its session has expired.
+    fn is_led(&self, partition: &PartitionView) -> bool {
+        partition.is_led() && partition.leader.is_some_and(|id| self.is_available(id))
+    }
+
+    fn is_available(&self, id: i32) -> bool {
+        let cluster = &self.injector.cluster;
+        cluster.find(id).is_ok_and(|node| node.is_running() && !node.is_paused())
+            && !cluster.isolated().contains(&id)
+    }
+
+    /// Asks every available broker, since one that was away may still report old metadata.
+    fn partitions(
+        &self,
+        topic: Option<&str>,
+        wanted: impl Fn(&PartitionView) -> bool,
+    ) -> anyhow::Result<Probe<()>> {
+        let mut brokers =
+            self.injector.cluster.nodes().iter().filter(|node| self.is_available(node.id)).peekable();
+        if brokers.peek().is_none() {
+            bail!("no broker is available");
+        }
+        for broker in brokers {
+            let mut partitions = Operator::new(vec![(broker.id, broker.address)]).all_partitions()?;
+            partitions.retain(|(name, _)| topic.is_none_or(|topic| topic == name));
+            if let Some(topic) = topic.filter(|_| partitions.is_empty()) {
+                return Ok(Probe::NotYet(format!("node {} knows no topic {topic}", broker.id)));
+            }
+            let unwanted =
+                partitions.iter().filter(|(_, partition)| !wanted(partition)).take(PARTITIONS_NAMED);
+            let unwanted: Vec<_> = unwanted.map(|(topic, partition)| describe(topic, partition)).collect();
+            if !unwanted.is_empty() {
+                return Ok(Probe::NotYet(format!("node {} reports {}", broker.id, unwanted.join("; "))));
+            }
+        }
+        Ok(Probe::Ready(()))
+    }
+
+    fn quorum_in_sync(&self) -> anyhow::Result<Probe<()>> {
+        let cluster = &self.injector.cluster;
+        for node in cluster.nodes() {
+            if let Some(state) = node.controller_state().filter(|state| state != "online") {
+                return Ok(Probe::NotYet(format!("the controller of node {} is {state}", node.id)));
+            }
+        }
+        let lagging = cluster.operator().quorum()?.lagging;
+        Ok(Probe::holds(lagging.is_empty(), || format!("the voters {lagging:?} lag")))
+    }
+
+    fn directory_problem(
+        &self,
+        id: i32,
+        index: Option<usize>,
+        wanted: &str,
+    ) -> anyhow::Result<Option<String>> {
+        let reported = Cluster::states_at(self.injector.cluster.find(id)?.address.ip());
+        let disks = self.injector.disks(id, index.map_or(Disks::Logs, Disks::Index))?;
+        let states = disks.iter().map(|disk| {
+            let state = reported.iter().find(|(path, _)| path == disk.path());
+            state
+                .map(|(_, state)| state.as_str())
+                .with_context(|| format!("node {id} reports no state for {}", disk.name))
+        });
+        let states = states.collect::<anyhow::Result<Vec<_>>>()?;
+        let holds = if wanted == "online" {
+            states.iter().all(|state| *state == wanted)
+        } else {
+            states.contains(&wanted)
+        };
+        Ok((!holds).then(|| format!("reports {}", states.join(", "))))
+    }
+
+    fn usage_problem(&self, id: i32, disks: Disks, limit: u64) -> anyhow::Result<Option<String>> {
+        for disk in self.injector.disks(id, disks)? {
+            let used = disk.usage()?.used_bytes;
+            if used >= limit {
+                return Ok(Some(format!("uses {} of {}", quotafs::Size(used), disk.name)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Ready if no node has a problem.
+fn every(
+    ids: &[i32],
+    mut problem: impl FnMut(i32) -> anyhow::Result<Option<String>>,
+) -> anyhow::Result<Probe<()>> {
+    for id in ids {
+        if let Some(problem) = problem(*id)? {
+            return Ok(Probe::NotYet(format!("node {id} {problem}")));
+        }
+    }
+    Ok(Probe::Ready(()))
+}
+
+fn describe(topic: &str, partition: &PartitionView) -> String {
+    let PartitionView { partition: index, leader, replicas, in_sync } = partition;
+    let leader = leader.map_or_else(|| "no leader".into(), |id| format!("leader {id}"));
+    format!("{topic}-{index} with {leader}, replicas {replicas:?} and ISR {in_sync:?}")
+}

@@ -1,0 +1,211 @@
+//! Runs a plan: starts its workloads, performs its steps, and checks the result.
+
+mod application;
+mod conditions;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+
+use crate::action::Injector;
+use crate::cluster::{Cluster, Features};
+use crate::plan::{Condition, Plan, PlanStep, Start, Task};
+use crate::scenario::TestContext;
+use crate::wait::{self, WaitError};
+use crate::workload::{Group, Producers};
+use application::{Launcher, Program};
+
+/// The interval at which processes are checked between steps.
+const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs a plan on a new cluster.
+pub(crate) fn run(context: &TestContext, plan: &Plan) -> anyhow::Result<()> {
+    let features = Features { link_proxies: true, ..Features::default() };
+    let mut cluster = context.cluster_with(&plan.layout(), plan.cluster.separate_controller, features)?;
+    let mut session = Session::start(context, &mut cluster, plan)?;
+    plan.steps.iter().try_for_each(|step| session.run_step(step))?;
+    session.finish()
+}
+
+/// A cluster under the workloads of a plan.
+pub(crate) struct Session<'a> {
+    context: &'a TestContext,
+    plan: &'a Plan,
+    pub(crate) injector: Injector<'a>,
+    launcher: Launcher,
+    /// By topic.
+    producers: BTreeMap<String, Producers>,
+    /// By group id.
+    groups: BTreeMap<String, Group>,
+    /// The latest process of each application that has been started.
+    applications: BTreeMap<String, Program>,
+    /// The nodes whose exit the current step waits for.
+    expected_exits: Vec<i32>,
+    /// The time from which `at` counts.
+    origin: Instant,
+}
+
+impl<'a> Session<'a> {
+    /// Creates the topics and starts the workloads.
+    pub(crate) fn start(
+        context: &'a TestContext,
+        cluster: &'a mut Cluster,
+        plan: &'a Plan,
+    ) -> anyhow::Result<Self> {
+        let launcher = Launcher {
+            bootstrap: cluster.bootstrap(),
+            working_directory: plan.directory.clone(),
+            outputs: context.directory().into(),
+        };
+        let injector =
+            Injector::new(cluster, plan.topics.clone(), plan.timeout.unwrap_or(context.patience()))?;
+        let (producers, groups, applications, expected_exits) = Default::default();
+        let mut session = Self {
+            context,
+            plan,
+            injector,
+            launcher,
+            producers,
+            groups,
+            applications,
+            expected_exits,
+            origin: Instant::now(),
+        };
+        session.start_workloads()?;
+        session.origin = Instant::now();
+        Ok(session)
+    }
+
+    fn start_workloads(&mut self) -> anyhow::Result<()> {
+        let (context, plan) = (self.context, self.plan);
+        for topic in &plan.topics {
+            context.step(&format!("create topic {}", topic.name), || self.injector.create_topic(topic))?;
+        }
+        for producer in &plan.producers {
+            let topic = &producer.load.topic;
+            let started = context.load(self.injector.cluster, &producer.load);
+            self.producers.insert(topic.clone(), started.with_context(|| format!("producing to {topic}"))?);
+        }
+        for consumer in &plan.consumers {
+            let bootstrap = &self.launcher.bootstrap;
+            let group =
+                Group::start(bootstrap, &consumer.group, &consumer.topic, consumer.members, context.clock())?;
+            self.groups.insert(consumer.group.clone(), group);
+        }
+        for producer in plan.producers.iter().filter(|producer| producer.check) {
+            let topic = &producer.load.topic;
+            context.step(&format!("{topic} takes records"), || {
+                self.wait(self.timeout(), |session| session.has_acknowledged(topic, 1))
+            })?;
+        }
+        let mut automatic = plan.applications.iter().filter(|application| application.autostart);
+        automatic.try_for_each(|application| {
+            self.run_step(&Task::StartApplication(application.name.clone()).into())
+        })
+    }
+
+    /// The time since the workloads started.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.origin.elapsed()
+    }
+
+    fn timeout(&self) -> Duration {
+        self.plan.timeout.unwrap_or(self.context.patience())
+    }
+
+    fn run_step(&mut self, step: &PlanStep) -> anyhow::Result<()> {
+        let (context, name) = (self.context, step.task.to_string());
+        self.expected_exits.clear();
+        let delay = match step.start {
+            Start::At(time) => time.saturating_sub(self.elapsed()),
+            Start::After(delay) => delay,
+        };
+        match &step.task {
+            // Checking the processes now would take the expected exit for a failure.
+            Task::Wait(Condition::Exited(_)) | Task::Expect(Condition::Exited(_), _) => {
+                self.sleep(delay, |_| Ok(()))
+            }
+            _ => self.sleep(delay, Self::check_processes),
+        }
+        .with_context(|| format!("before `{name}`"))?;
+        let timeout = step.timeout.unwrap_or(self.timeout());
+        if !step.may_fail {
+            return context.step(&name, || self.perform(&step.task, timeout));
+        }
+        match context.recorder().attempt(&name, || self.perform(&step.task, timeout)) {
+            Err(error) if error.is::<ProcessFailed>() => Err(error.context(name)),
+            // `attempt` has shown and recorded any other error.
+            _ => Ok(()),
+        }
+    }
+
+    fn perform(&mut self, task: &Task, timeout: Duration) -> anyhow::Result<()> {
+        self.injector.timeout = timeout;
+        match task {
+            Task::Do(action) => self.injector.apply(action),
+            Task::Sleep(duration) => self.sleep(*duration, Self::check_processes),
+            Task::Run(command) => self.launcher.run(command, timeout)?,
+            Task::StartApplication(name) => self.start_application(name),
+            Task::StopApplication(name) => self.application(name)?.stop(timeout),
+            Task::Wait(condition) => self.wait_for(condition, timeout),
+            Task::Expect(condition, duration) => self.expect(condition, *duration, timeout),
+        }
+    }
+
+    fn start_application(&mut self, name: &str) -> anyhow::Result<()> {
+        if let Some(program) = self.applications.get_mut(name) {
+            ensure!(program.status()?.is_some(), "it is already running");
+        }
+        let application =
+            self.plan.applications.iter().find(|found| found.name == name).context("it is not defined")?;
+        let program = self.launcher.start(
+            &format!("application-{name}"),
+            &application.command,
+            &application.environment,
+        )?;
+        self.applications.insert(name.into(), program);
+        Ok(())
+    }
+
+    fn application(&mut self, name: &str) -> anyhow::Result<&mut Program> {
+        self.applications.get_mut(name).with_context(|| format!("application {name} has not been started"))
+    }
+
+    /// Fails if a node has exited without cause or an application has failed.
+    fn check_processes(&mut self) -> anyhow::Result<()> {
+        let failed = |error: anyhow::Error| ProcessFailed(format!("{error:#}"));
+        while let Some(line) = self.injector.reap(&self.expected_exits).map_err(failed)? {
+            self.context.recorder().say(&format!("  ! {line}"));
+        }
+        for (name, program) in &mut self.applications {
+            program.check().with_context(|| format!("application {name} failed")).map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    /// Calls `check` at least once.
+    fn sleep(
+        &mut self,
+        duration: Duration,
+        mut check: impl FnMut(&mut Self) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let started = Instant::now();
+        loop {
+            ensure!(!wait::is_interrupted(), WaitError::Interrupted);
+            self.context.recorder().keep_alive();
+            let left = duration.saturating_sub(started.elapsed());
+            check(self)?;
+            if left.is_zero() {
+                return Ok(());
+            }
+            wait::pause(left.min(IDLE_INTERVAL));
+        }
+    }
+}
+
+/// A node or an application has failed, which `may_fail` does not excuse.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct ProcessFailed(String);

@@ -1,0 +1,89 @@
+//! Seeded random steps under load, and the shrinking of a sequence that fails.
+
+mod draw;
+mod schedule;
+
+pub(crate) use draw::draw;
+pub(crate) use schedule::schedule;
+
+use crate::cluster::MIB;
+use crate::scenario::TestContext;
+use crate::session;
+use crate::step::{Script, Step, Steps};
+
+/// The number of steps per cluster.
+const STEPS: usize = 15;
+
+/// The steps of `seed`, from the faults that a `steps.json` can hold.
+#[must_use]
+pub fn script(seed: u64) -> Script {
+    let links = rustix::process::geteuid().is_root();
+    let mut script = Script { nodes: 3, directories: 2, directory_bytes: 96 * MIB, links, steps: Vec::new() };
+    script.steps = Steps::new(seed, &script.layout()).take(STEPS).collect();
+    script
+}
+
+/// Does the steps to a cluster under load, heals it, and checks that it comes back with every record.
+///
+/// # Errors
+/// When a step fails, the cluster does not come back or a client saw an anomaly.
+pub fn run(context: &TestContext, script: &Script) -> anyhow::Result<()> {
+    script.validate()?;
+    session::run(context, &script.plan())
+}
+
+/// Leaves out steps of a failing sequence as long as it still fails: ever smaller pieces, until no single
+/// step can go.
+///
+/// # Errors
+/// Those of `fails`, which does a sequence and says whether it fails.
+pub fn shorten(
+    steps: Vec<Step>,
+    fails: impl FnMut(&[Step]) -> anyhow::Result<bool>,
+) -> anyhow::Result<Vec<Step>> {
+    shrink(steps, fails)
+}
+
+/// [`shorten`], for any kind of step.
+pub(crate) fn shrink<T: Clone>(
+    mut steps: Vec<T>,
+    mut fails: impl FnMut(&[T]) -> anyhow::Result<bool>,
+) -> anyhow::Result<Vec<T>> {
+    let mut piece = steps.len().div_ceil(2);
+    while piece > 0 {
+        let mut from = 0;
+        while from < steps.len() {
+            let mut fewer = steps.clone();
+            fewer.drain(from..(from + piece).min(steps.len()));
+            if fails(&fewer)? {
+                steps = fewer;
+            } else {
+                from += piece;
+            }
+        }
+        piece /= 2;
+    }
+    Ok(steps)
+}
+
+#[deprecated(note = "renamed to `run`")]
+pub use self::run as play;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_steps_that_matter_are_left() {
+        let steps = script(3).steps;
+        let (Some(first), Some(last)) = (steps.get(4).copied(), steps.get(12).copied()) else { panic!() };
+        let mut tries = 0;
+        let short = shorten(steps, |steps| {
+            tries += 1;
+            let first = steps.iter().position(|step| *step == first);
+            Ok(first.is_some_and(|first| steps.iter().skip(first + 1).any(|step| *step == last)))
+        });
+        assert_eq!(short.unwrap(), [first, last]);
+        assert!(tries < 40, "{tries}");
+    }
+}
