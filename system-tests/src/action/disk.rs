@@ -16,7 +16,7 @@ const SQUEEZE_INTERVAL: Duration = Duration::from_millis(200);
 /// The smallest quota.
 const SIZE_MIN: u64 = 4 << 10;
 
-const FILLED: &str = "filled";
+pub(super) const FILLED: &str = "filled";
 const FILES_LIMITED: &str = "files limited";
 const CORRUPTED: &str = "corrupted";
 pub(super) const FILES_DELETED: &str = "files deleted";

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use rustix::process::Signal;
 
-use super::disk::FILES_DELETED;
+use super::disk::{FILES_DELETED, FILLED};
 use super::{Injector, NodeAction};
 use crate::cluster::{Disk, tail};
 use crate::wait::{self, Probe};
@@ -61,7 +61,11 @@ impl Injector<'_> {
                 node.signal(Signal::CONT);
                 Ok(())
             }
-            NodeAction::PowerLoss => self.cluster.find(id)?.disks().try_for_each(Disk::lose_power),
+            NodeAction::PowerLoss => {
+                // The file that fills a disk is never synced.
+                self.state(id).marks.retain(|(_, mark)| *mark != FILLED);
+                self.cluster.find(id)?.disks().try_for_each(Disk::lose_power)
+            }
             NodeAction::RestoreFiles => self.restore_files(id),
             NodeAction::SetClock(ahead_s) => self.set_clock(id, ahead_s),
             NodeAction::Isolate => self.cluster.split(&[id]),

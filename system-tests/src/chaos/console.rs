@@ -66,6 +66,8 @@ pub(super) enum Command {
 #[derive(Debug, Default)]
 pub(super) struct Console {
     pub(super) bootstrap: String,
+    /// Shown until the first event.
+    pub(super) hint: String,
     pub(super) nodes: Vec<NodeView>,
     pub(super) faults: Vec<String>,
     pub(super) latest: Latest,

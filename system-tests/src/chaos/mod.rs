@@ -54,7 +54,8 @@ pub(crate) fn session(
     plan: &Plan,
     recording: &mut Recording,
 ) -> anyhow::Result<()> {
-    let console = Mutex::new(Console::new(cluster.bootstrap()));
+    let hint = format!("data-0 of node 1 is mounted at {}", cluster.disk(1, 0)?.path().display());
+    let console = Mutex::new(Console { hint, ..Console::new(cluster.bootstrap()) });
     let session = Session::start(context, cluster, plan)?;
     recording.write()?;
     let mut worker = Worker { context, session, recording, console: &console, failure: None };
@@ -126,10 +127,9 @@ impl Worker<'_, '_> {
             Ok(None) => return,
             Ok(Some(line)) => line,
             Err(error) => {
-                let text = error.to_string();
+                let text = error.to_string().lines().next().unwrap_or_default().to_owned();
                 self.failure.get_or_insert(error);
-                let mut lines = text.lines();
-                format!("{} {}", lines.next().unwrap_or_default(), lines.last().unwrap_or_default())
+                text
             }
         };
         self.console.lock().events.push(Event { at: self.session.elapsed(), text, is_error: true });

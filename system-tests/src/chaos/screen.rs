@@ -92,6 +92,9 @@ fn shorten(mut lines: Vec<String>, limit: usize) -> Vec<String> {
 
 /// The newest events and the running step. An event that is too long for the space shows its beginning.
 fn events(console: &Console, width: usize, height: usize) -> Vec<Line<'static>> {
+    if console.events.is_empty() && console.running.is_none() {
+        return split(&console.hint, width).into_iter().map(Line::from).collect();
+    }
     let mut lines = Vec::new();
     if let Some((name, since)) = &console.running {
         let queue = match console.queued {

@@ -16,6 +16,7 @@ use crate::view::View;
 use crate::wait;
 
 #[derive(Debug, Args)]
+#[group(id = "chaos")]
 pub(super) struct Arguments {
     #[command(flatten)]
     cluster: up::Arguments,

@@ -191,3 +191,13 @@ fn duration(text: &str) -> Result<Duration, String> {
     };
     Ok(Duration::from_secs(number.parse::<u64>().map_err(|_| wrong())? * seconds))
 }
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    #[test]
+    fn the_commands_are_well_defined() {
+        super::CommandLine::command().debug_assert();
+    }
+}

@@ -197,7 +197,7 @@ impl fmt::Display for Task {
             Self::Sleep(duration) => write!(f, "sleep for {}", humantime::format_duration(*duration)),
             Self::Run(command) => write!(f, "run {command}"),
             Self::StartApplication(name) => write!(f, "start application {name}"),
-            Self::StopApplication(name) => write!(f, "stop application {name}"),
+            Self::StopApplication(name) => write!(f, "stop application {name} with SIGTERM"),
             Self::Wait(condition) => write!(f, "wait until {condition}"),
             Self::Expect(condition, duration) if duration.is_zero() => write!(f, "expect that {condition}"),
             Self::Expect(condition, duration) => {

@@ -42,6 +42,7 @@ fn an_error_names_its_line_and_cause() {
         ),
         ("[step]\ndo = \"rejoin\"", 1, "expected tables that begin with [[step]]"),
         ("\n[[steps]]", 2, "unknown key `steps` in the file"),
+        ("[[step]]\ndo = “rejoin”", 2, "typographic quotes"),
         ("[cluster]\nnodes = 0", 2, "from 1 to 99, found 0"),
         ("[cluster]\ndirectory_size = 96", 2, "a size from \"1MiB\""),
         ("[broker]\nlog.dirs = \"/data\"", 2, "the runner sets this property itself"),

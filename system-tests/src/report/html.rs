@@ -29,7 +29,7 @@ pub(crate) fn document(title: &str, body: &Markup) -> String {
 #[must_use]
 pub(super) fn page(run: &RunRecord) -> String {
     let body = html! {
-        h1 { "Under water" }
+        h1 { "Plimsoll system tests" }
         p { (verdict(run)) " Seed " code { (run.seed) } "." }
         (table(run))
         @for (index, scenario) in run.scenarios.iter().enumerate() {

@@ -158,8 +158,12 @@ impl Session<'_> {
     }
 
     pub(super) fn has_acknowledged(&self, topic: &str, goal: u64) -> anyhow::Result<Probe<()>> {
-        let count = self.producers.get(topic).context("it has no producer")?.acknowledged();
-        Ok(Probe::holds(count >= goal, || format!("{} records are missing", goal - count)))
+        let producers = self.producers.get(topic).context("it has no producer")?;
+        let count = producers.acknowledged();
+        Ok(Probe::holds(count >= goal, || {
+            let cause = producers.last_error().map(|error| format!("; the last error was: {error}"));
+            format!("{} more are needed{}", goal - count, cause.unwrap_or_default())
+        }))
     }
 
     pub(super) fn has_read(&self, group: &str, goal: &BTreeMap<i32, i64>) -> anyhow::Result<Probe<()>> {

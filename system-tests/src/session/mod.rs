@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 
 use crate::action::Injector;
-use crate::cluster::{Cluster, Features};
+use crate::cluster::{Cluster, Features, Node};
 use crate::plan::{Condition, Plan, PlanStep, Start, Task};
 use crate::scenario::TestContext;
 use crate::wait::{self, WaitError};
@@ -73,9 +73,19 @@ impl<'a> Session<'a> {
             expected_exits,
             origin: Instant::now(),
         };
+        session.show_property_warnings();
         session.start_workloads()?;
         session.origin = Instant::now();
         Ok(session)
+    }
+
+    /// A broker only warns of a property that it does not know, such as a misspelt one.
+    fn show_property_warnings(&self) {
+        let log = self.injector.cluster.nodes().first().map(Node::log).unwrap_or_default();
+        let warnings = log.lines().filter_map(|line| Some(line.split_once("WARN")?.1.trim()));
+        for warning in warnings.filter(|warning| self.plan.broker.keys().any(|key| warning.contains(key))) {
+            self.context.recorder().say(&format!("  ! node 1 warns: {warning}"));
+        }
     }
 
     fn start_workloads(&mut self) -> anyhow::Result<()> {

@@ -27,9 +27,9 @@ impl Session<'_> {
         }
         for application in &plan.applications {
             let name = application.name.clone();
-            let task = match self.application(&name)?.status()? {
-                None if application.wait_for_exit => Task::Wait(Condition::Finished(name)),
-                _ => Task::StopApplication(name),
+            let task = match application.wait_for_exit {
+                true => Task::Wait(Condition::Finished(name)),
+                false => Task::StopApplication(name),
             };
             self.run_step(&task.into())?;
         }

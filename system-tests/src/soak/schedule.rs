@@ -4,6 +4,7 @@
 //! replica was last in sync, and none is until they are again. Any number of disks may be full.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use quotafs::fault::Effect;
 
@@ -22,6 +23,9 @@ pub(super) const SHAPE: ClusterShape = ClusterShape {
 
 /// The draw that stands for undoing the current impairment, whichever it is.
 pub(super) const END_OUTAGE: Action = Action::Node(NodeAction::Heal, Nodes::All);
+
+/// Every other outage outlasts the broker session, so that the cluster fails over.
+const LONG_OUTAGE: Duration = Duration::from_secs(8);
 
 const BROKER: [(&str, &str); 4] = [
     // The internal topics need the same guarantee as the checked ones.
@@ -94,6 +98,7 @@ struct Scheduler {
     impaired: BTreeSet<i32>,
     /// Whether one of them has lost data.
     has_loss: bool,
+    ended_outages: u32,
 }
 
 impl Scheduler {
@@ -107,6 +112,13 @@ impl Scheduler {
         };
         let is_impaired = self.outage.as_ref().is_some_and(|(impaired, _)| *impaired == id);
         if harm == Harm::None {
+            // A controller on a new disk needs space until it has allocated its files.
+            if matches!(action, Action::Disk(_, _, Disks::Metadata))
+                && self.has_loss
+                && self.impaired.contains(&id)
+            {
+                self.recover();
+            }
             // These write to the disk.
             if is_impaired && matches!(action, Action::Disk(DiskAction::Fill | DiskAction::Free, ..)) {
                 self.end_outage();
@@ -151,7 +163,9 @@ impl Scheduler {
     fn end_outage(&mut self) {
         let Some((id, undo)) = self.outage.take() else { return };
         if let Some((first, rest)) = undo.split_first() {
-            self.push(first);
+            let delay = if self.ended_outages.is_multiple_of(2) { LONG_OUTAGE } else { DWELL };
+            self.ended_outages += 1;
+            self.steps.push(PlanStep { start: Start::After(delay), ..first.clone().into() });
             self.steps.extend(rest.iter().cloned().map(PlanStep::from));
         }
         self.steps.push(Task::Wait(Condition::Running(id.into())).into());

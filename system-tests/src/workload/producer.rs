@@ -95,6 +95,7 @@ impl Load {
         let shared = Arc::new(Shared {
             clock,
             sent: Mutex::default(),
+            last_error: Mutex::default(),
             acknowledged: Arc::default(),
             stop: AtomicBool::new(false),
             abandon: AtomicBool::new(false),
@@ -153,6 +154,7 @@ impl Load {
 struct Shared {
     clock: Clock,
     sent: Mutex<Vec<Sent>>,
+    last_error: Mutex<Option<String>>,
     acknowledged: Arc<AtomicU64>,
     stop: AtomicBool,
     /// Nobody wants to know what comes of the records under way.
@@ -160,6 +162,10 @@ struct Shared {
 }
 
 impl Shared {
+    fn note(&self, error: &KafkaError) {
+        *self.last_error.lock() = Some(error.to_string());
+    }
+
     fn stopped(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
     }
@@ -229,6 +235,11 @@ impl Producers {
         self.shared.acknowledged.load(Ordering::Relaxed)
     }
 
+    /// The latest error of a send, a delivery or a transaction.
+    pub(crate) fn last_error(&self) -> Option<String> {
+        self.shared.last_error.lock().clone()
+    }
+
     /// The highest offset acknowledged so far, by partition.
     pub(crate) fn last_offsets(&self) -> BTreeMap<i32, i64> {
         highest(self.shared.sent.lock().iter().filter_map(position))
@@ -283,7 +294,10 @@ impl ProducerContext for Deliveries {
                 message,
                 Outcome::Acknowledged { offset: Some(message.offset()).filter(|offset| *offset >= 0) },
             ),
-            Err((error, message)) => (message, Outcome::Unknown { error: error.to_string() }),
+            Err((error, message)) => {
+                self.0.note(error);
+                (message, Outcome::Unknown { error: error.to_string() })
+            }
         };
         let Some(stamp) = message.payload().and_then(Stamp::decode) else { return };
         if matches!(outcome, Outcome::Acknowledged { .. }) {
@@ -375,7 +389,7 @@ impl Worker {
 
     /// Takes a step of a transaction, unless nobody wants to know what comes of it.
     fn patiently(&self, step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(), KafkaError> {
-        patiently(|| self.shared.is_abandoned(), step)
+        patiently(|| self.shared.is_abandoned(), step).inspect_err(|error| self.shared.note(error))
     }
 
     /// Hands one record to the client, waiting while its queue is full.
@@ -393,6 +407,9 @@ impl Worker {
             .payload(&value);
         while let Err((error, refused)) = self.client.send(record) {
             if error.rdkafka_error_code() != Some(RDKafkaErrorCode::QueueFull) || self.shared.stopped() {
+                self.shared.note(&error);
+                // A client that refuses every record must not make this thread spin.
+                self.client.poll(if self.shared.stopped() { Duration::ZERO } else { POLL });
                 return;
             }
             record = refused;

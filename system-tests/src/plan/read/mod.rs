@@ -68,9 +68,14 @@ pub(crate) fn read_text(path: &Path) -> anyhow::Result<String> {
 
 /// Parses the text of the file at `path`, which gives the default name and the directory of commands.
 pub(crate) fn parse(text: &str, path: &Path) -> anyhow::Result<Plan> {
-    let document = DeTable::parse(text).map_err(|error| Invalid {
-        offset: error.span().map_or(0, |span| span.start),
-        message: format!("invalid TOML: {}", error.message()),
+    let document = DeTable::parse(text).map_err(|error| {
+        let offset = error.span().map_or(0, |span| span.start);
+        let hint = match text.get(offset..).and_then(|rest| rest.chars().next()) {
+            Some('\u{a0}') => " (this is a no-break space; type a plain one)",
+            Some('“' | '”' | '‘' | '’') => " (these are typographic quotes; type plain ones)",
+            _ => "",
+        };
+        Invalid { offset, message: format!("invalid TOML: {}{hint}", error.message()) }
     });
     let plan =
         document.and_then(|document| plan(&Fields::new(document.get_ref(), 0, "the file".into()), path));

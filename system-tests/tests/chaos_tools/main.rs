@@ -1,0 +1,42 @@
+//! Scenario files, the console, `up` and `--secure`, through the command line.
+
+mod console;
+mod scenario_files;
+mod up;
+
+use std::path::Path;
+use std::process::Command;
+
+use system_tests::wait::{self, Probe, TIMEOUT};
+
+const RUNNER: &str = env!("CARGO_BIN_EXE_system-tests");
+
+/// Runs the runner with all its files in `directory`. Returns its exit code and everything that it printed.
+fn run(directory: &Path, arguments: &[&str]) -> anyhow::Result<(Option<i32>, String)> {
+    let output =
+        Command::new(RUNNER).args(arguments).current_dir(directory).env("TMPDIR", directory).output()?;
+    let text = String::from_utf8([output.stderr, output.stdout].concat())?;
+    eprintln!("{text}");
+    Ok((output.status.code(), text))
+}
+
+/// Waits until `read` returns a text that contains `wanted`, and returns that text.
+fn wait_for_text(wanted: &str, read: impl Fn() -> anyhow::Result<String>) -> anyhow::Result<String> {
+    Ok(wait::until(2 * TIMEOUT, || {
+        let text = read()?;
+        Ok(if text.contains(wanted) {
+            Probe::Ready(text)
+        } else {
+            Probe::NotYet(format!("{wanted:?} is not in:\n{text}"))
+        })
+    })?)
+}
+
+/// The scenarios that use a broker's own command and that change its authorizer.
+#[test]
+fn scenarios_pass_with_sasl_ssl_and_acls() -> anyhow::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let (code, text) = run(directory.path(), &["run", "--secure", "deleted-files", "refused-starts"])?;
+    assert_eq!((code, text.matches("with SASL_SSL and ACLs").count()), (Some(0), 2));
+    Ok(())
+}

@@ -1,0 +1,129 @@
+use std::fs;
+use std::path::Path;
+
+use crate::run;
+
+const CRATE: &str = env!("CARGO_MANIFEST_DIR");
+
+fn example(name: &str) -> anyhow::Result<()> {
+    let (directory, file) = (tempfile::tempdir()?, format!("{CRATE}/examples/{name}.toml"));
+    let (code, text) = run(directory.path(), &["run", &file])?;
+    assert!(code == Some(0) && text.contains("passed"));
+    assert_eq!(fs::read_dir(directory.path())?.count(), 0);
+    Ok(())
+}
+
+/// Runs a scenario on one node with the topic `orders`.
+fn on_one_node(text: &str) -> anyhow::Result<(Option<i32>, String)> {
+    let directory = tempfile::tempdir()?;
+    let head = "cluster = { nodes = 1 }\ntopic = [{ name = 'orders' }]\n";
+    fs::write(directory.path().join("test.toml"), format!("{head}{text}"))?;
+    run(directory.path(), &["run", "test.toml"])
+}
+
+fn fails_with(text: &str, reason: &str) -> anyhow::Result<()> {
+    let (code, output) = on_one_node(text)?;
+    assert!(code == Some(1) && output.contains(reason), "{text}");
+    Ok(())
+}
+
+#[test]
+fn example_full_disk() -> anyhow::Result<()> {
+    example("full-disk")
+}
+
+#[test]
+fn example_failing_fsync() -> anyhow::Result<()> {
+    example("failing-fsync")
+}
+
+#[test]
+fn example_partition_and_power_loss() -> anyhow::Result<()> {
+    example("partition-and-power-loss")
+}
+
+#[test]
+#[ignore = "needs kcat, which ci/lib/tools installs as root"]
+fn example_own_application() -> anyhow::Result<()> {
+    example("own-application")
+}
+
+#[test]
+fn a_failing_step_fails_the_scenario() -> anyhow::Result<()> {
+    fails_with("step = [{ do = 'evacuate', topic = 'orders', node = 1 }]", "there is no other node")?;
+    fails_with("step = [{ do = 'kill', node = 1 }, { do = 'pause', node = 1 }]", "node 1 is not running")?;
+    fails_with(
+        "step = [{ do = 'configure-topic', topic = 'orders', config = { retention.ms = 'x' } }]",
+        "retention.ms",
+    )?;
+    fails_with("step = [{ do = 'run', command = 'echo the reason; exit 3' }]", "the reason")?;
+    fails_with("step = [{ expect = 'saturated', node = 1 }]", "node 1 reports online")?;
+    fails_with("step = [{ wait = 'no-leader', timeout = '1s' }]", "orders-0 with leader 1")
+}
+
+#[test]
+fn a_failing_application_fails_the_scenario_also_in_a_step_that_may_fail() -> anyhow::Result<()> {
+    let text = "application = [{ name = 'shop', command = 'echo cannot reach $BOOTSTRAP_SERVERS; exit 3' }]
+        step = [{ wait = 'no-leader', may_fail = true }]";
+    fails_with(text, "application shop failed: exit status: 3; the end of its output:\ncannot reach 127.")
+}
+
+#[test]
+fn a_misspelt_property_and_a_producers_error_are_shown() -> anyhow::Result<()> {
+    let text = "broker = { log.retension.ms = 1 }
+        producer = [{ topic = 'orders', record_size = '8KiB', config = { message.max.bytes = 2000 } }]
+        timeout = '10s'";
+    let (code, output) = on_one_node(text)?;
+    assert!(code == Some(1) && output.contains("too large"));
+    assert!(output.lines().any(|line| line.contains("node 1 warns") && line.contains("log.retension.ms")));
+    Ok(())
+}
+
+#[test]
+fn lost_records_fail_the_scenario() -> anyhow::Result<()> {
+    let text = "producer = [{ topic = 'orders', config = { enable.idempotence = false } }]
+        step = [{ wait = 'progress', topic = 'orders' }, { do = 'wipe', node = 1 }]";
+    fails_with(text, "and is lost")
+}
+
+#[test]
+fn an_applications_children_end_with_the_scenario() -> anyhow::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("child");
+    let text = format!(
+        "application = [{{ name = 'shop', command = 'sleep 1000 & echo $! >{}; echo ready; wait' }}]
+        step = [{{ wait = 'output', application = 'shop', contains = 'ready' }}]",
+        file.display()
+    );
+    assert_eq!(on_one_node(&text)?.0, Some(0));
+    // A zombie has no executable.
+    assert!(!Path::new(&format!("/proc/{}/exe", fs::read_to_string(file)?.trim())).exists());
+    Ok(())
+}
+
+#[test]
+fn a_steps_json_runs_through_a_hang_and_a_kill_and_reports_a_refusal() -> anyhow::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let (code, text) =
+        run(directory.path(), &["soak", "--steps", &format!("{CRATE}/tests/fixtures/steps.json")])?;
+    assert_eq!(code, Some(0));
+    assert!(text.contains("allowed failure: evacuate flood from node 1: there is no other node"));
+    assert!(!text.contains("✓ evacuate"));
+    Ok(())
+}
+
+#[test]
+fn a_steps_json_with_a_missing_node_or_directory_is_refused() -> anyhow::Result<()> {
+    let directory = tempfile::tempdir()?;
+    for (step, cause) in
+        [(r#"{"evacuate":9}"#, "no node 9"), (r#"{"fill":{"node":1,"directory":2}}"#, "no data-2")]
+    {
+        let text = format!(
+            r#"{{"nodes":1,"directories":2,"directory_bytes":100663296,"steps":["relieve",{step}]}}"#
+        );
+        fs::write(directory.path().join("steps.json"), text)?;
+        let (code, text) = run(directory.path(), &["soak", "--steps", "steps.json"])?;
+        assert!(code == Some(2) && text.contains("step 2") && text.contains(cause));
+    }
+    Ok(())
+}
