@@ -49,6 +49,16 @@ fn example_own_application() -> anyhow::Result<()> {
 }
 
 #[test]
+fn conditions_come_true_after_their_causes() -> anyhow::Result<()> {
+    let directory = tempfile::tempdir()?;
+    assert_eq!(
+        run(directory.path(), &["run", &format!("{CRATE}/tests/fixtures/conditions.toml")])?.0,
+        Some(0)
+    );
+    Ok(())
+}
+
+#[test]
 fn a_failing_step_fails_the_scenario() -> anyhow::Result<()> {
     fails_with("step = [{ do = 'evacuate', topic = 'orders', node = 1 }]", "there is no other node")?;
     fails_with("step = [{ do = 'kill', node = 1 }, { do = 'pause', node = 1 }]", "node 1 is not running")?;
