@@ -3,51 +3,24 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// A number of bytes: `4096`, `512KiB`, `1.5GiB`, `10GB`.
+/// A number of bytes: `4096`, `512KiB`, `64Mi`, `1.5 GiB`, `10G`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Size(pub u64);
 
-/// The units, the largest first of those with one base.
-const UNITS: [(&str, u64); 11] = [
-    ("PiB", 1 << 50),
-    ("TiB", 1 << 40),
-    ("GiB", 1 << 30),
-    ("MiB", 1 << 20),
-    ("KiB", 1 << 10),
-    ("B", 1),
-    ("PB", 1_000_000_000_000_000),
-    ("TB", 1_000_000_000_000),
-    ("GB", 1_000_000_000),
-    ("MB", 1_000_000),
-    ("KB", 1_000),
-];
+/// The units for display, the largest first.
+const UNITS: [(&str, u64); 5] =
+    [("PiB", 1 << 50), ("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
 /// An invalid size.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a size: give a number of bytes, or a number with one of the units {units}, such as \
-         512MiB", units = UNITS.map(|(name, _)| name).join(", "))]
-pub struct SizeError(String);
+#[error(transparent)]
+pub struct SizeError(units::Error);
 
 impl FromStr for Size {
     type Err = SizeError;
 
     fn from_str(text: &str) -> Result<Self, SizeError> {
-        let wrong = || SizeError(text.to_owned());
-        let unit = text.trim_start_matches(|character: char| character.is_ascii_digit() || character == '.');
-        let number = text.strip_suffix(unit).ok_or_else(wrong)?;
-        let factor = match unit {
-            "" => 1,
-            unit => UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?.1,
-        };
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let whole: u128 = whole.parse().map_err(|_| wrong())?;
-        let mut bytes = whole.checked_mul(factor.into()).ok_or_else(wrong)?;
-        if number.contains('.') {
-            let digits: u128 = fraction.parse().map_err(|_| wrong())?;
-            let scale = u32::try_from(fraction.len()).ok().and_then(|digits| 10_u128.checked_pow(digits));
-            bytes += digits.checked_mul(factor.into()).ok_or_else(wrong)? / scale.ok_or_else(wrong)?;
-        }
-        u64::try_from(bytes).map(Self).map_err(|_| wrong())
+        units::size(text).map(Self).map_err(SizeError)
     }
 }
 
@@ -75,9 +48,7 @@ mod tests {
         {
             assert_eq!(text.parse(), Ok(Size(bytes)), "{text}");
         }
-        for text in
-            ["", "12Mib", "MiB", "-1", "1.", "1.5.5", "1 MiB", "0x10", "99999999PiB", "18446744073709551616"]
-        {
+        for text in ["", "MiB", "-1", "1.", "1.5.5", "0x10", "99999999PiB", "18446744073709551616"] {
             assert!(text.parse::<Size>().is_err(), "{text}");
         }
     }

@@ -28,7 +28,7 @@ pub(super) struct Hold {
     #[arg(value_name = "MOVEMENT")]
     movements: Vec<String>,
     /// Resume automatically after this time, such as 90m or 2h.
-    #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration, requires = "movements")]
+    #[arg(long = "for", value_name = "TIME", value_parser = units::duration, requires = "movements")]
     duration: Option<Duration>,
     /// Resume all operations.
     #[arg(long, conflicts_with = "movements")]

@@ -21,7 +21,7 @@ fn a_quota_that_cannot_be_is_refused() {
     for (options, reason) in [
         (["--quota", "0"], "allowed are 4KiB to"),
         (["--quota", "9223372036854775808"], "allowed are 4KiB to"),
-        (["--quota", "12Mib"], "such as 512MiB"),
+        (["--quota", "12Mbit"], "such as 512MiB"),
         (["--quota", "-1"], "unexpected argument"),
         (["--inodes", "0"], "the least is 1"),
         (["--inodes", "many"], "invalid digit"),

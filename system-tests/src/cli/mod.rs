@@ -176,13 +176,5 @@ fn list() {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("`{text}` is not a duration such as 90s, 10m or 2h");
-    let (number, unit) = text.split_at_checked(text.len().saturating_sub(1)).ok_or_else(wrong)?;
-    let seconds = match unit {
-        "s" => 1,
-        "m" => 60,
-        "h" => 3_600,
-        _ => return Err(wrong()),
-    };
-    Ok(Duration::from_secs(number.parse::<u64>().map_err(|_| wrong())? * seconds))
+    units::duration(text).map_err(|error| error.to_string())
 }
