@@ -32,6 +32,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
+//! A [sweep](mod@sweep) runs a workload with a fault at every point.
+//!
 //! From the kernel's request to the disk: [`fuse`](self) → [`fault`] → [`volume`] → [`quota`] → the backing
 //! directory.
 
@@ -41,11 +43,16 @@ pub mod durability;
 pub mod fault;
 mod fuse;
 mod mount;
+mod process;
 pub mod quota;
 mod quota_dir;
+mod script_path;
 mod size;
+pub mod sweep;
+pub mod trace;
 pub mod volume;
 mod watchdog;
+mod watched;
 
 pub use mount::Mount;
 pub use quota_dir::{Builder, Error, QuotaDir};

@@ -13,6 +13,7 @@ use rustix::mount::UnmountFlags;
 use crate::durability::{Loss, Survives};
 use crate::fault::Faults;
 use crate::fuse::{Kernel, Server, Turns};
+use crate::trace::Trace;
 use crate::volume::{CrashError, Volume};
 
 /// The filesystem's type in `/proc/mounts` is `fuse.` and this.
@@ -53,6 +54,11 @@ impl Mount {
         ended: Sender<()>,
         is_helped: bool,
     ) -> io::Result<Self> {
+        for root in
+            [std::fs::canonicalize(path)?, std::path::absolute(path)?, std::path::absolute(volume.root())?]
+        {
+            faults.add_root(root);
+        }
         let volume = Arc::new(volume);
         let kernel = Kernel::new(volume.clone());
         let threads = threads();
@@ -90,6 +96,16 @@ impl Mount {
     /// Lose the power, where a record of what is durable is kept.
     pub fn crash(&self, survives: Survives) -> Result<Loss, CrashError> {
         self.kernel.crash(survives)
+    }
+
+    /// Make everything durable. `sync(2)` and `syncfs(2)` do not reach the mount.
+    pub fn sync(&self) -> io::Result<()> {
+        Ok(self.kernel.sync()?)
+    }
+
+    /// Collect the operations from now on.
+    pub fn trace(&self) -> Trace {
+        self.kernel.trace()
     }
 
     pub(crate) fn kernel(&self) -> &Kernel {
@@ -158,7 +174,7 @@ fn config(volume: &Volume, threads: usize, is_helped: bool) -> fuser::Config {
     config
 }
 
-fn has_fusermount() -> bool {
+pub(crate) fn has_fusermount() -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|directory| directory.join("fusermount3").is_file())
 }

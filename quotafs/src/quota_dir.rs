@@ -3,12 +3,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::durability::{Loss, Survives};
+use crate::durability::{Loss, Model, Survives};
 use crate::fault::Faults;
-use crate::mount::Mount;
 use crate::quota::{Limits, LimitsError};
+use crate::trace::Trace;
 use crate::volume::{CrashError, LimitError, OpenError, Status, Verification, Volume};
-use crate::watchdog::{Connection, Watchdog};
+use crate::watched::Watched;
 
 /// Why a directory could not be mounted or changed.
 #[derive(Debug, thiserror::Error)]
@@ -43,7 +43,7 @@ pub struct Builder {
     limits: Limits,
     parent: Option<PathBuf>,
     seed: u64,
-    power_loss: bool,
+    model: Option<Model>,
 }
 
 impl Builder {
@@ -80,7 +80,13 @@ impl Builder {
     /// Keep a record of what is durable, so that the disk can [lose its power](QuotaDir::crash). Each durable
     /// block that is overwritten is read first and kept in memory until it is synced.
     pub fn power_loss(mut self) -> Self {
-        self.power_loss = true;
+        self.model.get_or_insert_default();
+        self
+    }
+
+    /// As [`power_loss`](Self::power_loss), under this model's rules.
+    pub fn model(mut self, model: Model) -> Self {
+        self.model = Some(model);
         self
     }
 
@@ -97,13 +103,10 @@ impl Builder {
             std::fs::create_dir(path).map_err(failed("create a temporary directory"))?;
         }
         let volume = Volume::open(&backing, self.limits, &mut |_| ())?;
-        let volume = if self.power_loss { volume.with_record() } else { volume };
-        let faults = Faults::new(self.seed, self.power_loss);
-        let mount = Mount::watched(volume, faults, &mountpoint).map_err(failed("mount"))?;
-        let watched = Connection::of(&mountpoint)
-            .and_then(|connection| Ok((Watchdog::start(&mountpoint, connection.clone())?, connection)));
-        let (watchdog, connection) = watched.map_err(failed("start the mount's watchdog"))?;
-        Ok(QuotaDir { mount, connection, _watchdog: watchdog, _directory: directory })
+        let volume = self.model.into_iter().fold(volume, Volume::with_model);
+        let faults = Faults::new(self.seed, self.model.is_some());
+        let watched = Watched::mount(volume, faults, &mountpoint).map_err(failed("mount"))?;
+        Ok(QuotaDir { watched, _directory: directory })
     }
 }
 
@@ -112,9 +115,7 @@ impl Builder {
 #[derive(Debug)]
 pub struct QuotaDir {
     // Fields are dropped in this order: what is below a mount cannot be removed.
-    mount: Mount,
-    connection: Connection,
-    _watchdog: Watchdog,
+    watched: Watched,
     _directory: tempfile::TempDir,
 }
 
@@ -126,7 +127,7 @@ impl QuotaDir {
 
     /// Where it is mounted.
     pub fn path(&self) -> &Path {
-        self.mount.path()
+        self.watched.mount.path()
     }
 
     /// Change the limit of bytes; it holds for the next system call.
@@ -153,25 +154,26 @@ impl QuotaDir {
 
     /// Lose the power: what was not synced is gone, and all open files are dead, as after a reboot.
     pub fn crash(&self, survives: Survives) -> Result<Loss, Error> {
-        Ok(self.mount.crash(survives)?)
+        Ok(self.watched.mount.crash(survives)?)
+    }
+
+    /// Make everything durable. `sync(2)` and `syncfs(2)` do not reach the mount.
+    pub fn sync(&self) -> Result<(), Error> {
+        self.watched.mount.sync().map_err(|source| Error::Io { operation: "sync", source })
+    }
+
+    /// Collect the operations from now on.
+    pub fn trace(&self) -> Trace {
+        self.watched.mount.trace()
     }
 
     /// The fault rules.
     pub fn faults(&self) -> &Faults {
-        self.mount.faults()
+        self.watched.mount.faults()
     }
 
     /// The filesystem behind it.
     pub fn volume(&self) -> &Volume {
-        self.mount.volume()
-    }
-}
-
-impl Drop for QuotaDir {
-    fn drop(&mut self) {
-        // Somebody may still have files open, such as threads that nobody has stopped because a test has
-        // panicked. As long as the kernel waited for a response about one of them, this process could not
-        // end.
-        self.connection.end();
+        self.watched.mount.volume()
     }
 }

@@ -102,7 +102,7 @@ fn command(path: &Path, connection: Connection) -> Command {
 }
 
 /// Close all descriptors but standard input, output and error.
-fn close_descriptors(flags: libc::c_uint) -> io::Result<()> {
+pub(crate) fn close_descriptors(flags: libc::c_uint) -> io::Result<()> {
     // SAFETY: nothing uses them any more: the caller is either a new process, or a thread that gets a table
     // of its own by this.
     match unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, flags) } {

@@ -78,6 +78,29 @@ fn short_reads_and_writes_say_so() {
 }
 
 #[test]
+fn a_short_read_is_never_the_end_of_the_file() {
+    use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
+    let disk = disk();
+    let mut cached = File::open(file(&disk, "cached", &[1; 8000])).unwrap();
+    let mapped = file(&disk, "mapped", &[1; 8000]);
+    disk.faults().add(Rule::new("short", Effect::ShortBytes(100))).unwrap();
+    let mut data = Vec::new();
+    cached.read_to_end(&mut data).unwrap();
+    assert_eq!(data, [1; 8000]);
+    assert_eq!(std::fs::read(&mapped).unwrap(), [1; 8000]);
+
+    let mapped = File::open(mapped).unwrap();
+    // SAFETY: the kernel chooses an unused address.
+    let map =
+        unsafe { mmap(std::ptr::null_mut(), 8000, ProtFlags::READ, MapFlags::PRIVATE, &mapped, 0) }.unwrap();
+    // SAFETY: the mapping has this length, and nothing changes the file.
+    let data = unsafe { std::slice::from_raw_parts(map.cast::<u8>(), 8000) }.to_vec();
+    // SAFETY: nothing refers to the mapping any more.
+    unsafe { munmap(map, 8000) }.unwrap();
+    assert_eq!(data, [1; 8000]);
+}
+
+#[test]
 fn a_read_fault_holds_although_the_file_was_read_before() {
     let disk = disk();
     let path = file(&disk, "file", &[1; 2048]);

@@ -4,11 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use serde::Deserialize;
 
-use super::{Failure, Target, show};
+use super::{Failure, Target, inline, rule_path, show, warn};
 use crate::control::Request;
-use crate::fault::{self, Effect, ErrorNumber, Event, Only, Operation, Rule, RuleStatus};
+use crate::fault::{self, Effect, ErrorNumber, Event, Operation, Rule, RuleStatus};
 
 /// The long-poll time of one request for events.
 const WAIT_MS: u64 = 1000;
@@ -48,15 +47,15 @@ struct Add {
     /// The operations or groups of them, such as write,sync [default: all that can have the effect]
     #[arg(long, value_delimiter = ',', value_parser = Operation::named)]
     on: Vec<Vec<Operation>>,
-    /// A glob over the paths in the mount, such as topic-*/**
+    /// A file, directory or glob, absolute or from the mount's root, such as topic-*/**
     #[arg(long, default_value = "**", value_name = "GLOB")]
     at: String,
     /// Inject the fault after the operation has taken effect
     #[arg(long)]
     after: bool,
-    /// Further conditions, as in a file of faults, such as 'nth = 3, program = "java"'
-    #[arg(long, value_parser = only, default_value = "", hide_default_value = true)]
-    only: Only,
+    /// Further conditions, as in a file of faults, such as nth=3,program=java
+    #[arg(long, value_name = "CONDITIONS")]
+    only: Vec<String>,
     #[command(flatten)]
     effect: EffectArguments,
 }
@@ -64,70 +63,69 @@ struct Add {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 struct EffectArguments {
-    /// Fail with this error, such as EIO
+    /// Fail with this error, such as EIO or 5
     #[arg(long, value_name = "NAME")]
     errno: Option<ErrorNumber>,
-    /// Delay by this many milliseconds
-    #[arg(long, value_name = "MILLISECONDS")]
+    /// Delay by this many milliseconds, or by a duration such as 1.5s
+    #[arg(long, visible_alias = "delay", value_name = "MILLISECONDS", value_parser = fault::parse_milliseconds)]
     delay_ms: Option<u64>,
     /// Block until the rule is removed
     #[arg(long)]
     hang: bool,
     /// Any effect, as in a file of faults, such as lost or 'torn_bytes = 512'
-    #[arg(long, value_parser = effect)]
-    effect: Option<Effect>,
-}
-
-/// Parses the content of a fault file's `only` table.
-fn only(text: &str) -> Result<Only, String> {
-    toml::from_str(&format!("only = {{ {text} }}"))
-        .map(|Written { only, .. }| only.unwrap_or_default())
-        .map_err(reason)
-}
-
-fn effect(text: &str) -> Result<Effect, String> {
-    let value = if text.contains('=') { format!("{{ {text} }}") } else { format!("\"{text}\"") };
-    let written: Written = toml::from_str(&format!("effect = {value}")).map_err(reason)?;
-    written.effect.ok_or_else(|| "no effect was given".to_owned())
-}
-
-fn reason(error: toml::de::Error) -> String {
-    error.message().to_owned()
-}
-
-/// The parts of a rule that can be written on the command line.
-#[derive(Deserialize)]
-struct Written {
-    only: Option<Only>,
+    #[arg(long, value_parser = inline::effect)]
     effect: Option<Effect>,
 }
 
 impl Add {
-    fn rule(self) -> Rule {
+    fn rule(self) -> Result<Rule, Failure> {
         let EffectArguments { errno, delay_ms, effect, .. } = self.effect;
         let effect =
             effect.or(errno.map(Effect::Errno)).or(delay_ms.map(Effect::DelayMs)).unwrap_or(Effect::Hang);
-        let rule = Rule::new(self.name, effect).on(self.on.concat()).at(self.at).only(self.only);
-        if self.after { rule.after() } else { rule }
+        let only = inline::only(&self.only.join(","))
+            .map_err(|reason| Failure::Usage(format!("--only: {reason}")))?;
+        let rule = Rule::new(self.name, effect).on(self.on.concat()).at(self.at).only(only);
+        Ok(if self.after { rule.after() } else { rule })
     }
 }
 
 impl Fault {
     pub(super) fn run(self, control: Option<&Path>, json: bool) -> Result<(), Failure> {
         let mut target = Target::of(&self.mountpoint, control)?;
-        match self.command {
-            Command::Add(add) => target.ask(&Request::AddFault { rule: Box::new(add.rule()) }),
+        let mut faults: Vec<RuleStatus> = target.ask(&Request::ListFaults)?;
+        // From here on, `faults` are those that the request removes.
+        let request = match self.command {
+            Command::List => return show::answer(json, faults.as_slice(), show::faults),
+            Command::Add(add) => {
+                let mut rule = add.rule()?;
+                rule_path::locate(&mut rule, &target.found.mountpoint, true)?;
+                faults.clear();
+                Request::AddFault { rule: Box::new(rule) }
+            }
             Command::Load { file } => {
-                let rules = fault::read(&file).map_err(|error| Failure::Usage(error.to_string()))?;
-                target.ask(&Request::ReplaceFaults { rules })
+                let mut rules = fault::read(&file).map_err(|error| Failure::Usage(error.to_string()))?;
+                rules
+                    .iter_mut()
+                    .try_for_each(|rule| rule_path::locate(rule, &target.found.mountpoint, false))?;
+                faults.retain(|status| !rules.contains(&status.rule));
+                Request::ReplaceFaults { rules }
             }
-            Command::Remove { name } => target.ask(&Request::RemoveFault { name }),
-            Command::Clear => target.ask(&Request::ClearFaults),
-            Command::List => {
-                let faults: Vec<RuleStatus> = target.ask(&Request::ListFaults)?;
-                show::answer(json, faults.as_slice(), show::faults)
+            Command::Remove { name } => {
+                faults.retain(|status| status.rule.name == name);
+                Request::RemoveFault { name }
             }
-        }
+            Command::Clear => Request::ClearFaults,
+        };
+        target.ask::<()>(&request)?;
+        warn_of_unfired(&faults);
+        Ok(())
+    }
+}
+
+/// A test whose rule has never fired has not tested it.
+pub(super) fn warn_of_unfired(faults: &[RuleStatus]) {
+    for RuleStatus { rule, .. } in faults.iter().filter(|status| status.hits == 0) {
+        warn(format!("rule `{}` never fired (path `{}`)", rule.name, rule.path));
     }
 }
 
@@ -157,7 +155,7 @@ pub(super) fn events(target: &mut Target, follow: bool, json: bool) -> Result<()
 }
 
 /// Whether somebody is left at the other end of the output, if it is a pipe.
-fn is_read() -> Result<bool, Failure> {
+pub(super) fn is_read() -> Result<bool, Failure> {
     let output = rustix::stdio::stdout();
     let mut watched = [PollFd::new(&output, PollFlags::empty())];
     poll(&mut watched, Some(&Timespec::default())).map_err(std::io::Error::from)?;

@@ -3,10 +3,17 @@
 //! Exit codes: 0 if it was done, 1 if it could not be, 2 if what was given makes no sense; then nothing has
 //! changed.
 
+mod disk;
 mod fault;
+mod inline;
 mod mount;
+mod namespace;
 mod quota;
+mod rule_path;
+mod run;
 mod show;
+mod sweep;
+mod trace;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -16,9 +23,10 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::control::{Client, ClientError, Found, Request, find, mounted, socket_of};
+use crate::control::{Client, ClientError, Found, FurtherRequest, Request, find, mounted, socket_of};
 use crate::durability::{Loss, Survives};
 use crate::volume::{Status, Verification};
+use crate::watched::{DIRECTORY_VARIABLE, SOCKET_VARIABLE};
 
 /// A FUSE filesystem with adjustable quotas and fault injection.
 #[derive(Debug, Parser)]
@@ -36,6 +44,12 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Run a command on a disk of its own, and clean up
+    Run(Box<run::Run>),
+    /// Run a workload with a fault at every point, and check the disk after each
+    Sweep(Box<sweep::Sweep>),
+    /// Show the operations on a mount, or those of a command
+    Trace(Box<trace::Trace>),
     /// Mount a directory with a quota
     Mount(Box<mount::Mount>),
     /// Show or change the quota of a mount, or of a directory in it
@@ -59,6 +73,11 @@ enum Command {
         /// Keep printing new events
         #[arg(long, short)]
         follow: bool,
+    },
+    /// Make everything durable; sync(2) and syncfs(2) do not reach the mount
+    Sync {
+        /// The mount point, or any path in it
+        mountpoint: PathBuf,
     },
     /// Simulate a power loss: discard unsynced changes and invalidate open files
     Crash {
@@ -96,6 +115,9 @@ enum Failure {
     /// A check found a problem, which has already been printed.
     #[error("")]
     Found,
+    /// The process exits with this code, and has nothing more to print.
+    #[error("")]
+    Exit(u8),
 }
 
 impl From<ClientError> for Failure {
@@ -132,16 +154,27 @@ pub fn main() -> ExitCode {
     let failure = match run(Arguments::parse()) {
         Ok(()) => return ExitCode::SUCCESS,
         Err(Failure::Found) => return ExitCode::FAILURE,
+        Err(Failure::Exit(code)) => return ExitCode::from(code),
         Err(failure) => failure,
     };
-    // Nobody is left to be told if this fails.
-    let _ = writeln!(std::io::stderr(), "quotafs: {failure:#}");
+    warn(format!("{failure:#}"));
     ExitCode::from(if matches!(failure, Failure::Usage(_)) { 2 } else { 1 })
+}
+
+fn warn(message: String) {
+    // Nobody is left to be told if this fails.
+    let _ = writeln!(std::io::stderr(), "quotafs: {message}");
 }
 
 fn run(Arguments { command, json, control }: Arguments) -> Result<(), Failure> {
     let control = control.as_deref();
     match command {
+        Command::Run(run) => run.run(control.map(Path::to_owned), None),
+        Command::Sweep(sweep) => sweep.run(json),
+        Command::Trace(trace) => trace.run(control.map(Path::to_owned), json),
+        Command::Sync { mountpoint } => {
+            Ok(Target::of(&mountpoint, control)?.client.send(&FurtherRequest::Sync)?)
+        }
         Command::Mount(mount) => mount.run(control),
         Command::Quota(quota) => quota.run(control, json),
         Command::Status { mountpoint } => {
@@ -179,7 +212,12 @@ struct Target {
 impl Target {
     fn of(path: &Path, control: Option<&Path>) -> Result<Self, Failure> {
         let found = found(path)?;
-        let socket = control.map_or_else(|| socket_of(&found.mountpoint), Path::to_owned);
+        // Within `quotafs run --over`, the socket is not beside the mount point.
+        let is_own =
+            std::env::var_os(DIRECTORY_VARIABLE).is_some_and(|directory| directory == found.mountpoint);
+        let inherited = std::env::var_os(SOCKET_VARIABLE).filter(|_| is_own).map(PathBuf::from);
+        let socket =
+            control.map(Path::to_owned).or(inherited).unwrap_or_else(|| socket_of(&found.mountpoint));
         let client = Client::connect(&socket).map_err(|error| {
             let mountpoint = found.mountpoint.display();
             let hint = format!(

@@ -12,12 +12,12 @@ use sd_notify::NotifyState;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use super::quota::ExtraLimits;
+use super::disk::DiskOptions;
+use super::fault::warn_of_unfired;
 use super::{Failure, found};
 use crate::control::{Client, ClientError, Request, Server, Stop, mounted, socket_of};
-use crate::fault::{self, Faults};
+use crate::fault::{Faults, RuleStatus};
 use crate::mount::detach;
-use crate::quota::Limits;
 use crate::volume::Volume;
 use crate::{Mount as Mounted, Size};
 
@@ -33,21 +33,12 @@ pub(super) struct Mount {
     backing: PathBuf,
     /// The empty directory to mount on
     mountpoint: PathBuf,
-    /// Bytes that can be allocated, such as 512MiB [default: what the backing filesystem has]
-    #[arg(long, value_name = "SIZE")]
-    quota: Option<Size>,
     #[command(flatten)]
-    extra_limits: ExtraLimits,
-    /// A file of faults, in effect from the start
-    #[arg(long, value_name = "FILE")]
-    faults: Option<PathBuf>,
-    /// The seed for probabilistic faults
-    #[arg(long, default_value_t = 0)]
-    seed: u64,
-    /// Track durability for `quotafs crash`: each durable block is read before it is overwritten, and kept in
-    /// memory until it is synced
+    disk: DiskOptions,
+    /// After a rule's power loss, refuse changes by every process until the rule is removed [default: only by
+    /// the program that was using the mount]
     #[arg(long)]
-    power_loss: bool,
+    stay_off: bool,
     /// Return when it is mounted, and serve in the background
     #[arg(long)]
     daemon: bool,
@@ -58,15 +49,12 @@ pub(super) struct Mount {
 
 impl Mount {
     pub(super) fn run(self, control: Option<&Path>) -> Result<(), Failure> {
-        let limits = self.extra_limits.apply(self.quota, Limits::default());
-        limits.check().map_err(|error| Failure::Usage(error.to_string()))?;
         let backing = directory(&self.backing, "the backing directory")?;
         let mountpoint = directory(&self.mountpoint, "the mount point")?;
         check(&backing, &mountpoint)?;
-        let faults = Faults::new(self.seed, self.power_loss);
-        if let Some(file) = &self.faults {
-            let rules = fault::read(file).map_err(|error| Failure::Usage(error.to_string()))?;
-            faults.replace(rules).map_err(|error| Failure::Usage(error.to_string()))?;
+        let disk = self.disk.check(&[&mountpoint, &backing], false)?;
+        if self.stay_off {
+            disk.faults.stay_off();
         }
         if self.daemon {
             return start_detached();
@@ -75,14 +63,12 @@ impl Mount {
             // A session of its own, so that the terminal's signals do not reach it.
             rustix::process::setsid().map_err(io::Error::from).context("start a session")?;
         }
-        let volume = Volume::open(&backing, limits, &mut progress).context("nothing was mounted")?;
-        let volume = if self.power_loss { volume.with_record() } else { volume };
-        serve(volume, faults, &mountpoint, control, self.detached)
+        serve(disk.open(&backing, &mut progress)?, disk.faults, &mountpoint, control, self.detached)
     }
 }
 
 /// The absolute path of a directory that can be read.
-fn directory(path: &Path, what: &str) -> Result<PathBuf, Failure> {
+pub(super) fn directory(path: &Path, what: &str) -> Result<PathBuf, Failure> {
     let readable = || {
         std::fs::read_dir(path)?;
         std::fs::canonicalize(path)
@@ -200,6 +186,9 @@ fn until_stopped(
         if !signalled && request.is_none() {
             continue;
         }
+        if signalled {
+            warn_of_unfired(&mount.faults().list());
+        }
         match (mount.unmount(force), request) {
             (Ok(()), request) => return request.map(|stop| stop.done),
             (Err(error), Some(stop)) => drop(stop.done.send(Err(refusal(mount.path(), &error)))),
@@ -226,7 +215,11 @@ pub(super) fn unmount(path: &Path, control: Option<&Path>, force: bool) -> Resul
         )));
     }
     let socket = control.map_or_else(|| socket_of(&found.mountpoint), Path::to_owned);
-    match Client::connect(&socket).and_then(|mut client| client.ask(&Request::Unmount { force })) {
+    let unmount = |mut client: Client| {
+        let faults: Vec<RuleStatus> = client.ask(&Request::ListFaults)?;
+        client.ask(&Request::Unmount { force }).map(|()| warn_of_unfired(&faults))
+    };
+    match Client::connect(&socket).and_then(unmount) {
         Err(ClientError::Gone { .. }) => {}
         answer => return Ok(answer?),
     }

@@ -121,7 +121,11 @@ pub(super) fn faults(faults: &[RuleStatus]) -> String {
         let operations = if operations.is_empty() { "all".to_owned() } else { operations.join(",") };
         [rule.name.clone(), hits.to_string(), rule.path.clone(), operations, name(&rule.effect)]
     }));
-    table(&rows)
+    let unfired: Vec<_> =
+        faults.iter().filter(|status| status.hits == 0).map(|status| &*status.rule.name).collect();
+    let unfired =
+        if unfired.is_empty() { String::new() } else { format!("never fired: {}\n", unfired.join(", ")) };
+    table(&rows) + &unfired
 }
 
 pub(super) fn event(event: &Event) -> String {

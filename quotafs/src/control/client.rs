@@ -4,6 +4,7 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Answer, Request, with_short_path};
@@ -46,6 +47,10 @@ impl Client {
 
     /// Ask, and wait for the response.
     pub fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, ClientError> {
+        self.send(request)
+    }
+
+    pub(crate) fn send<T: DeserializeOwned>(&mut self, request: &impl Serialize) -> Result<T, ClientError> {
         let mut line = serde_json::to_vec(request)?;
         line.push(b'\n');
         let mut answer = Vec::new();

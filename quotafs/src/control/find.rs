@@ -1,9 +1,9 @@
 //! Finding the mount that a path is in.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::io;
-use std::os::unix::ffi::OsStringExt;
-use std::path::{Path, PathBuf};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Component, Path, PathBuf};
 
 use crate::mount::SUBTYPE;
 
@@ -16,26 +16,46 @@ pub struct Found {
     pub inside: PathBuf,
 }
 
+/// The kernel's limit on the symbolic links in one path.
+const LINKS_MAX: usize = 40;
+
+/// A line of the mount table.
+#[derive(Debug, PartialEq, Eq)]
+struct Entry {
+    mountpoint: PathBuf,
+    kind: String,
+    source: PathBuf,
+}
+
 /// Every path at which something is mounted, with the filesystem's type; the uppermost mount last.
 ///
 /// This reads the kernel's table and never touches a mount: one that hangs must still be found.
 pub fn mounted() -> io::Result<Vec<(PathBuf, String)>> {
+    Ok(table()?.into_iter().map(|entry| (entry.mountpoint, entry.kind)).collect())
+}
+
+fn table() -> io::Result<Vec<Entry>> {
     let table = std::fs::read("/proc/self/mountinfo")?;
     Ok(table.split(|byte| *byte == b'\n').filter_map(parse).collect())
 }
 
 /// See proc_pid_mountinfo(5): the mount point is the fifth field, type and source follow a single hyphen. A
 /// subtype can stand before the source, where libfuse puts it too.
-fn parse(line: &[u8]) -> Option<(PathBuf, String)> {
+fn parse(line: &[u8]) -> Option<Entry> {
+    let path = |bytes: &[u8]| PathBuf::from(OsStr::from_bytes(bytes));
     let mut fields = line.split(|byte| *byte == b' ');
-    let path = unescape(fields.nth(4)?);
+    let mountpoint = path(&unescape(fields.nth(4)?));
     let mut fields = fields.skip_while(|field| *field != b"-").skip(1);
     let (kind, source) = (String::from_utf8_lossy(fields.next()?).into_owned(), unescape(fields.next()?));
-    let kind = match String::from_utf8_lossy(&source).split_once('#') {
-        Some((subtype, _)) if kind == "fuse" => format!("fuse.{subtype}"),
-        _ => kind,
-    };
-    Some((PathBuf::from(OsString::from_vec(path)), kind))
+    let mut parts = source.splitn(2, |byte| *byte == b'#');
+    Some(match (parts.next(), parts.next()) {
+        (Some(subtype), Some(source)) if kind == "fuse" => Entry {
+            mountpoint,
+            kind: format!("fuse.{}", String::from_utf8_lossy(subtype)),
+            source: path(source),
+        },
+        _ => Entry { mountpoint, kind, source: path(&source) },
+    })
 }
 
 /// Spaces, tabs, newlines, backslashes and hashes are written in octal.
@@ -55,16 +75,49 @@ fn unescape(field: &[u8]) -> Vec<u8> {
 
 /// The mount of quotafs that a path is in, if any.
 pub fn find(path: &Path) -> io::Result<Option<Found>> {
-    let mounts = mounted()?;
-    let at = |path: &Path| {
-        let holding = mounts.iter().filter(|(mountpoint, _)| path.starts_with(mountpoint));
-        let (mountpoint, kind) = holding.max_by_key(|(mountpoint, _)| mountpoint.components().count())?;
-        let inside = path.strip_prefix(mountpoint).ok()?.to_owned();
-        (kind.strip_prefix("fuse.") == Some(SUBTYPE))
-            .then(|| Found { mountpoint: mountpoint.clone(), inside })
-    };
-    // Only a path with symbolic links has to be looked at.
-    Ok(at(&std::path::absolute(path)?).or_else(|| at(&std::fs::canonicalize(path).ok()?)))
+    let table = table()?;
+    let path = resolve(&table, &std::path::absolute(path)?)?;
+    Ok(holder(&table, &path)
+        .map(|(entry, inside)| Found { mountpoint: entry.mountpoint.clone(), inside: inside.to_owned() }))
+}
+
+/// The mount of quotafs that holds a resolved path, and the path in it.
+fn holder<'a>(table: &'a [Entry], path: &'a Path) -> Option<(&'a Entry, &'a Path)> {
+    let holding = table.iter().filter(|entry| path.starts_with(&entry.mountpoint));
+    let entry = holding.max_by_key(|entry| entry.mountpoint.components().count())?;
+    let inside = path.strip_prefix(&entry.mountpoint).ok()?;
+    (entry.kind.strip_prefix("fuse.") == Some(SUBTYPE)).then_some((entry, inside))
+}
+
+/// Resolves `..` and symbolic links as the kernel does. Links in a mount are read from its backing directory,
+/// because the mount may hang.
+fn resolve(table: &[Entry], path: &Path) -> io::Result<PathBuf> {
+    let (mut resolved, mut rest, mut links) = (PathBuf::new(), path.to_owned(), 0);
+    loop {
+        let mut components = rest.components();
+        let Some(component) = components.next() else { return Ok(resolved) };
+        let mut after = components.as_path().to_owned();
+        match component {
+            Component::CurDir => {}
+            Component::ParentDir => drop(resolved.pop()),
+            component => {
+                resolved.push(component);
+                let target = match holder(table, &resolved) {
+                    Some((_, inside)) if inside.as_os_str().is_empty() => None,
+                    Some((entry, inside)) => std::fs::read_link(entry.source.join(inside)).ok(),
+                    None => std::fs::read_link(&resolved).ok(),
+                };
+                if let Some(target) = target {
+                    resolved.pop();
+                    (after, links) = (target.join(after), links + 1);
+                }
+            }
+        }
+        if links > LINKS_MAX {
+            return Err(io::Error::from_raw_os_error(libc::ELOOP));
+        }
+        rest = after;
+    }
 }
 
 #[cfg(test)]
@@ -73,10 +126,16 @@ mod tests {
 
     #[test]
     fn the_mount_table_is_read_with_its_escapes() {
+        let entry = |mountpoint: &str| {
+            Some(Entry {
+                mountpoint: mountpoint.into(),
+                kind: "fuse.quotafs".to_owned(),
+                source: "/data".into(),
+            })
+        };
         let line = br"36 35 0:32 / /mnt/a\040b\134 rw,noatime shared:1 master:2 - fuse.quotafs /data rw";
-        assert_eq!(parse(line), Some((PathBuf::from(r"/mnt/a b\"), "fuse.quotafs".to_owned())));
-        let line = br"36 35 0:32 / /mnt rw - fuse quotafs\043/data rw";
-        assert_eq!(parse(line), Some((PathBuf::from("/mnt"), "fuse.quotafs".to_owned())));
+        assert_eq!(parse(line), entry(r"/mnt/a b\"));
+        assert_eq!(parse(br"36 35 0:32 / /mnt rw - fuse quotafs\043/data rw"), entry("/mnt"));
         assert_eq!(parse(b"36 35"), None);
     }
 }

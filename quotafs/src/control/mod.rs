@@ -79,6 +79,16 @@ pub enum Request {
     },
 }
 
+/// Further requests. They are apart from [`Request`], because programs match that exhaustively.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]
+pub(crate) enum FurtherRequest {
+    /// Make everything durable.
+    Sync,
+    /// The operations since this connection's last such request; waits up to `wait_ms` for one.
+    Trace { wait_ms: u64 },
+}
+
 /// A response: what was asked for, or why not.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -15,10 +15,11 @@ use rustix::net::{Shutdown, shutdown};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Answer, Request, with_short_path};
+use super::{Answer, FurtherRequest, Request, with_short_path};
 use crate::Mount;
-use crate::fault::Faults;
+use crate::fault::{Faults, Rule, explain};
 use crate::fuse::Kernel;
+use crate::trace::Trace;
 use crate::volume::{Status, Volume};
 
 /// The longest line that is taken for a request.
@@ -47,7 +48,7 @@ pub struct Server {
     shared: Arc<Shared>,
     listening: Option<JoinHandle<()>>,
     /// Closed once nobody is answered any more.
-    answering: Receiver<Infallible>,
+    answering: Mutex<Receiver<Infallible>>,
 }
 
 #[derive(Debug)]
@@ -88,7 +89,7 @@ impl Server {
             let listen = move || shared.listen(&alive);
             std::thread::Builder::new().name("quotafs-control".to_owned()).spawn(listen)?
         };
-        Ok(Self { path: Some(path), shared, listening: Some(listening), answering })
+        Ok(Self { path: Some(path), shared, listening: Some(listening), answering: Mutex::new(answering) })
     }
 
     /// Take the socket away; connections that are there continue.
@@ -113,7 +114,7 @@ impl Drop for Server {
         close(std::net::Shutdown::Read);
         // The client that requested the unmount gets its response, but one that does not read must not delay
         // it.
-        let _ = self.answering.recv_timeout(LAST_ANSWERS);
+        let _ = self.answering.get_mut().recv_timeout(LAST_ANSWERS);
         close(std::net::Shutdown::Both);
     }
 }
@@ -147,20 +148,36 @@ impl Shared {
     }
 
     fn answer(&self, stream: UnixStream) -> io::Result<()> {
-        let mut stream = BufReader::new(stream);
+        let (mut stream, mut trace) = (BufReader::new(stream), None);
         loop {
             let mut line = Vec::new();
             if stream.by_ref().take(REQUEST_BYTES_MAX).read_until(b'\n', &mut line)? == 0 {
                 return Ok(());
             }
-            let request = serde_json::from_slice(&line).map_err(|error| format!("no request: {error}"));
-            let answer = match request.and_then(|request| self.carry_out(request)) {
+            let answer = match self.respond(&line, &mut trace) {
                 Ok(value) => Answer::Ok(value),
                 Err(reason) => Answer::Error(reason),
             };
             let mut answer = serde_json::to_vec(&answer)?;
             answer.push(b'\n');
             stream.get_mut().write_all(&answer)?;
+        }
+    }
+
+    fn respond(&self, line: &[u8], trace: &mut Option<Trace>) -> Result<Value, String> {
+        let invalid = |error: serde_json::Error| format!("no request: {}", explain(&error.to_string()));
+        let request: Value = serde_json::from_slice(line).map_err(invalid)?;
+        match request.get("command").and_then(Value::as_str) {
+            Some("sync" | "trace") => {}
+            Some(_) => return self.carry_out(serde_json::from_slice(line).map_err(invalid)?),
+            None => return Err(r#"no request: expected an object such as {"command": "status"}"#.to_owned()),
+        }
+        match serde_json::from_value(request).map_err(invalid)? {
+            FurtherRequest::Sync => json(self.kernel.sync()),
+            FurtherRequest::Trace { wait_ms } => {
+                let trace = trace.get_or_insert_with(|| self.kernel.trace());
+                json(Ok::<_, String>(trace.read(Duration::from_millis(wait_ms))))
+            }
         }
     }
 
@@ -176,8 +193,10 @@ impl Shared {
             }
             Request::SetLimits { path, limits } => json(self.volume.set_directory_limits(&path, limits)),
             Request::Verify => json(self.volume.verify()),
-            Request::AddFault { rule } => json(self.faults.add(*rule)),
-            Request::ReplaceFaults { rules } => json(self.faults.replace(rules)),
+            Request::AddFault { rule } => json(rule.check_can_fire().and_then(|()| self.faults.add(*rule))),
+            Request::ReplaceFaults { rules } => json(
+                rules.iter().try_for_each(Rule::check_can_fire).and_then(|()| self.faults.replace(rules)),
+            ),
             Request::RemoveFault { name } if self.faults.remove(&name) => Ok(Value::Null),
             Request::RemoveFault { name } => Err(format!("there is no fault `{name}`")),
             Request::ClearFaults => {
@@ -188,7 +207,7 @@ impl Shared {
             Request::Events { after, wait_ms } => {
                 json(Ok::<_, String>(self.faults.events_after(after, Duration::from_millis(wait_ms))))
             }
-            Request::Crash { dry_run: true, .. } => json(self.volume.unsynced()),
+            Request::Crash { survives, dry_run: true } => json(self.volume.predict_crash(survives)),
             Request::Crash { survives, .. } => json(self.kernel.crash(survives)),
             Request::Unmount { force } => {
                 let (done, answer) = channel();

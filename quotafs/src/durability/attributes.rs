@@ -15,6 +15,7 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
+use super::Pin;
 use crate::volume::{InodeId, LIMITS_ATTRIBUTE, by_descriptor};
 
 /// The largest value, and list of names, that Linux has: `XATTR_SIZE_MAX`.
@@ -28,13 +29,13 @@ pub(crate) struct Attributes {
 
 #[derive(Debug)]
 pub(crate) struct Unsynced {
-    inode: Arc<OwnedFd>,
+    inode: Pin,
     durable: Known,
 }
 
 /// The attributes of an inode that can be set, apart from its length.
 #[derive(Debug)]
-pub(super) struct Known {
+pub(crate) struct Known {
     stat: Stat,
     extended: HashMap<OsString, Vec<u8>>,
 }
@@ -49,7 +50,7 @@ impl Attributes {
     ) -> Result<(), Errno> {
         if let Entry::Vacant(unknown) = self.unsynced.lock().entry(id) {
             let inode = inode()?;
-            unknown.insert(Unsynced { durable: Known::of(&inode)?, inode });
+            unknown.insert(Unsynced { durable: Known::of(&inode)?, inode: Pin::new(inode) });
         }
         Ok(())
     }
@@ -73,20 +74,23 @@ impl Attributes {
 
     /// Every inode whose owner, permissions or extended attributes are not durable. Times change with
     /// everything.
-    pub(crate) fn lost(&self, mut each: impl FnMut(&OwnedFd)) {
-        for Unsynced { inode, durable } in self.unsynced.lock().values() {
-            if Known::of(inode).is_ok_and(|now| !now.is_like(durable)) {
-                each(inode);
+    pub(super) fn changed(&self, mut each: impl FnMut(InodeId, &OwnedFd)) -> Result<(), Errno> {
+        for (id, Unsynced { inode, durable }) in self.unsynced.lock().iter() {
+            let inode = inode.get()?;
+            if !Known::of(&inode)?.is_like(durable) {
+                each(*id, &inode);
             }
         }
+        Ok(())
     }
 
     /// The power is lost: the attributes of those that `survives` picks are durable as they are now.
     pub(crate) fn keep(&self, survives: impl Fn(&OwnedFd) -> bool) -> Result<(), Errno> {
-        let mut unsynced = self.unsynced.lock();
-        let kept = unsynced.values_mut().filter(|unsynced| survives(&unsynced.inode));
-        for Unsynced { inode, durable } in kept {
-            *durable = Known::of(inode)?;
+        for Unsynced { inode, durable } in self.unsynced.lock().values_mut() {
+            let inode = inode.get()?;
+            if survives(&inode) {
+                *durable = Known::of(&inode)?;
+            }
         }
         Ok(())
     }
@@ -94,7 +98,10 @@ impl Attributes {
     /// All attributes are as they were when they were last synced. To be called again after whatever changes
     /// times.
     pub(crate) fn restore(&self) -> Result<(), Errno> {
-        self.unsynced.lock().values().try_for_each(|unsynced| unsynced.durable.restore(&unsynced.inode))
+        self.unsynced
+            .lock()
+            .values()
+            .try_for_each(|unsynced| unsynced.durable.restore(&*unsynced.inode.get()?))
     }
 
     pub(crate) fn clear(&self) {
@@ -104,7 +111,7 @@ impl Attributes {
 
 impl Known {
     /// Those of an inode that may have no name any more.
-    pub(super) fn of(inode: &OwnedFd) -> Result<Self, Errno> {
+    pub(crate) fn of(inode: &OwnedFd) -> Result<Self, Errno> {
         Ok(Self { stat: fstat(inode)?, extended: extended(inode)? })
     }
 
@@ -114,7 +121,7 @@ impl Known {
     }
 
     /// Give them to an inode.
-    pub(super) fn restore(&self, inode: &OwnedFd) -> Result<(), Errno> {
+    pub(crate) fn restore(&self, inode: &OwnedFd) -> Result<(), Errno> {
         let path = by_descriptor(inode);
         let now = Self::of(inode)?;
         if !now.is_like(self) {
@@ -155,7 +162,7 @@ fn extended(inode: &OwnedFd) -> Result<HashMap<OsString, Vec<u8>>, Errno> {
     for name in names.filter(|name| *name != LIMITS_ATTRIBUTE) {
         let mut value = Vec::with_capacity(EXTENDED_BYTES_MAX);
         match getxattr(&path, name, spare_capacity(&mut value)) {
-            Ok(_) => found.insert(name.to_owned(), value),
+            Ok(_) => found.insert(name.to_owned(), value.as_slice().to_vec()),
             // Some may only be read by others.
             Err(Errno::NODATA | Errno::PERM | Errno::ACCESS) => None,
             Err(errno) => return Err(errno),

@@ -4,14 +4,19 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap, hash_map};
 use std::ops::Range;
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
-use rustix::fs::{fstat, ftruncate};
-use rustix::io::{Errno, pread, pwrite};
+use rustix::fs::fstat;
+use rustix::io::{Errno, pread};
 
-use super::Fate;
-use crate::quota::{BLOCK_BYTES, blocks_of};
-use crate::volume::InodeId;
+use super::Pin;
+use super::model::Fate;
+use super::undo::{Undo, bytes_in, within};
+use crate::quota::{BLOCK_BYTES, Extents, blocks_of};
+use crate::volume::{InodeId, allocated_extents};
+
+const ZEROS: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
 
 /// By inode, what is durable of it. A file that is not in here is durable as it is.
 #[derive(Debug, Default)]
@@ -21,59 +26,102 @@ pub(crate) struct Files {
     written_off: Mutex<HashMap<InodeId, Unsynced>>,
 }
 
+/// A file as of its last sync.
 #[derive(Debug)]
 pub(crate) struct Unsynced {
-    /// Open for reading and writing, so that it can be put back though the file has no name.
-    pub(crate) file: OwnedFd,
-    size: u64,
-    blocks: BTreeMap<u64, Vec<u8>>,
+    file: Pin,
+    pub(super) size: u64,
+    pub(super) allocated: Extents,
+    /// The allocated blocks that have changed. Each continues with zeros.
+    pub(super) blocks: BTreeMap<u64, Vec<u8>>,
+    /// The least length since the sync.
+    pub(super) shortest: u64,
+    was_emptied: bool,
+    /// It was emptied, rewritten and closed, so ext4 writes its data with the next commit.
+    pub(super) is_flushed: bool,
 }
 
 impl Files {
-    /// Bytes of a file are about to change, or its length.
+    /// Bytes of a file with these extents are about to change, or its length.
     pub(crate) fn change(
         &self,
         id: InodeId,
+        extents: &Extents,
         bytes: Range<u64>,
         open: impl FnOnce() -> Result<OwnedFd, Errno>,
     ) -> Result<(), Errno> {
         let mut all = self.unsynced.lock();
         let unsynced = match all.entry(id) {
             hash_map::Entry::Occupied(known) => known.into_mut(),
-            hash_map::Entry::Vacant(unknown) => {
-                let file = open()?;
-                let size = fstat(&file)?.st_size.unsigned_abs();
-                unknown.insert(Unsynced { file, size, blocks: BTreeMap::new() })
-            }
+            hash_map::Entry::Vacant(unknown) => unknown.insert(Unsynced::new(open()?, extents)?),
         };
-        let end = bytes.end.min(unsynced.size);
-        for block in blocks_of(bytes.start, end.saturating_sub(bytes.start)) {
-            if let Some(data) =
-                self.written_off.lock().get_mut(&id).and_then(|file| file.blocks.remove(&block))
-            {
+        unsynced.is_flushed = false;
+        let end = bytes.end.min(unsynced.size.next_multiple_of(BLOCK_BYTES));
+        if end <= bytes.start {
+            return Ok(());
+        }
+        let mut written_off = self.written_off.lock();
+        let mut written_off = written_off.get_mut(&id);
+        let file = unsynced.file.file()?;
+        for block in within(&unsynced.allocated, blocks_of(bytes.start, end - bytes.start)).flatten() {
+            if let Some(data) = written_off.as_mut().and_then(|file| file.blocks.remove(&block)) {
                 // It is rewritten, so that a sync can make it durable after all.
                 unsynced.blocks.insert(block, data);
             } else if let Entry::Vacant(unknown) = unsynced.blocks.entry(block) {
-                let mut data = vec![0; BLOCK_BYTES as usize];
-                let length = pread(&unsynced.file, &mut data, block * BLOCK_BYTES)?;
-                data.truncate(length);
-                unknown.insert(data);
+                let mut data = vec![0; bytes_in(block, unsynced.size)];
+                pread(&file, &mut data, block * BLOCK_BYTES)?;
+                // Preallocated space takes no memory.
+                unknown.insert(if ZEROS.starts_with(&data) { Vec::new() } else { data });
             }
         }
         Ok(())
     }
 
-    /// A file is durable as it is.
-    pub(crate) fn sync(&self, id: InodeId) {
-        drop(self.take(id));
+    /// The change just announced sets the file's length.
+    pub(crate) fn resize(&self, id: InodeId, size: u64) {
+        if let Some(unsynced) = self.unsynced.lock().get_mut(&id) {
+            unsynced.shortest = unsynced.shortest.min(size);
+            unsynced.was_emptied |= size == 0;
+        }
     }
 
-    /// Put what is durable over what was read at `offset`, and zeros where there was no file yet.
+    pub(super) fn close(&self, id: InodeId) {
+        if let Some(unsynced) = self.unsynced.lock().get_mut(&id) {
+            unsynced.is_flushed = unsynced.was_emptied;
+        }
+    }
+
+    /// A journal commit makes truncations durable, and the data of flushed files.
+    pub(super) fn commit(&self) {
+        let mut all = self.unsynced.lock();
+        all.retain(|_, unsynced| !unsynced.is_flushed);
+        for unsynced in all.values_mut().filter(|unsynced| unsynced.shortest < unsynced.size) {
+            let size = unsynced.shortest;
+            unsynced.size = size;
+            unsynced.allocated.remove(size.div_ceil(BLOCK_BYTES)..u64::MAX);
+            unsynced.blocks.retain(|block, data| {
+                data.truncate(bytes_in(*block, size));
+                block * BLOCK_BYTES < size
+            });
+        }
+    }
+
+    /// All files are durable as they are, except for the blocks that a failed sync lost.
+    pub(super) fn sync_all(&self) {
+        self.unsynced.lock().clear();
+    }
+
+    pub(super) fn clear(&self) {
+        self.sync_all();
+        self.written_off.lock().clear();
+    }
+
+    /// Put what is durable over what was read at `offset`, and zeros where there was no data yet.
     pub(crate) fn overlay(&self, id: InodeId, offset: u64, data: &mut [u8]) {
         let all = self.unsynced.lock();
-        let Some(Unsynced { size, blocks, .. }) = all.get(&id) else { return };
+        let Some(Unsynced { size, blocks, allocated, .. }) = all.get(&id) else { return };
         for (place, byte) in (offset..).zip(data) {
-            if place >= *size {
+            if place >= *size || !allocated.contains(place / BLOCK_BYTES) {
                 *byte = 0;
             } else if let Some(block) = blocks.get(&(place / BLOCK_BYTES)) {
                 let index = usize::try_from(place % BLOCK_BYTES).unwrap_or(usize::MAX);
@@ -83,15 +131,16 @@ impl Files {
     }
 
     /// A file is being synced.
-    pub(crate) fn take(&self, id: InodeId) -> Option<Unsynced> {
+    pub(super) fn take(&self, id: InodeId) -> Option<Unsynced> {
         self.unsynced.lock().remove(&id)
     }
 
     /// That failed: what was durable before still is.
-    pub(crate) fn put_back(&self, id: InodeId, unsynced: Option<Unsynced>) {
+    pub(super) fn put_back(&self, id: InodeId, unsynced: Option<Unsynced>) {
         let Some(mut older) = unsynced else { return };
         let mut all = self.unsynced.lock();
         if let Some(newer) = all.remove(&id) {
+            older.shortest = older.shortest.min(newer.shortest);
             for (block, data) in newer.blocks {
                 older.blocks.entry(block).or_insert(data);
             }
@@ -102,13 +151,16 @@ impl Files {
     /// Unsynced data of a file passes for durable from now on.
     pub(crate) fn write_off(&self, id: InodeId) -> Result<(), Errno> {
         let Some(mut lost) = self.take(id) else { return Ok(()) };
-        let size = fstat(&lost.file)?.st_size.unsigned_abs();
-        // Appended data is durable as a length, filled with zeros.
-        for block in blocks_of(lost.size, size.saturating_sub(lost.size)) {
-            let length = (size - block * BLOCK_BYTES).min(BLOCK_BYTES);
-            lost.blocks.entry(block).or_default().resize(usize::try_from(length).unwrap_or(0), 0);
+        let file = lost.file.file()?;
+        let extents = allocated_extents(&file)?;
+        let end = fstat(&file)?.st_size.unsigned_abs().div_ceil(BLOCK_BYTES);
+        let appended = lost.size.div_ceil(BLOCK_BYTES);
+        // The length and the allocation are durable, and new blocks hold zeros.
+        lost.blocks.retain(|block, _| extents.contains(*block));
+        let filled = within(&extents, 0..appended).flat_map(|run| lost.allocated.missing(run));
+        for block in filled.chain(within(&extents, appended..end)).flatten() {
+            lost.blocks.entry(block).or_default();
         }
-        lost.size = size;
         let mut all = self.written_off.lock();
         let older = all.remove(&id).into_iter().flat_map(|older| older.blocks);
         lost.blocks.extend(older);
@@ -118,70 +170,64 @@ impl Files {
 
     /// Unsynced data of a file is gone.
     pub(crate) fn drop_unsynced(&self, id: InodeId) -> Result<(), Errno> {
-        self.take(id).map_or(Ok(()), |unsynced| unsynced.restore(Fate::Lost))
-    }
-
-    /// Every file with unsynced data, and how many bytes of it.
-    pub(crate) fn lost(&self, mut each: impl FnMut(&OwnedFd, u64)) {
-        for unsynced in self.unsynced.lock().values() {
-            let now = fstat(&unsynced.file).map_or(0, |stat| stat.st_size.unsigned_abs());
-            let overwritten: u64 = unsynced.blocks.values().map(|data| data.len() as u64).sum();
-            each(&unsynced.file, overwritten + now.saturating_sub(unsynced.size));
-        }
+        let Some(unsynced) = self.take(id) else { return Ok(()) };
+        let mut undo = Undo::new(unsynced.file.file()?)?;
+        undo.lose(&unsynced, Fate::LOST)?;
+        undo.apply()
     }
 
     /// Forget the files that are not `left`; answers how many are.
-    pub(crate) fn retain(&self, is_left: impl Fn(InodeId) -> bool) -> usize {
+    pub(super) fn retain(&self, is_left: impl Fn(InodeId) -> bool) -> usize {
         let mut all = self.unsynced.lock();
         all.retain(|id, _| is_left(*id));
         self.written_off.lock().retain(|id, _| is_left(*id));
         all.len()
     }
 
-    pub(crate) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.unsynced.lock().len()
     }
 
-    /// All files are as they were when they were last synced, but for what survives.
-    pub(crate) fn restore(&self, fate: impl Fn(&OwnedFd) -> Fate) -> Result<(), Errno> {
-        for file in std::mem::take(&mut *self.written_off.lock()).into_values() {
-            let size = fstat(&file.file)?.st_size.unsigned_abs();
-            for (block, data) in &file.blocks {
-                let left = usize::try_from(size.saturating_sub(block * BLOCK_BYTES)).unwrap_or(usize::MAX);
-                write_all(&file.file, data.get(..left).unwrap_or(data), block * BLOCK_BYTES)?;
+    /// Visit every changed file with the undo for its fate.
+    pub(super) fn undo(
+        &self,
+        fate: impl Fn(&OwnedFd) -> Fate,
+        mut each: impl FnMut(InodeId, &OwnedFd, &Undo<'_>) -> Result<(), Errno>,
+    ) -> Result<(), Errno> {
+        let (unsynced, written_off) = (self.unsynced.lock(), self.written_off.lock());
+        let only_written_off = written_off.iter().filter(|(id, _)| !unsynced.contains_key(id));
+        for (id, Unsynced { file, .. }) in unsynced.iter().chain(only_written_off) {
+            let file = file.file()?;
+            let mut undo = Undo::new(file.clone())?;
+            if let Some(written_off) = written_off.get(id) {
+                undo.lose_blocks(&written_off.blocks);
             }
-        }
-        let unsynced = std::mem::take(&mut *self.unsynced.lock());
-        unsynced.into_values().try_for_each(|unsynced| unsynced.restore(fate(&unsynced.file)))
-    }
-}
-
-impl Unsynced {
-    fn restore(&self, fate: Fate) -> Result<(), Errno> {
-        let now = fstat(&self.file)?.st_size.unsigned_abs();
-        let size = if fate.keeps_inode() { now } else { self.size };
-        for (block, data) in self.blocks.iter().filter(|(block, _)| !fate.keeps(**block)) {
-            let start = block * BLOCK_BYTES;
-            let left = usize::try_from(size.saturating_sub(start)).unwrap_or(usize::MAX);
-            write_all(&self.file, data.get(..left).unwrap_or(data), start)?;
-        }
-        if size <= self.size {
-            return if now == size { Ok(()) } else { ftruncate(&self.file, size) };
-        }
-        for block in blocks_of(self.size, size - self.size).filter(|block| !fate.keeps(*block)) {
-            let start = self.size.max(block * BLOCK_BYTES);
-            let end = size.min((block + 1) * BLOCK_BYTES);
-            write_all(&self.file, &vec![0; usize::try_from(end - start).unwrap_or(0)], start)?;
+            if let Some(unsynced) = unsynced.get(id) {
+                undo.lose(unsynced, fate(&file))?;
+            }
+            each(*id, &file, &undo)?;
         }
         Ok(())
     }
 }
 
-fn write_all(file: &OwnedFd, mut data: &[u8], mut offset: u64) -> Result<(), Errno> {
-    while !data.is_empty() {
-        let written = pwrite(file, data, offset)?;
-        data = data.get(written..).unwrap_or_default();
-        offset += written as u64;
+impl Unsynced {
+    fn new(file: OwnedFd, extents: &Extents) -> Result<Self, Errno> {
+        let size = fstat(&file)?.st_size.unsigned_abs();
+        Ok(Self {
+            file: Pin::new(Arc::new(file)),
+            size,
+            allocated: extents.clone(),
+            blocks: BTreeMap::new(),
+            shortest: size,
+            was_emptied: false,
+            is_flushed: false,
+        })
     }
-    Ok(())
+
+    /// Whether the length has changed since the sync.
+    pub(super) fn is_resized(&self) -> bool {
+        let size = self.file.get().and_then(fstat).map(|stat| stat.st_size.unsigned_abs());
+        self.shortest < self.size || size != Ok(self.size)
+    }
 }

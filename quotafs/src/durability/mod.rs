@@ -3,28 +3,36 @@
 //! A `Record` is kept only for mounts that ask for it. Before anything changes it takes down what is
 //! durable: of files the length and the blocks that are overwritten (`files`), of directories what a name
 //! stood for (`names`), of both their owners, permissions, times and extended attributes (`attributes`).
-//! `fsync` and `fdatasync` of a file, and `fsync` of a directory, make the present state the durable one. A
-//! [crash](crate::volume::Volume::crash) puts back what was taken down (`reboot`).
+//! A sync makes the present state the durable one, as far as the [`Model`] says. A
+//! [crash](crate::volume::Volume::crash) puts back what was taken down (`undo`, `reboot`).
 //!
-//! It costs one more read for each durable block that is overwritten, the memory for these blocks, and a
-//! descriptor for each file and name that is not synced.
+//! It costs one more read for each durable block that is overwritten, and the memory for these blocks.
 
 mod attributes;
 mod files;
+mod model;
 mod names;
+mod pin;
 mod reboot;
+mod undo;
 
-use std::path::{Path, PathBuf};
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use rustix::fs::{FileType, fstat};
+use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use crate::fault::random;
 use crate::volume::InodeId;
 use attributes::Attributes;
+pub(crate) use attributes::Known;
 pub(crate) use files::Files;
+pub(crate) use model::Survivors;
+pub use model::{Model, Survives};
 use names::Names;
 pub(crate) use names::{Before, PreviousInode};
+pub(crate) use pin::Pin;
 
 /// Files that are not worth looking for those that are gone.
 const FILES_MIN: usize = 64;
@@ -32,6 +40,7 @@ const FILES_MIN: usize = 64;
 /// The durable state of everything that has unsynced changes.
 #[derive(Debug, Default)]
 pub(crate) struct Record {
+    model: Model,
     pub(crate) files: Files,
     pub(crate) names: Names,
     pub(crate) attributes: Attributes,
@@ -40,6 +49,10 @@ pub(crate) struct Record {
 }
 
 impl Record {
+    pub(crate) fn new(model: Model) -> Self {
+        Self { model, ..Self::default() }
+    }
+
     /// Forget files that are gone, now and after a power loss; `exists` says whether one is there now. Looks
     /// for them when there are twice as many files as the last time.
     pub(crate) fn forget_gone(&self, exists: impl Fn(InodeId) -> bool) {
@@ -51,64 +64,119 @@ impl Record {
         self.attributes.retain(is_left);
         self.files_left.store(self.files.retain(is_left), Ordering::Relaxed);
     }
-}
 
-/// The unsynced changes that survive a power loss.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Survives {
-    /// Nothing.
-    #[default]
-    Nothing,
-    /// Each block that was written to a file with a chance of one half, in whatever order they came, and the
-    /// names that were changed before some moment; the seed decides.
-    SomeBlocks(u64),
-    /// Everything: the disk wrote all in order and at once. What is lost is what was about to be done.
-    Everything,
-}
-
-impl Survives {
-    /// The outcome for the unsynced data of the file at a path.
-    pub(crate) fn fate_of(self, path: &Path) -> Fate {
-        match self {
-            Self::Nothing => Fate::Lost,
-            Self::SomeBlocks(seed) => Fate::Mixed(random::seed_of(seed, &path.to_string_lossy())),
-            Self::Everything => Fate::Kept,
+    /// Make an inode durable if `sync` succeeds. Changes during it need not become durable.
+    pub(crate) fn sync(
+        &self,
+        (id, kind): (InodeId, FileType),
+        data_only: bool,
+        sync: impl FnOnce() -> Result<(), Errno>,
+    ) -> Result<(), Errno> {
+        let attributes = if data_only { None } else { self.attributes.take(id) };
+        let data = self.files.take(id);
+        if let Err(errno) = sync() {
+            self.files.put_back(id, data);
+            self.attributes.put_back(id, attributes);
+            return Err(errno);
         }
-    }
-}
-
-/// The outcome for one file's unsynced data.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Fate {
-    Lost,
-    /// A seed decides for each block.
-    Mixed(u64),
-    Kept,
-}
-
-impl Fate {
-    fn keeps(self, block: u64) -> bool {
-        match self {
-            Self::Lost => false,
-            Self::Mixed(seed) => random::share(seed, block) < 0.5,
-            Self::Kept => true,
+        let is_directory = kind == FileType::Directory;
+        // ext4 commits the transaction that last changed the inode, so an unchanged one commits nothing.
+        let is_in_transaction = || match data_only {
+            true => data.as_ref().is_some_and(files::Unsynced::is_resized) || self.names.is_new(id),
+            false => data.is_some() || attributes.is_some() || self.names.has_new_name(id),
+        };
+        if self.model == Model::Ext4 && (is_directory || is_in_transaction()) {
+            self.names.sync_all();
+            self.attributes.clear();
+            self.files.commit();
+        } else if is_directory {
+            self.names.sync(id);
         }
+        Ok(())
     }
 
-    /// The inode, with length and attributes, is in a block of its own.
-    pub(crate) fn keeps_inode(self) -> bool {
-        self.keeps(u64::MAX)
+    /// Make everything durable.
+    pub(crate) fn sync_all(&self) {
+        self.names.sync_all();
+        self.attributes.clear();
+        self.files.sync_all();
+    }
+
+    /// A file was renamed over another. ext4 writes its data before it commits the rename.
+    pub(crate) fn replaced_with(&self, id: InodeId) {
+        if self.model == Model::Ext4 {
+            self.files.take(id);
+        }
+    }
+
+    /// A descriptor of a file was closed.
+    pub(crate) fn closed(&self, id: InodeId) {
+        if self.model == Model::Ext4 {
+            self.files.close(id);
+        }
+    }
+
+    /// The changes that [`restore`](Self::restore) would make.
+    pub(crate) fn loss(
+        &self,
+        survivors: Survivors,
+        path: &dyn Fn(&OwnedFd) -> PathBuf,
+    ) -> Result<Loss, Errno> {
+        let mut loss = Loss::default();
+        let fate = |inode: &OwnedFd| self.model.fate(survivors, &path(inode));
+        let returning = self.names.lost(self.model.names(survivors), |directory, name| {
+            loss.names.push(path(directory).join(name));
+        })?;
+        let is_visible =
+            |id, inode: &OwnedFd| returning.contains(&id) || fstat(inode).is_ok_and(|stat| stat.st_nlink > 0);
+        self.files.undo(fate, |id, file, undo| {
+            let bytes = if is_visible(id, file) { undo.bytes()? } else { 0 };
+            loss.files.extend((bytes > 0).then(|| (path(file), bytes)));
+            Ok(())
+        })?;
+        self.attributes.changed(|id, inode| {
+            if is_visible(id, inode) && !fate(inode).keeps_inode() {
+                loss.attributes.push(path(inode));
+            }
+        })?;
+        loss.files.sort();
+        loss.attributes.sort();
+        loss.names.sort();
+        Ok(loss)
+    }
+
+    /// Take the backing directory back to its durable state, except for the survivors.
+    pub(crate) fn restore(
+        &self,
+        root: &OwnedFd,
+        survivors: Survivors,
+        path: &dyn Fn(&OwnedFd) -> PathBuf,
+    ) -> Result<(), Errno> {
+        let fate = |inode: &OwnedFd| self.model.fate(survivors, &path(inode));
+        self.attributes.keep(|inode| fate(inode).keeps_inode())?;
+        self.files.undo(fate, |_, _, undo| undo.apply())?;
+        // Files that are gone are recreated as they are now.
+        self.attributes.restore()?;
+        self.names.restore(root, self.model.names(survivors))?;
+        self.attributes.restore()?;
+        self.clear();
+        Ok(())
+    }
+
+    pub(crate) fn clear(&self) {
+        self.names.clear();
+        self.attributes.clear();
+        self.files.clear();
     }
 }
 
 /// A change that a power loss discards.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
-    /// Files with data that was not synced, and how many bytes of it.
+    /// Files whose data changes, and the number of bytes that change, appear or disappear.
     pub files: Vec<(PathBuf, u64)>,
-    /// Names that were made, removed or moved in a directory that was not synced since.
+    /// Names that disappear, come back or refer to another file.
     pub names: Vec<PathBuf>,
-    /// Files and directories whose owner, permissions or extended attributes were not synced.
+    /// Files and directories whose owner, permissions or extended attributes change.
     pub attributes: Vec<PathBuf>,
 }

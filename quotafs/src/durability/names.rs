@@ -3,13 +3,12 @@
 use std::collections::{HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
 
-use super::Survives;
 use super::reboot::{PutBack, put_back};
+use super::{Pin, Survives};
 use crate::fault::random;
 use crate::volume::InodeId;
 
@@ -20,13 +19,13 @@ pub(super) type Name = (InodeId, OsString);
 #[derive(Debug)]
 pub(crate) struct PreviousInode {
     pub(crate) id: InodeId,
-    pub(crate) inode: Arc<OwnedFd>,
+    pub(crate) inode: Pin,
 }
 
 /// A name before it changed.
 #[derive(Debug)]
 pub(crate) struct Before {
-    pub(crate) directory: Arc<OwnedFd>,
+    pub(crate) directory: Pin,
     pub(crate) previous: Option<PreviousInode>,
 }
 
@@ -97,24 +96,52 @@ impl Names {
         all.sync(directory, |_| true);
     }
 
-    /// Inodes that have names after a power loss, though not all of these now.
-    pub(crate) fn durable(&self) -> HashSet<InodeId> {
-        let all = self.all.lock();
-        all.changed.values().filter_map(|changed| Some(changed.before.previous.as_ref()?.id)).collect()
+    /// All names are durable as they are.
+    pub(super) fn sync_all(&self) {
+        let mut all = self.all.lock();
+        let never = all.never_durable();
+        all.changed.retain(|name, _| never.contains(name));
     }
 
-    /// Every name that is not durable, with its directory.
-    pub(crate) fn lost(&self, mut each: impl FnMut(&OwnedFd, &OsStr)) {
-        self.all.lock().changed.iter().for_each(|((_, name), changed)| each(&changed.before.directory, name));
+    pub(super) fn clear(&self) {
+        *self.all.lock() = All::default();
+    }
+
+    /// Whether an inode has a name that is not durable.
+    pub(super) fn has_new_name(&self, id: InodeId) -> bool {
+        self.all.lock().has_new_name(id)
+    }
+
+    /// Whether an inode was created, not moved, since its directory's last sync.
+    pub(super) fn is_new(&self, id: InodeId) -> bool {
+        self.all.lock().is_new(id)
+    }
+
+    /// Inodes that have names after a power loss, though not all of these now.
+    pub(crate) fn durable(&self) -> HashSet<InodeId> {
+        self.all.lock().changed.values().filter_map(Changed::previous).collect()
+    }
+
+    /// Visit every name that a power loss changes, with its directory. Returns the inodes that get them back.
+    pub(super) fn lost(
+        &self,
+        survives: Survives,
+        mut each: impl FnMut(&OwnedFd, &OsStr),
+    ) -> Result<HashSet<InodeId>, Errno> {
+        let all = self.all.lock();
+        let mut returning = HashSet::new();
+        for (name, changed) in all.lost(survives).iter().filter_map(|name| all.changed.get_key_value(name)) {
+            each(&*changed.before.directory.get()?, &name.1);
+            returning.extend(changed.previous());
+        }
+        Ok(returning)
     }
 
     /// All names stand for what they did when their directory was last synced, but for those that survive.
-    pub(crate) fn restore(&self, root: &OwnedFd, survives: Survives) -> Result<(), Errno> {
+    pub(super) fn restore(&self, root: &OwnedFd, survives: Survives) -> Result<(), Errno> {
         let mut all = std::mem::take(&mut *self.all.lock());
-        let lost = all.groups(all.changed.keys().cloned()).into_iter().filter(|group| all.is_lost(group));
-        let lost: HashSet<Name> = lost.flatten().collect();
-        let end = all.end(survives, &lost);
-        all.changed.retain(|name, changed| changed.last > end || lost.contains(name));
+        let lost = all.lost(survives);
+        all.changed.retain(|name, _| lost.contains(name));
         let names = all.changed.into_iter().map(|((directory, name), changed)| PutBack {
             directory,
             name,
@@ -122,6 +149,12 @@ impl Names {
             previous: changed.before.previous,
         });
         put_back(root, names.collect())
+    }
+}
+
+impl Changed {
+    fn previous(&self) -> Option<InodeId> {
+        self.before.previous.as_ref().map(|previous| previous.id)
     }
 }
 
@@ -161,17 +194,35 @@ impl All {
         groups
     }
 
+    fn has_new_name(&self, id: InodeId) -> bool {
+        self.changed.values().any(|changed| changed.now == Some(id))
+    }
+
+    fn is_new(&self, id: InodeId) -> bool {
+        self.has_new_name(id) && !self.changed.values().any(|changed| changed.previous() == Some(id))
+    }
+
+    /// The names that a power loss changes.
+    fn lost(&self, survives: Survives) -> HashSet<Name> {
+        let never = self.never_durable();
+        let end = self.end(survives, &never);
+        let lost = self.changed.iter().filter(|(name, changed)| changed.last > end || never.contains(name));
+        lost.filter(|(_, changed)| changed.previous() != changed.now).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The names that a fault keeps from becoming durable.
+    fn never_durable(&self) -> HashSet<Name> {
+        let lost = self.changed.iter().filter(|(_, changed)| changed.is_lost).map(|(name, _)| name.clone());
+        self.groups(lost).into_iter().flatten().collect()
+    }
+
     fn is_lost(&self, group: &[Name]) -> bool {
         group.iter().any(|name| self.changed.get(name).is_some_and(|changed| changed.is_lost))
     }
 
     /// The names in a directory are durable, as far as `is_synced`.
     fn sync(&mut self, directory: InodeId, is_synced: fn(&Changed) -> bool) {
-        let previous = |changed: &Changed| {
-            changed.before.previous.as_ref().is_some_and(|previous| previous.id == directory)
-        };
-        let is_new = self.changed.values().any(|changed| changed.now == Some(directory))
-            && !self.changed.values().any(previous);
+        let is_new = self.is_new(directory);
         let inside = |(name, changed): (&Name, &Changed)| {
             (name.0 == directory && is_synced(changed)).then(|| name.clone())
         };

@@ -11,6 +11,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::event::{Event, Events};
+use super::outage::Outage;
 use super::{Call, Effect, ErrorNumber, Rule, RuleError, Subject, random};
 
 #[derive(Debug)]
@@ -25,6 +26,8 @@ pub(super) struct Active {
     taken: AtomicU64,
     hits: AtomicU64,
     is_read_only: AtomicBool,
+    /// The power losses that it has caused.
+    pub(super) outages: Mutex<Vec<Outage>>,
     /// When a limited rate allows the next call to come back.
     next: Mutex<Instant>,
     released: Mutex<bool>,
@@ -45,6 +48,7 @@ impl Active {
             taken: AtomicU64::new(0),
             hits: AtomicU64::new(0),
             is_read_only: AtomicBool::new(false),
+            outages: Mutex::default(),
             next: Mutex::new(now),
             released: Mutex::new(false),
             release: Condvar::new(),
@@ -61,19 +65,28 @@ impl Active {
     }
 
     /// Whether this call meets the rule; answers the number of the hit, from 1.
-    pub(super) fn take(&self, call: &Call, paths: &[PathBuf], subject: &dyn Subject) -> Option<u64> {
+    pub(super) fn take(
+        &self,
+        call: &Call,
+        (paths, roots): (&[PathBuf], &[PathBuf]),
+        subject: &dyn Subject,
+    ) -> Option<u64> {
         let only = &self.rule.only;
         let age_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let is_found = |regex: &Regex| paths.iter().any(|path| regex.is_match(&path.to_string_lossy()));
+        let is_found = |regex: &Regex| paths.iter().any(|path| is_match(regex, path, roots));
+        // The page cache takes a short read for the end of the file, and does not complete a short write.
+        let is_exempt = matches!(self.rule.effect, Effect::ShortBytes(_)) && subject.is_paging();
         if !self.rule.is_about(call.operation)
+            || is_exempt
             || !self.path_regex.as_ref().is_none_or(is_found)
             || !only.holds(call, subject, age_ms)
         {
             return None;
         }
-        let number = self.calls.fetch_add(1, Ordering::AcqRel) + 1;
-        let bytes = self.bytes.fetch_add(call.length, Ordering::AcqRel);
-        if !only.is_due(number, bytes, self.seed) {
+        if self.bytes.fetch_add(call.length, Ordering::AcqRel) < only.after_bytes.unwrap_or(0) {
+            return None;
+        }
+        if !only.is_due(self.calls.fetch_add(1, Ordering::AcqRel) + 1, self.seed) {
             return None;
         }
         let most = only.hits.unwrap_or(u64::MAX);
@@ -184,4 +197,11 @@ impl Active {
         let mut released = self.released.lock();
         while !*released && !self.release.wait_until(&mut released, deadline).timed_out() {}
     }
+}
+
+/// An expression that is anchored at a slash is matched against absolute paths.
+fn is_match(regex: &Regex, path: &Path, roots: &[PathBuf]) -> bool {
+    let is_match = |path: &Path| regex.is_match(&path.to_string_lossy());
+    let mut roots = roots.iter().map(PathBuf::as_path).chain([Path::new("/")]);
+    is_match(path) || regex.as_str().starts_with("^/") && roots.any(|root| is_match(&root.join(path)))
 }

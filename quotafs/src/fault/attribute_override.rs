@@ -10,10 +10,10 @@ use crate::volume::Attributes;
 #[serde(deny_unknown_fields, default)]
 pub struct AttributeOverride {
     /// Length.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "super::input::optional_bytes")]
     pub bytes: Option<u64>,
     /// The allocated size.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "super::input::optional_bytes")]
     pub allocated_bytes: Option<u64>,
     /// Permissions.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Call, random};
+use super::{Call, input, random};
+use crate::process;
 
 /// A file type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +32,10 @@ pub trait Subject {
     fn file(&self) -> Option<(Kind, u64)>;
     /// Free bytes of the mount.
     fn free_bytes(&self) -> u64;
+    /// Whether the call fills or writes back the page cache, and is not a program's own.
+    fn is_paging(&self) -> bool {
+        false
+    }
 }
 
 /// Conditions beside the operation and the path; all that are given have to hold.
@@ -50,28 +55,28 @@ pub struct Only {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
     /// Calls that touch the bytes from the first number up to the second.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::pair_of_bytes")]
     pub bytes: Option<(u64, u64)>,
     /// Files that are at least so long.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub file_bytes_min: Option<u64>,
     /// Files that are at most so long.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub file_bytes_max: Option<u64>,
     /// While the mount has less free space than this.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub free_bytes_below: Option<u64>,
     /// While the mount has at least this much free space.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub free_bytes_from: Option<u64>,
     /// For so long after the rule was put in effect.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_milliseconds")]
     pub for_ms: Option<u64>,
     /// In turns: for the first number of milliseconds, then not for the second.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::pair_of_milliseconds")]
     pub alternating_ms: Option<(u64, u64)>,
     /// After calls that all the above holds for have carried so many bytes.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub after_bytes: Option<u64>,
     /// The nth of the calls that all the above holds for, from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -113,22 +118,24 @@ impl Only {
     /// Evaluates the conditions that depend only on this call.
     pub(super) fn holds(&self, call: &Call, subject: &dyn Subject, age_ms: u64) -> bool {
         let in_turn = |(on, off): (u64, u64)| age_ms % on.saturating_add(off).max(1) < on;
-        let touches =
-            |(start, end): (u64, u64)| call.offset < end && call.offset.saturating_add(call.length) > start;
+        // A truncation touches the byte at its new length.
+        let last = call.offset.saturating_add(call.length.saturating_sub(1));
+        let touches = |(start, end)| call.operation.has_range() && call.offset < end && last >= start;
         self.for_ms.is_none_or(|for_ms| age_ms < for_ms)
             && self.alternating_ms.is_none_or(in_turn)
             && self.bytes.is_none_or(touches)
-            && self.file_holds(subject)
+            && self.file_holds(call, subject)
             && self.space_holds(subject)
             && self.process.is_none_or(|process| is_thread_of(call.thread, process))
             && self.program.as_ref().is_none_or(|program| is_called(call.thread, program))
     }
 
-    fn file_holds(&self, subject: &dyn Subject) -> bool {
+    fn file_holds(&self, call: &Call, subject: &dyn Subject) -> bool {
         if self.kind.is_none() && self.file_bytes_min.is_none() && self.file_bytes_max.is_none() {
             return true;
         }
-        subject.file().is_some_and(|(kind, bytes)| {
+        let created = call.operation.created_kind().map(|kind| (kind, 0));
+        created.or_else(|| subject.file()).is_some_and(|(kind, bytes)| {
             self.kind.is_none_or(|wanted| wanted == kind)
                 && self.file_bytes_min.is_none_or(|least| bytes >= least)
                 && self.file_bytes_max.is_none_or(|most| bytes <= most)
@@ -140,10 +147,9 @@ impl Only {
             && self.free_bytes_from.is_none_or(|mark| subject.free_bytes() >= mark)
     }
 
-    /// Evaluates the conditions that depend on earlier calls: this is call `number`, after `bytes` bytes.
-    pub(super) fn is_due(&self, number: u64, bytes: u64, seed: u64) -> bool {
-        self.after_bytes.is_none_or(|after| bytes >= after)
-            && self.nth.is_none_or(|nth| number == nth)
+    /// Evaluates the conditions that depend on earlier calls: this is call `number`.
+    pub(super) fn is_due(&self, number: u64, seed: u64) -> bool {
+        self.nth.is_none_or(|nth| number == nth)
             && self.every.is_none_or(|every| number.is_multiple_of(every.max(1)))
             && self.probability.is_none_or(|probability| random::share(seed, number) < probability)
     }
@@ -157,15 +163,10 @@ fn is_thread_of(thread: u32, process: u32) -> bool {
 const COMM_BYTES_MAX: usize = 15;
 
 fn is_called(thread: u32, program: &str) -> bool {
-    let program = program.as_bytes().get(..COMM_BYTES_MAX).unwrap_or(program.as_bytes());
-    let is_name_of = |id: &str| {
-        std::fs::read(format!("/proc/{id}/comm"))
-            .is_ok_and(|name| name.trim_ascii_end() == program.trim_ascii_end())
-    };
-    if is_name_of(&thread.to_string()) {
-        return true;
-    }
-    let status = std::fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
-    let process = status.lines().find_map(|line| line.strip_prefix("Tgid:"));
-    process.is_some_and(|process| is_name_of(process.trim()))
+    let file_name = program.rsplit('/').next().unwrap_or(program);
+    let names =
+        [program, file_name].map(|name| name.as_bytes().get(..COMM_BYTES_MAX).unwrap_or(name.as_bytes()));
+    let is_name_of =
+        |id| process::name(id).is_some_and(|found| names.iter().any(|name| found == name.trim_ascii_end()));
+    is_name_of(thread) || process::of_thread(thread).is_some_and(is_name_of)
 }

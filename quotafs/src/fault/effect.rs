@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AttributeOverride, ErrorNumber, Operation};
+use super::{AttributeOverride, ErrorNumber, Operation, input};
 use crate::durability::Survives;
 
 /// The effect of a rule on a call. `docs/quotafs/faults.md` shows the syntax of each.
@@ -18,7 +18,7 @@ pub enum Effect {
     /// It fails with any of the errors that it can have.
     AnyErrno,
     /// It takes so many milliseconds longer.
-    DelayMs(u64),
+    DelayMs(#[serde(deserialize_with = "input::milliseconds")] u64),
     /// It takes between the first and the second number of milliseconds longer, all equally likely.
     DelayUniformMs(f64, f64),
     /// It takes longer by a normal distribution with this mean and deviation, in milliseconds.
@@ -29,13 +29,13 @@ pub enum Effect {
     /// It does not come back until the rule is taken back.
     Hang,
     /// All calls together read or write no more than so many bytes a second.
-    BytesPerSecond(u64),
+    BytesPerSecond(#[serde(deserialize_with = "input::bytes")] u64),
     /// No more than so many calls come back in a second.
     OperationsPerSecond(u64),
     /// It reads or writes at most so many bytes, and says so.
-    ShortBytes(u64),
+    ShortBytes(#[serde(deserialize_with = "input::bytes")] u64),
     /// Only the first so many bytes reach the disk; the caller is told that all did.
-    TornBytes(u64),
+    TornBytes(#[serde(deserialize_with = "input::bytes")] u64),
     /// Only these ranges of its bytes reach the disk; the caller is told that all did.
     TornParts(Vec<(u64, u64)>),
     /// Each sector of 512 bytes is lost with this probability; the caller is told that all were written.
@@ -43,7 +43,7 @@ pub enum Effect {
     /// Nothing reaches the disk; the caller is told that all did.
     Lost,
     /// It lands so many bytes further on in the file; the caller is told that it did not.
-    MisdirectedBytes(u64),
+    MisdirectedBytes(#[serde(deserialize_with = "input::bytes")] u64),
     /// The data that is read or written is corrupted.
     Corrupt(Corruption),
     /// A sync fails with `EIO`, and what was to be synced has this fate. Other fates than
@@ -52,15 +52,15 @@ pub enum Effect {
     /// A sync that makes nothing durable, or a name that no sync makes durable; the caller is told that all
     /// is well. Needs a record of what is durable.
     NotDurable,
-    /// The power is lost, with what was not synced. The call fails with `EIO`, as all do on what was open.
-    /// Needs a record of what is durable.
+    /// The power is lost, with what was not synced. The call fails with `EIO`, as all do on what was open,
+    /// and the program cannot change the disk again until the rule is removed. Needs a record of what is durable.
     PowerLoss(Survives),
     /// From the first hit on, everything that would change something fails with `EROFS`.
     ReadOnly,
     /// There is no free space: whatever needs a new block fails with `ENOSPC`, and `statfs` says so.
     Full,
     /// `statfs` claims that so many bytes are free.
-    FreeBytes(u64),
+    FreeBytes(#[serde(deserialize_with = "input::bytes")] u64),
     /// `stat` claims this of a file.
     Attributes(AttributeOverride),
     /// The caller is killed (`SIGKILL`).
@@ -119,7 +119,7 @@ impl Effect {
     }
 
     /// Whether it is about what is durable, so that somebody has to know.
-    pub(super) fn needs_record(&self) -> bool {
+    pub(crate) fn needs_record(&self) -> bool {
         matches!(
             self,
             Self::FailedSync(Aftermath::Clean | Aftermath::Dropped) | Self::NotDurable | Self::PowerLoss(_)
@@ -127,7 +127,7 @@ impl Effect {
     }
 
     /// Whether a call can take long by it.
-    pub(super) fn waits(&self) -> bool {
+    pub(crate) fn waits(&self) -> bool {
         matches!(
             self,
             Self::DelayMs(_)

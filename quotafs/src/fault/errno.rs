@@ -1,13 +1,14 @@
 //! Error numbers by name, and who can answer them.
 
 use rustix::io::Errno;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 use super::Operation;
+use super::input::Quantity;
 
-/// An error number, written by its name: `EIO`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+/// An error number, written by its name or its value: `EIO`, `5`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(into = "String")]
 pub struct ErrorNumber(pub Errno);
 
 /// Operations that take a path, or a name in a directory.
@@ -159,11 +160,22 @@ impl std::str::FromStr for ErrorNumber {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let found = NAMES.iter().find(|(known, ..)| *known == name);
+        let found = NAMES
+            .iter()
+            .find(|(known, number, _)| known.eq_ignore_ascii_case(name) || name.parse() == Ok(*number));
         found.map(|(_, number, _)| Self(Errno::from_raw_os_error(*number))).ok_or_else(|| {
             let names: Vec<_> = NAMES.iter().map(|(name, ..)| *name).collect();
             format!("`{name}` is not an error that a filesystem returns; there are {}", names.join(", "))
         })
+    }
+}
+
+impl<'de> Deserialize<'de> for ErrorNumber {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let parse = |name: &str| name.parse().map(|Self(errno)| errno.raw_os_error().unsigned_abs().into());
+        let number =
+            deserializer.deserialize_any(Quantity { expected: "an error such as \"EIO\" or 5", parse })?;
+        number.to_string().parse().map_err(de::Error::custom)
     }
 }
 

@@ -7,6 +7,7 @@
 //! effect = { delay_ms = 50 }
 //! ```
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
@@ -33,7 +34,7 @@ pub enum FileError {
         source: std::io::Error,
     },
     /// It is not written as it has to be.
-    #[error("{path}: {reason}", path = path.display())]
+    #[error("{path}: {}", super::explain(&reason.to_string()), path = path.display())]
     Syntax {
         /// The file.
         path: PathBuf,
@@ -52,17 +53,32 @@ pub enum FileError {
     },
 }
 
+/// Decodes UTF-8, or UTF-16 with a byte order mark, which PowerShell writes.
+fn decode(bytes: Vec<u8>) -> io::Result<String> {
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units: Vec<_> = bytes.as_chunks().0.iter().copied().map(unit).collect();
+        String::from_utf16(&units).ok()
+    };
+    let text = match bytes.as_slice() {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        _ => String::from_utf8(bytes).ok(),
+    };
+    text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8 text"))
+}
+
 /// Read and check a file of rules.
 pub fn read(path: &Path) -> Result<Vec<Rule>, FileError> {
-    let text =
-        std::fs::read_to_string(path).map_err(|source| FileError::Read { path: path.to_owned(), source })?;
+    let text = std::fs::read(path)
+        .and_then(decode)
+        .map_err(|source| FileError::Read { path: path.to_owned(), source })?;
     let file: File =
         toml::from_str(&text).map_err(|reason| FileError::Syntax { path: path.to_owned(), reason })?;
     let mut rules: Vec<Rule> = Vec::new();
     for rule in file.fault {
         let is_twice = rules.iter().any(|other| other.name == rule.get_ref().name);
         let twice = || Err(RuleError::Twice(rule.get_ref().name.clone()));
-        if let Err(reason) = if is_twice { twice() } else { rule.get_ref().check().map(drop) } {
+        if let Err(reason) = if is_twice { twice() } else { rule.get_ref().check_can_fire() } {
             let before = text.get(..rule.span().start).unwrap_or_default();
             return Err(FileError::Rule { path: path.to_owned(), line: before.lines().count() + 1, reason });
         }

@@ -20,12 +20,17 @@ mod effect;
 mod errno;
 mod event;
 mod file;
+mod impossible;
+mod input;
 mod operation;
+mod outage;
+mod path;
 mod plan;
 pub(crate) mod random;
 mod rule;
 mod rules;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -40,7 +45,10 @@ pub use errno::ErrorNumber;
 pub use event::Event;
 use event::Events;
 pub use file::{FileError, read};
+pub(crate) use input::{explain, parse_milliseconds};
 pub use operation::Operation;
+use outage::Outage;
+pub(crate) use path::is_pattern;
 pub use plan::{Caching, Call, Damaged, Plan};
 pub use rule::{Rule, RuleError, When};
 use rules::Rules;
@@ -67,6 +75,10 @@ struct Shared {
     has_record: bool,
     rules: RwLock<Rules>,
     in_force: AtomicBool,
+    /// Whether a rule in effect has caused a power loss.
+    has_outage: AtomicBool,
+    /// Whether a power loss hits every process.
+    stays_off: AtomicBool,
     events: Arc<Events>,
     /// Held while the rules change; calls meet those from before until the new ones are ready.
     changing: Mutex<()>,
@@ -87,6 +99,23 @@ impl Faults {
     /// where there is a record of that.
     pub fn new(seed: u64, has_record: bool) -> Self {
         Self { shared: Arc::new(Shared { seed, has_record, ..Shared::default() }) }
+    }
+
+    /// After a rule's power loss, refuse changes by every process until the rule is removed. Without this,
+    /// only the program that was using the mount is refused, and never the process that serves it.
+    pub fn stay_off(&self) {
+        self.shared.stays_off.store(true, Ordering::Release);
+    }
+
+    /// Let rules name the mount's files by absolute paths below `root`.
+    pub(crate) fn add_root(&self, root: PathBuf) {
+        let changing = self.shared.changing.lock();
+        self.shared.rules.write().roots.push(root);
+        drop(changing);
+        if self.in_force() {
+            // The rules are already validated.
+            let _ = self.change(|_| ());
+        }
     }
 
     /// Put a rule in effect, in the place of one with the same name. It holds for the next system call.
@@ -125,6 +154,9 @@ impl Faults {
 
     fn activate(&self, rule: Rule) -> Result<Arc<Active>, RuleError> {
         rule.check()?;
+        if let Err(error) = rule.check_can_fire() {
+            tracing::warn!("{error}");
+        }
         if rule.effect.needs_record() && !self.shared.has_record {
             return Err(RuleError::NoRecord(rule.name));
         }
@@ -135,8 +167,13 @@ impl Faults {
         let changing = self.shared.changing.lock();
         let mut all = self.shared.rules.read().all.clone();
         change(&mut all);
-        let rules = Rules::new(all.clone())?;
-        let before = std::mem::replace(&mut *self.shared.rules.write(), rules);
+        let rules = Rules::new(all.clone(), self.shared.rules.read().roots.clone())?;
+        let before = {
+            let mut current = self.shared.rules.write();
+            let has_outage = all.iter().any(|active| !active.outages.lock().is_empty());
+            self.shared.has_outage.store(has_outage, Ordering::Release);
+            std::mem::replace(&mut *current, rules)
+        };
         self.shared.in_force.store(!all.is_empty(), Ordering::Release);
         let gone = before.all.iter().filter(|active| !all.iter().any(|other| Arc::ptr_eq(active, other)));
         gone.for_each(|active| active.release());
@@ -175,6 +212,9 @@ impl Faults {
         if !self.in_force() {
             return (None, Caching::Everything);
         }
+        if self.has_no_power(call) {
+            return (None, Caching::Nothing);
+        }
         let rules = self.shared.rules.read();
         if !rules.concern(call) {
             return (None, Caching::Everything);
@@ -187,7 +227,9 @@ impl Faults {
             false if is_about(Operation::Read) || is_about(Operation::Write) => Caching::Nothing,
             false => Caching::Data,
         };
-        let take = |active: &&Arc<Active>| Some(((*active).clone(), active.take(call, &paths, subject)?));
+        let take = |active: &&Arc<Active>| {
+            Some(((*active).clone(), active.take(call, (&paths, &rules.roots), subject)?))
+        };
         let mut hits: Vec<_> = at_path.iter().filter_map(take).collect();
         if call.changes {
             let is_hit = |active: &Arc<Active>| hits.iter().any(|(hit, _)| Arc::ptr_eq(hit, active));
@@ -197,6 +239,36 @@ impl Faults {
         }
         let path = paths.into_iter().next().unwrap_or_default();
         ((!hits.is_empty()).then(|| Plan::new(hits, *call, path)), caching)
+    }
+
+    /// A plan for effects that no rule asked for.
+    pub(crate) fn plan_effects(&self, call: &Call, path: PathBuf, effects: Vec<(Effect, When)>) -> Plan {
+        let rules = effects.into_iter().map(|(effect, when)| Rule { when, ..Rule::new("sweep", effect) });
+        let hits = rules.filter_map(|rule| Active::new(rule, self.shared.seed, Arc::default()).ok());
+        Plan::new(hits.map(|active| (Arc::new(active), 1)).collect(), *call, path)
+    }
+
+    /// A plan's power loss is about to happen: its program must not change the disk afterwards.
+    pub(crate) fn cut_power(&self, plan: &Plan, call: &Call) {
+        let rules = self.shared.rules.read();
+        for active in plan.power_loss_rules() {
+            let outage = match self.shared.stays_off.load(Ordering::Acquire) {
+                true => Outage::Everyone,
+                // The first root is the mount point; the others are not in the mount.
+                false => Outage::of_program(call.thread, rules.roots.get(..1).unwrap_or_default()),
+            };
+            active.outages.lock().push(outage);
+        }
+        self.shared.has_outage.store(true, Ordering::Release);
+    }
+
+    /// Whether a call would change or sync the disk for a process that has lost its power.
+    pub(crate) fn has_no_power(&self, call: &Call) -> bool {
+        let covers =
+            |active: &Arc<Active>| active.outages.lock().iter().any(|outage| outage.covers(call.thread));
+        self.shared.has_outage.load(Ordering::Acquire)
+            && (call.changes || call.operation.is_sync())
+            && self.shared.rules.read().all.iter().any(covers)
     }
 
     /// Whether a copy within the mount has to be made of reads and writes, which meet faults of their own.

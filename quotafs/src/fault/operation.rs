@@ -1,6 +1,9 @@
 //! The operations that a rule can address.
 
+use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
+
+use super::Kind;
 
 macro_rules! operations {
     ($($name:ident)*) => {
@@ -55,9 +58,34 @@ const GROUPS: [(&str, &[Operation]); 4] = {
     ]
 };
 
+/// System calls that reach the filesystem under another name.
+const ALIASES: [(Operation, &[&str]); 14] = {
+    use Operation::*;
+    [
+        (Flush, &["close"]),
+        (Write, &["pwrite", "pwrite64", "writev", "pwritev"]),
+        (Read, &["pread", "pread64", "readv", "preadv"]),
+        (Open, &["openat"]),
+        (Create, &["creat"]),
+        (Getattr, &["stat", "fstat", "lstat", "statx"]),
+        (Setattr, &["chmod", "fchmod", "chown", "fchown", "utimes", "utimensat"]),
+        (Truncate, &["ftruncate"]),
+        (Rename, &["renameat", "renameat2"]),
+        (Unlink, &["unlinkat"]),
+        (Mkdir, &["mkdirat"]),
+        (Readdir, &["getdents", "getdents64"]),
+        (Statfs, &["fstatfs", "statvfs"]),
+        (Fallocate, &["posix_fallocate"]),
+    ]
+};
+
 impl Operation {
     /// The operations that a name stands for: one, or those of a group.
     pub fn named(name: &str) -> Result<Vec<Self>, String> {
+        let name = &*name.trim().to_ascii_lowercase().replace('-', "_");
+        if let Some((operation, _)) = ALIASES.iter().find(|(_, aliases)| aliases.contains(&name)) {
+            return Ok(vec![*operation]);
+        }
         if let Some(operation) = Self::ALL.iter().find(|operation| operation.to_string() == name) {
             return Ok(vec![*operation]);
         }
@@ -85,6 +113,27 @@ impl Operation {
         self.is_in("names")
     }
 
+    /// Whether it has an offset in a file.
+    pub(crate) fn has_range(self) -> bool {
+        self.is_in("data") || matches!(self, Self::Fallocate | Self::Truncate)
+    }
+
+    /// The kind of file that it creates.
+    pub(super) fn created_kind(self) -> Option<Kind> {
+        match self {
+            Self::Create => Some(Kind::File),
+            Self::Mkdir => Some(Kind::Directory),
+            Self::Symlink => Some(Kind::Symlink),
+            Self::Mknod => Some(Kind::Special),
+            _ => None,
+        }
+    }
+
+    /// The groups that it belongs to.
+    pub(super) fn groups(self) -> impl Iterator<Item = &'static [Self]> {
+        GROUPS.iter().map(|(_, operations)| *operations).filter(move |operations| operations.contains(&self))
+    }
+
     /// Whether the response describes an inode, which the kernel may cache.
     pub(super) fn tells_of_inode(self) -> bool {
         use Operation::{
@@ -110,9 +159,30 @@ impl std::fmt::Display for Operation {
     }
 }
 
-/// A list in which groups can stand too.
+/// A list in which groups can stand too, or one string with commas.
 pub(super) fn list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Operation>, D::Error> {
-    let names = Vec::<String>::deserialize(deserializer)?;
-    let named: Result<Vec<_>, _> = names.iter().map(|name| Operation::named(name)).collect();
-    Ok(named.map_err(serde::de::Error::custom)?.concat())
+    struct List;
+
+    impl<'de> Visitor<'de> for List {
+        type Value = Vec<Operation>;
+
+        fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            formatter.write_str("a list of operations, such as [\"write\", \"sync\"]")
+        }
+
+        fn visit_str<E: de::Error>(self, names: &str) -> Result<Self::Value, E> {
+            let named: Result<Vec<_>, _> = names.split(',').map(Operation::named).collect();
+            Ok(named.map_err(E::custom)?.concat())
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut names: A) -> Result<Self::Value, A::Error> {
+            let mut operations = Vec::new();
+            while let Some(name) = names.next_element::<String>()? {
+                operations.extend(Self.visit_str::<A::Error>(&name)?);
+            }
+            Ok(operations)
+        }
+    }
+
+    deserializer.deserialize_any(List)
 }

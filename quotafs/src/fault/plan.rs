@@ -80,6 +80,18 @@ impl Plan {
         self.power_loss.get().copied()
     }
 
+    /// Append the hits of another plan for the same call.
+    pub(crate) fn and(mut self, other: Self) -> Self {
+        self.hits.extend(other.hits);
+        self
+    }
+
+    /// The rules that take the power away.
+    pub(super) fn power_loss_rules(&self) -> impl Iterator<Item = &Arc<Active>> {
+        let rules = self.hits.iter().map(|(active, _)| active);
+        rules.filter(|active| matches!(active.rule.effect, Effect::PowerLoss(_)))
+    }
+
     /// Run the operation, or fail it.
     pub fn run<T>(&self, operation: impl FnOnce() -> Result<T, Errno>) -> Result<T, Errno> {
         self.act(When::Before)?;

@@ -1,10 +1,12 @@
 //! A fault rule, as users write it.
 
+use std::path::PathBuf;
+
 use globset::{Glob, GlobBuilder};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Only, Operation, operation};
+use super::{Effect, Only, Operation, impossible, operation, path};
 
 /// Whether an effect comes before the operation or after it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,8 +28,8 @@ pub struct Rule {
     /// The operations, or groups of them; all that can have the effect if there is none.
     #[serde(default, deserialize_with = "operation::list")]
     pub operations: Vec<Operation>,
-    /// A glob over paths in the mount, without a leading slash: `*` stays within a directory, `**` does
-    /// not.
+    /// A path or glob, absolute or relative to the mount: `*` stays within a directory, `**` does not. A
+    /// directory includes everything in it.
     #[serde(default = "everywhere")]
     pub path: String,
     /// The effect.
@@ -62,12 +64,12 @@ pub enum RuleError {
     Effect {
         /// The rule.
         name: String,
-        /// The rejected glob.
+        /// The rejected operation.
         operation: Operation,
         /// The operations that can.
         allowed: String,
     },
-    /// A number makes no sense.
+    /// A value is invalid, or keeps the rule from ever firing.
     #[error("rule `{name}`: {allowed}")]
     Number {
         /// The rule.
@@ -134,24 +136,44 @@ impl Rule {
         self
     }
 
-    /// Check it, and answer its glob.
-    pub(super) fn check(&self) -> Result<Glob, RuleError> {
+    /// Check that it is valid, and that some call can meet all of its conditions. Fault files and the control
+    /// socket refuse other rules; [`Faults::add`](super::Faults::add) only warns of those that cannot fire.
+    pub fn check_can_fire(&self) -> Result<(), RuleError> {
+        self.check()?;
+        impossible::reason(self)
+            .map_or(Ok(()), |allowed| Err(RuleError::Number { name: self.name.clone(), allowed }))
+    }
+
+    pub(super) fn check(&self) -> Result<(), RuleError> {
         if let Some(allowed) = self.effect.mistake().or(self.only.mistake()) {
             return Err(RuleError::Number { name: self.name.clone(), allowed });
         }
         self.regex()?;
-        if let Some(operation) = self.operations.iter().find(|operation| !self.effect.suits(**operation)) {
+        // A group stands for those of its members that can have the effect.
+        let is_usable = |group: &[Operation]| {
+            group.iter().all(|member| self.operations.contains(member))
+                && group.iter().any(|member| self.effect.suits(*member))
+        };
+        let is_wrong =
+            |operation: &&Operation| !self.effect.suits(**operation) && !operation.groups().any(is_usable);
+        if let Some(operation) = self.operations.iter().find(is_wrong) {
             let allowed = Operation::ALL.iter().filter(|operation| self.effect.suits(**operation));
             let allowed: Vec<_> = allowed.map(ToString::to_string).collect();
             let (name, operation, allowed) = (self.name.clone(), *operation, allowed.join(", "));
             return Err(RuleError::Effect { name, operation, allowed });
         }
-        let path = self.path.strip_prefix('/').unwrap_or(&self.path);
-        GlobBuilder::new(path).literal_separator(true).build().map_err(|error| RuleError::Glob {
-            name: self.name.clone(),
-            path: self.path.clone(),
-            reason: error.kind().to_string(),
-        })
+        self.globs(&[]).map(drop)
+    }
+
+    /// Its globs, in a mount that is reached at `roots`.
+    pub(super) fn globs(&self, roots: &[PathBuf]) -> Result<Vec<Glob>, RuleError> {
+        let invalid = |reason| RuleError::Glob { name: self.name.clone(), path: self.path.clone(), reason };
+        let globs = path::globs(&self.path, roots);
+        if globs.is_empty() {
+            return Err(invalid("it leads out of the mount".to_owned()));
+        }
+        let build = |glob: &String| GlobBuilder::new(glob).literal_separator(true).build();
+        globs.iter().map(|glob| build(glob).map_err(|error| invalid(error.kind().to_string()))).collect()
     }
 
     /// The regular expression that the path must match, besides the glob.

@@ -17,8 +17,11 @@ const PATHS_MAX: usize = 100_000;
 #[derive(Debug, Default)]
 pub(super) struct Rules {
     pub(super) all: Vec<Arc<Active>>,
-    /// Their globs, in the same order.
     globs: GlobSet,
+    /// For each glob, the index of its rule.
+    owners: Vec<usize>,
+    /// The absolute paths at which the mount's files are reached.
+    pub(super) roots: Vec<PathBuf>,
     at: Remembered,
     /// The operations that any rule matches.
     operations: Vec<Operation>,
@@ -41,10 +44,14 @@ impl Default for Remembered {
 }
 
 impl Rules {
-    pub(super) fn new(all: Vec<Arc<Active>>) -> Result<Self, RuleError> {
+    pub(super) fn new(all: Vec<Arc<Active>>, roots: Vec<PathBuf>) -> Result<Self, RuleError> {
         let mut globs = GlobSetBuilder::new();
-        for active in &all {
-            globs.add(active.rule.check()?);
+        let mut owners = Vec::new();
+        for (index, active) in all.iter().enumerate() {
+            for glob in active.rule.globs(&roots)? {
+                globs.add(glob);
+                owners.push(index);
+            }
         }
         let globs = globs.build().map_err(|error| RuleError::Glob {
             name: all.last().map(|active| active.rule.name.clone()).unwrap_or_default(),
@@ -54,6 +61,8 @@ impl Rules {
         let any = |is_so: fn(&Rule) -> bool| all.iter().any(|active| is_so(&active.rule));
         Ok(Self {
             globs,
+            owners,
+            roots,
             operations: Operation::ALL
                 .iter()
                 .copied()
@@ -95,7 +104,10 @@ impl Rules {
         if let Some(found) = known.get(path.as_os_str()) {
             return found;
         }
-        let found: Arc<[usize]> = self.globs.matches(path).into();
+        let mut found: Vec<_> =
+            self.globs.matches(path).into_iter().filter_map(|glob| self.owners.get(glob).copied()).collect();
+        found.dedup();
+        let found: Arc<[usize]> = found.into();
         known.insert(path.as_os_str().to_owned(), found.clone());
         found
     }

@@ -31,6 +31,11 @@ fn of_open_file(access: OpenAccMode, caching: Caching) -> FopenFlags {
 /// A reply that takes a `T` or an error.
 pub(super) trait Answer<T>: Send + 'static {
     fn answer(self, result: Result<T>, caching: Caching);
+
+    /// The number of bytes that a result transfers.
+    fn bytes(_result: &T) -> Option<u64> {
+        None
+    }
 }
 
 fn errno(errno: Errno) -> fuser::Errno {
@@ -91,8 +96,6 @@ answers! {
     ReplyEntry, Entry: |reply, entry, caching| {
         reply.entry(&lifetime(caching), &attributes(&entry.attributes), Generation(0))
     };
-    ReplyData, Vec<u8>: |reply, data, _| reply.data(&data);
-    ReplyWrite, usize: |reply, written, _| reply.written(u32::try_from(written).unwrap_or(u32::MAX));
     ReplyOpen, (HandleId, OpenAccMode): |reply, (handle, access), caching| {
         reply.opened(FileHandle(handle.0), of_open_file(access, caching))
     };
@@ -117,6 +120,32 @@ answers! {
     );
     ReplyDirectory, (): |reply, (), _| reply.ok();
     ReplyDirectoryPlus, (): |reply, (), _| reply.ok();
+}
+
+impl Answer<Vec<u8>> for ReplyData {
+    fn answer(self, result: Result<Vec<u8>>, _: Caching) {
+        match result {
+            Ok(data) => self.data(&data),
+            Err(error) => self.error(errno(error)),
+        }
+    }
+
+    fn bytes(data: &Vec<u8>) -> Option<u64> {
+        Some(data.len() as u64)
+    }
+}
+
+impl Answer<usize> for ReplyWrite {
+    fn answer(self, result: Result<usize>, _: Caching) {
+        match result {
+            Ok(written) => self.written(u32::try_from(written).unwrap_or(u32::MAX)),
+            Err(error) => self.error(errno(error)),
+        }
+    }
+
+    fn bytes(written: &usize) -> Option<u64> {
+        Some(*written as u64)
+    }
 }
 
 /// An extended attribute, or a list of them, and the room that the caller has for it; 0 asks for the size.

@@ -8,7 +8,8 @@ use std::time::Duration;
 use fuser::{INodeNo, Notifier};
 use parking_lot::Mutex;
 
-use crate::durability::{Loss, Survives};
+use crate::durability::{Loss, Survives, Survivors};
+use crate::trace::{Observers, Trace};
 use crate::volume::{CrashError, InodeId, Volume};
 
 /// When the kernel takes longer to forget an inode, a call hangs on it.
@@ -19,11 +20,12 @@ pub(super) const FORGET_WAIT: Duration = Duration::from_secs(2);
 pub(crate) struct Kernel {
     volume: Arc<Volume>,
     notifier: Arc<OnceLock<Notifier>>,
+    pub(crate) observers: Observers,
 }
 
 impl Kernel {
     pub(crate) fn new(volume: Arc<Volume>) -> Self {
-        Self { volume, notifier: Arc::default() }
+        Self { volume, notifier: Arc::default(), observers: Observers::default() }
     }
 
     pub(super) fn volume(&self) -> &Arc<Volume> {
@@ -74,11 +76,33 @@ impl Kernel {
     }
 
     /// Lose the power, with all that the kernel had in memory.
-    pub(crate) fn crash(&self, survives: Survives) -> Result<Loss, CrashError> {
+    pub(crate) fn crash(&self, survivors: impl Into<Survivors>) -> Result<Loss, CrashError> {
         let known = self.volume.known_inodes();
-        let loss = self.volume.crash(survives)?;
+        let loss = self.volume.crash_with(survivors.into())?;
         self.forget_these(known);
         Ok(loss)
+    }
+
+    /// Let `replace` change the backing directory, and forget its former content.
+    pub(crate) fn reload(&self, replace: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
+        let known = self.volume.known_inodes();
+        self.volume.reload(replace)?;
+        self.forget_these(known);
+        Ok(())
+    }
+
+    /// Make everything durable, including the pages that were changed through mappings.
+    pub(crate) fn sync(&self) -> rustix::io::Result<()> {
+        // The kernel writes dirty pages back before it forgets them.
+        self.forget_all();
+        self.volume.sync_all()
+    }
+
+    /// Start a trace. The caches are emptied, so that it sees each file's next read.
+    pub(crate) fn trace(&self) -> Trace {
+        let trace = Trace::start(&self.observers);
+        self.forget_all();
+        trace
     }
 
     /// Lose the power while a call on an inode is served, which holds what the kernel knows of that: it is to

@@ -23,6 +23,7 @@ use fuser::{InitFlags, KernelConfig, Request};
 use rustix::io::Errno;
 
 use crate::fault::{self, Caching, Call, Faults, Operation, Plan};
+use crate::trace::Observation;
 use crate::volume::{InodeId, Result, Volume};
 use answer::Answer;
 pub(crate) use kernel::Kernel;
@@ -61,6 +62,18 @@ pub(crate) struct Server {
     workers: Workers,
     /// Notified at unmount.
     ended: Sender<()>,
+    /// Whether the kernel can map files that bypass its cache (since Linux 6.6).
+    maps_uncached_files: bool,
+}
+
+/// A call with its faults and observers.
+struct Planned {
+    call: Call,
+    /// The inode that it is about.
+    id: InodeId,
+    plan: Option<Plan>,
+    caching: Caching,
+    observation: Option<Observation>,
 }
 
 /// The target of a request: an inode, and optionally a name in it.
@@ -79,6 +92,7 @@ impl<'a> From<Subject<'a>> for Subjects<'a> {
 struct Look<'a> {
     volume: &'a Volume,
     subjects: Subjects<'a>,
+    is_paging: bool,
 }
 
 impl Look<'_> {
@@ -101,7 +115,9 @@ impl fault::Subject for Look<'_> {
     }
 
     fn file(&self) -> Option<(fault::Kind, u64)> {
-        let stat = match self.subjects.0 {
+        // The new name of a link does not exist yet.
+        let linked = self.subjects.1.filter(|(_, name)| name.is_none() && self.subjects.0.1.is_some());
+        let stat = match linked.unwrap_or(self.subjects.0) {
             (id, None) => self.volume.attributes(id).ok()?.stat,
             (parent, Some(name)) => self.volume.stat_at(parent, name).ok()?,
         };
@@ -118,6 +134,10 @@ impl fault::Subject for Look<'_> {
         let space = self.volume.statfs(InodeId::ROOT);
         space.map_or(0, |space| space.free_blocks * crate::quota::BLOCK_BYTES)
     }
+
+    fn is_paging(&self) -> bool {
+        self.is_paging
+    }
 }
 
 impl Server {
@@ -128,10 +148,19 @@ impl Server {
         (threads, turns): (usize, Arc<Turns>),
         ended: Sender<()>,
     ) -> Self {
-        Self { volume: kernel.volume().clone(), faults, kernel, turns, workers: Workers::new(threads), ended }
+        Self {
+            volume: kernel.volume().clone(),
+            faults,
+            kernel,
+            turns,
+            workers: Workers::new(threads),
+            ended,
+            maps_uncached_files: false,
+        }
     }
 
-    fn configure(config: &mut KernelConfig) {
+    fn configure(&mut self, config: &mut KernelConfig) {
+        self.maps_uncached_files = config.capabilities().contains(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP);
         for capability in CAPABILITIES {
             if let Err(missing) = config.add_capabilities(capability) {
                 tracing::debug!(?missing, "the kernel lacks FUSE capabilities that quotafs uses");
@@ -184,9 +213,7 @@ impl Server {
         operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T> + Send + 'static,
     ) {
         let _turn = self.turns.take();
-        let subjects = subject.into();
-        let (id, planned) = (subjects.0.0, self.plan(call, subjects));
-        self.carry_out(self.waits(call.operation), planned, id, reply, operation);
+        self.carry_out(self.waits(call.operation), self.plan(call, subject.into(), false), reply, operation);
     }
 
     /// Whether a call can take so long that others must not wait for it.
@@ -203,45 +230,69 @@ impl Server {
         }
     }
 
-    /// The faults for a call, and the caching allowed.
-    fn plan(&self, call: Call, subjects: Subjects<'_>) -> (Option<Plan>, Caching) {
-        self.faults.plan(&call, &Look { volume: &self.volume, subjects })
+    /// Find a call's faults, and announce it to the observers.
+    fn plan(&self, call: Call, subjects: Subjects<'_>, is_paging: bool) -> Planned {
+        let (id, look) = (subjects.0.0, Look { volume: &self.volume, subjects, is_paging });
+        let (plan, caching) = self.faults.plan(&call, &look);
+        let mut planned = Planned { call, id, plan, caching, observation: None };
+        if self.kernel.observers.is_observed() {
+            let (observation, effects) = self.kernel.observers.begin(&call, &look);
+            planned.observation = Some(observation);
+            if !effects.is_empty() {
+                let injected = self.faults.plan_effects(&call, fault::Subject::path(&look), effects);
+                planned.plan = planned.plan.into_iter().chain([injected]).reduce(Plan::and);
+            }
+            // Observers see a program's own reads, not those of the page cache.
+            if self.maps_uncached_files && matches!(call.operation, Operation::Open | Operation::Create) {
+                planned.caching = Caching::Nothing;
+            }
+        }
+        planned
     }
 
     /// Serve a request; beside the others if it `waits`, or a fault makes it wait.
     fn carry_out<T, R: Answer<T>>(
         &self,
         waits: bool,
-        planned: (Option<Plan>, Caching),
-        id: InodeId,
+        planned: Planned,
         reply: R,
         operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T> + Send + 'static,
     ) {
-        let needs_thread = planned.0.as_ref().is_some_and(Plan::needs_thread);
+        let needs_thread = planned.plan.as_ref().is_some_and(Plan::needs_thread);
         if !needs_thread && let Some(_leave) = self.workers.leave(waits) {
-            return serve_now(&self.kernel, planned, id, reply, operation);
+            return serve_now(&self.kernel, &self.faults, planned, reply, operation);
         }
-        let kernel = self.kernel.clone();
-        self.workers.run(move || serve_now(&kernel, planned, id, reply, operation));
+        let (kernel, faults) = (self.kernel.clone(), self.faults.clone());
+        self.workers.run(move || serve_now(&kernel, &faults, planned, reply, operation));
     }
 }
 
 /// Do what was asked for, and answer.
 fn serve_now<T, R: Answer<T>>(
     kernel: &Kernel,
-    (plan, caching): (Option<Plan>, Caching),
-    id: InodeId,
+    faults: &Faults,
+    Planned { call, id, plan, caching, observation }: Planned,
     mut reply: R,
     operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T>,
 ) {
-    let work = || run(kernel.volume(), |volume| operation(volume, &mut reply, plan.as_ref()));
+    // The power is checked while no crash can intervene.
+    let work = || {
+        run(kernel.volume(), |volume| match faults.has_no_power(&call) {
+            true => Err(Errno::IO),
+            false => operation(volume, &mut reply, plan.as_ref()),
+        })
+    };
     let result = match &plan {
         Some(plan) => plan.run(work),
         None => work(),
     };
     let power_loss = plan.as_ref().and_then(Plan::power_loss);
-    if let Some(survives) = power_loss {
+    if let Some((plan, survives)) = plan.as_ref().zip(power_loss) {
+        faults.cut_power(plan, &call);
         kernel.crash_in_call(id, survives);
+    }
+    if let Some(observation) = observation {
+        observation.end(result.as_ref().map(R::bytes).map_err(|errno| *errno));
     }
     reply.answer(result, caching);
     if power_loss.is_some() || plan.is_some_and(|plan| plan.damages()) {

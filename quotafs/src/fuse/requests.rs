@@ -42,7 +42,7 @@ fn time(time: TimeOrNow) -> Time {
 
 impl Filesystem for Server {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        Self::configure(config);
+        self.configure(config);
         Ok(())
     }
 
@@ -279,12 +279,15 @@ impl Filesystem for Server {
         offset: u64,
         size: u32,
         _: OpenFlags,
-        _: Option<LockOwner>,
+        lock_owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
         let (id, open, size) = (inode(number), handle(fh), size as usize);
         let call = ranged(Operation::Read, request, offset, size as u64);
-        self.fill(call, (id, None), reply, move |volume, _, plan| {
+        let _turn = self.turns.take();
+        // Only a read that bypasses the page cache has an owner.
+        let planned = self.plan(call, (id, None).into(), lock_owner.is_none());
+        self.carry_out(false, planned, reply, move |volume, _, plan| {
             let mut data = volume.read(open, offset, size)?;
             if let Some(plan) = plan {
                 let length = data.len();
@@ -310,8 +313,8 @@ impl Filesystem for Server {
         let kills_privileges = write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
         let _turn = self.turns.take();
         // Pages written back from a mapping stay in the cache.
-        let is_cached =
-            flags.acc_mode() == OpenAccMode::O_RDWR && !write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let is_paging = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let is_cached = flags.acc_mode() == OpenAccMode::O_RDWR && !is_paging;
         let kernel = is_cached.then(|| self.kernel.clone());
         let reply = WriteReply { reply, kernel, id, range: offset..offset + data.len() as u64 };
         let write = move |volume: &Volume, offset: u64, data: &[u8]| {
@@ -321,17 +324,19 @@ impl Filesystem for Server {
             }
             Ok(written)
         };
-        let planned =
-            self.plan(ranged(Operation::Write, request, offset, data.len() as u64), (id, None).into());
+        let call = ranged(Operation::Write, request, offset, data.len() as u64);
+        let planned = self.plan(call, (id, None).into(), is_paging);
         let waits = flags.0 & libc::O_DSYNC != 0 || self.waits(Operation::Write);
-        if planned.0.is_none()
+        if planned.plan.is_none()
+            && planned.observation.is_none()
+            && !self.faults.has_no_power(&call)
             && let Some(_leave) = self.workers.leave(waits)
         {
             // Only here the data, which is lent, need not be copied.
-            return reply.answer(run(&self.volume, |volume| write(volume, offset, data)), planned.1);
+            return reply.answer(run(&self.volume, |volume| write(volume, offset, data)), planned.caching);
         }
         let data = data.to_vec();
-        self.carry_out(waits, planned, id, reply, move |volume, _, plan| {
+        self.carry_out(waits, planned, reply, move |volume, _, plan| {
             let Some(plan) = plan else { return write(volume, offset, &data) };
             refuse_if_full(Some(plan), volume, (open, offset, data.len() as u64))?;
             damage::write(plan, volume, (id, offset, data), |offset, data| write(volume, offset, data))
@@ -492,6 +497,15 @@ impl Filesystem for Server {
         let call = call(Operation::Fsyncdir, request);
         self.fill(call, (inode(number), None), reply, move |volume, _, plan| {
             if plan.is_some_and(Plan::is_not_durable) { Ok(()) } else { volume.sync(open, data_only) }
+        });
+    }
+
+    fn syncfs(&self, request: &Request, _: INodeNo, reply: ReplyEmpty) {
+        // Linux sends this only to some FUSE mounts. It takes the volume's lock itself.
+        let (volume, call) = (self.volume.clone(), call(Operation::Fsyncdir, request));
+        let has_power = !self.faults.has_no_power(&call);
+        self.workers.run(move || {
+            reply.answer(if has_power { volume.sync_all() } else { Err(Errno::IO) }, Caching::Everything);
         });
     }
 

@@ -29,6 +29,10 @@ pub(super) struct WriteReply {
 }
 
 impl Answer<usize> for WriteReply {
+    fn bytes(written: &usize) -> Option<u64> {
+        ReplyWrite::bytes(written)
+    }
+
     fn answer(self, result: Result<usize>, caching: Caching) {
         let rest = self.range.start + result.unwrap_or(0) as u64..self.range.end;
         match self.kernel.filter(|_| !rest.is_empty()) {

@@ -41,6 +41,10 @@ impl Extents {
         self.runs.iter()
     }
 
+    pub(crate) fn contains(&self, block: u64) -> bool {
+        self.missing(block..block + 1).next().is_none()
+    }
+
     /// The parts of `wanted` that are not allocated, in order.
     pub fn missing(&self, wanted: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         let first = self.runs.partition_point(|run| run.end <= wanted.start);

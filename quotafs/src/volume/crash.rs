@@ -2,13 +2,13 @@
 
 use std::ffi::OsStr;
 
-use rustix::fs::OFlags;
+use rustix::fs::{OFlags, syncfs};
 use rustix::io::Errno;
 
 use super::{HandleId, Inode, InodeId, OpenError, Result, Volume, data, measure, scan};
-use crate::durability::{Loss, Survives};
+use crate::durability::{Loss, Survives, Survivors};
 use crate::fault::Aftermath;
-use crate::quota::BLOCK_BYTES;
+use crate::quota::Extents;
 
 /// Why there was no power loss.
 #[derive(Debug, thiserror::Error)]
@@ -25,40 +25,57 @@ pub enum CrashError {
 }
 
 impl Volume {
-    /// The changes that a power loss would discard now.
+    /// The changes that a power loss would discard now, if nothing unsynced survived.
     pub fn unsynced(&self) -> std::result::Result<Loss, CrashError> {
+        self.predict_crash(Survives::Nothing)
+    }
+
+    /// The result that [`crash`](Self::crash) would have now.
+    pub fn predict_crash(&self, survives: Survives) -> std::result::Result<Loss, CrashError> {
+        let _still = self.running.write();
         let record = self.record.as_ref().ok_or(CrashError::NoRecord)?;
-        let mut loss = Loss::default();
-        record.files.lost(|file, bytes| loss.files.push((self.path_inside(file).unwrap_or_default(), bytes)));
-        record.names.lost(|directory, name| {
-            loss.names.push(self.path_inside(directory).unwrap_or_default().join(name));
-        });
-        record.attributes.lost(|inode| loss.attributes.push(self.path_inside(inode).unwrap_or_default()));
-        loss.files.sort();
-        loss.attributes.sort();
-        loss.names.sort();
-        Ok(loss)
+        Ok(record.loss(survives.into(), &|inode| self.path_inside(inode).unwrap_or_default())?)
     }
 
     /// Lose the power: everything is as it was when it was last synced, and all that was open is dead. The
     /// kernel has to forget what it knows of [`Volume::known_inodes`] before and after.
     pub fn crash(&self, survives: Survives) -> std::result::Result<Loss, CrashError> {
+        self.crash_with(survives.into())
+    }
+
+    pub(crate) fn crash_with(&self, survivors: Survivors) -> std::result::Result<Loss, CrashError> {
         let _still = self.running.write();
-        let loss = self.unsynced()?;
         let record = self.record.as_ref().ok_or(CrashError::NoRecord)?;
+        let path = |inode: &_| self.path_inside(inode).unwrap_or_default();
+        let loss = record.loss(survivors, &path)?;
         let root = self.inode(InodeId::ROOT)?;
         // Restored entries pass through this directory.
         self.before_attributes(&root)?;
-        let fate = |inode: &_| survives.fate_of(&self.path_inside(inode).unwrap_or_default());
-        record.attributes.keep(|inode| fate(inode).keeps_inode())?;
-        record.files.restore(fate)?;
-        // Files that are gone are recreated as they are now.
-        record.attributes.restore()?;
-        record.names.restore(&*root.descriptor(&self.backing)?, survives)?;
-        record.attributes.restore()?;
-        record.attributes.clear();
+        record.restore(&*root.descriptor(&self.backing)?, survivors, &path)?;
         self.restart()?;
         Ok(loss)
+    }
+
+    /// Let `replace` change the backing directory, whose content then is durable. Open files are dead.
+    pub(crate) fn reload(&self, replace: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
+        let _still = self.running.write();
+        if let Some(record) = &self.record {
+            record.clear();
+        }
+        replace()?;
+        self.restart().map_err(std::io::Error::other)
+    }
+
+    /// Make everything durable, as `syncfs(2)` does.
+    pub fn sync_all(&self) -> Result<()> {
+        if let Some(record) = &self.record {
+            let _still = self.running.write();
+            record.sync_all();
+        }
+        if self.is_disposable {
+            return Ok(());
+        }
+        syncfs(data::reopen(&*self.inode(InodeId::ROOT)?.descriptor(&self.backing)?, OFlags::RDONLY)?)
     }
 
     /// Fail to sync a file.
@@ -104,20 +121,30 @@ impl Volume {
     }
 
     /// Take down what is durable before bytes of a file change.
-    pub(super) fn before_change(&self, inode: &Inode, offset: u64, length: u64) -> Result<()> {
+    pub(super) fn before_change(
+        &self,
+        inode: &Inode,
+        extents: &Extents,
+        offset: u64,
+        length: u64,
+    ) -> Result<()> {
         let bytes = offset..offset.saturating_add(length);
-        let open = || data::reopen(&*inode.descriptor(&self.backing)?, OFlags::RDWR);
+        let open = || data::reopen_as_owner(&*inode.descriptor(&self.backing)?, OFlags::RDWR);
         if let Some(past) = self.past.files() {
-            past.change(inode.id, bytes.clone(), open)?;
+            past.change(inode.id, extents, bytes.clone(), open)?;
         }
         let Some(record) = &self.record else { return Ok(()) };
         self.before_attributes(inode)?;
-        record.files.change(inode.id, bytes, open)
+        record.files.change(inode.id, extents, bytes, open)
     }
 
     /// Take down what is durable before a file becomes `size` long.
-    pub(super) fn before_resize(&self, inode: &Inode, size: u64) -> Result<()> {
-        self.before_change(inode, size / BLOCK_BYTES * BLOCK_BYTES, u64::MAX)
+    pub(super) fn before_resize(&self, inode: &Inode, extents: &Extents, size: u64) -> Result<()> {
+        self.before_change(inode, extents, size, u64::MAX)?;
+        if let Some(record) = &self.record {
+            record.files.resize(inode.id, size);
+        }
+        Ok(())
     }
 
     /// Take down what is durable before attributes change, as those of a file do with its data, and those of

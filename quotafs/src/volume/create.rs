@@ -15,7 +15,7 @@ use super::account::Account;
 use super::handles::Handle;
 use super::inode::{by_descriptor, open_path};
 use super::{Attributes, Entry, HandleId, Inode, InodeId, Result, Volume, umask};
-use crate::durability::Before;
+use crate::durability::{Before, Pin};
 use crate::quota::Extents;
 
 /// The owner of a new inode.
@@ -154,7 +154,7 @@ impl Volume {
     /// A name that was not there before is not durable until its directory is synced.
     fn made_name(&self, parent: &Inode, directory: &Arc<OwnedFd>, name: &OsStr, made: InodeId) {
         if let Some(record) = &self.record {
-            let before = Before { directory: directory.clone(), previous: None };
+            let before = Before { directory: Pin::new(directory.clone()), previous: None };
             record.names.change(parent.id, name, before, Some(made));
         }
     }

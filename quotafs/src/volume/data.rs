@@ -10,8 +10,7 @@ use std::sync::Arc;
 use parking_lot::RwLockUpgradableReadGuard;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{
-    FallocateFlags, FileType, Mode, OFlags, SeekFrom, fallocate, fdatasync, fstat, fsync, ftruncate, open,
-    seek,
+    FallocateFlags, Mode, OFlags, SeekFrom, chmod, fallocate, fdatasync, fstat, fsync, ftruncate, open, seek,
 };
 use rustix::io::{Errno, pread, pwrite};
 
@@ -48,6 +47,19 @@ pub(super) fn reopen(descriptor: &OwnedFd, flags: OFlags) -> Result<OwnedFd> {
     open(by_descriptor(descriptor), flags | OFlags::CLOEXEC, Mode::empty())
 }
 
+/// Open a descriptor's file again, although its permissions keep its owner out. A program can write to a
+/// read-only file that it has just created.
+pub(crate) fn reopen_as_owner(descriptor: &OwnedFd, flags: OFlags) -> Result<OwnedFd> {
+    match reopen(descriptor, flags) {
+        Err(Errno::ACCESS) => {}
+        opened => return opened,
+    }
+    let (path, mode) = (by_descriptor(descriptor), Mode::from_raw_mode(fstat(descriptor)?.st_mode));
+    chmod(&path, mode | Mode::RUSR | Mode::WUSR).map_err(|_| Errno::ACCESS)?;
+    let opened = reopen(descriptor, flags);
+    chmod(&path, mode).and(opened)
+}
+
 impl Volume {
     /// Open a file.
     pub fn open_file(&self, id: InodeId, flags: i32) -> Result<HandleId> {
@@ -63,11 +75,16 @@ impl Volume {
     pub fn flush(&self, handle: HandleId) -> Result<()> {
         let handle = self.handles.get(handle)?;
         self.accounts.closing(handle.inode.id, &handle.inode.account);
+        if let Some(record) = &self.record {
+            record.closed(handle.inode.id);
+        }
         Ok(())
     }
 
     /// Nobody has this handle any more.
     pub fn release(&self, handle: HandleId) {
+        // A crash must not reset the accounts meanwhile. Running calls may be waiting for this release.
+        let _running = self.running.read_recursive();
         let Some(handle) = self.handles.remove(handle) else { return };
         self.accounts.released(handle.inode.id, &handle.inode.account, &self.tree);
         if let Some(Handle { inode, file, .. }) = Arc::into_inner(handle) {
@@ -88,8 +105,8 @@ impl Volume {
         let charge = handle.inode.account.charge.upgradable_read();
         let missing: u64 = charge.extents.missing(blocks.clone()).map(|gap| gap.end - gap.start).sum();
         if missing == 0 {
-            let _charge = RwLockUpgradableReadGuard::downgrade(charge);
-            return self.write_to(&handle, offset, data);
+            let charge = RwLockUpgradableReadGuard::downgrade(charge);
+            return self.write_to(&handle, &charge.extents, offset, data);
         }
         let mut charge = RwLockUpgradableReadGuard::upgrade(charge);
         let (charged, data) = match self.charge_blocks(charge.quota, missing, privileged) {
@@ -101,21 +118,19 @@ impl Volume {
                 (charged, data.get(..length).filter(|data| !data.is_empty()).ok_or(refusal)?)
             }
         };
-        let written = self.write_to(&handle, offset, data);
+        let written = self.write_to(&handle, &charge.extents, offset, data);
         let length = *written.as_ref().unwrap_or(&0) as u64;
         let added = charge.extents.insert(blocks_of(offset, length));
         self.tree.release_blocks(charge.quota, charged - added);
         written
     }
 
-    fn write_to(&self, handle: &Handle, offset: u64, data: &[u8]) -> Result<usize> {
-        self.before_change(&handle.inode, offset, data.len() as u64)?;
+    fn write_to(&self, handle: &Handle, extents: &Extents, offset: u64, data: &[u8]) -> Result<usize> {
+        self.before_change(&handle.inode, extents, offset, data.len() as u64)?;
         let written = pwrite(&handle.file, data, offset);
         if let Some(record) = self.record.as_ref().filter(|_| handle.synchronous != Synchronous::Nothing) {
-            record.files.sync(handle.inode.id);
-            if handle.synchronous == Synchronous::Everything {
-                record.attributes.take(handle.inode.id);
-            }
+            let data_only = handle.synchronous == Synchronous::Data;
+            record.sync((handle.inode.id, handle.inode.kind), data_only, || written.map(drop))?;
         }
         written
     }
@@ -158,7 +173,7 @@ impl Volume {
         };
         let file = handle.as_ref().map(|handle| &handle.file).or(reopened.as_ref()).ok_or(Errno::BADF)?;
         let mut charge = inode.account.charge.write();
-        self.before_resize(&inode, size)?;
+        self.before_resize(&inode, &charge.extents, size)?;
         let grows = size > fstat(file)?.st_size.unsigned_abs();
         ftruncate(file, size)?;
         if !grows {
@@ -179,7 +194,7 @@ impl Volume {
         let handle = self.handles.get(handle)?;
         let mode = FallocateFlags::from_bits_retain(mode as u32);
         let mut charge = handle.inode.account.charge.write();
-        self.before_change(&handle.inode, offset, length)?;
+        self.before_change(&handle.inode, &charge.extents, offset, length)?;
         if mode.contains(FallocateFlags::PUNCH_HOLE) {
             return self.punch(&handle.file, &mut charge, offset, length);
         }
@@ -244,23 +259,15 @@ impl Volume {
     /// Make what was written durable.
     pub fn sync(&self, handle: HandleId, data_only: bool) -> Result<()> {
         let handle = self.handles.get(handle)?;
-        // Later writes need not be durable when this returns.
-        let id = handle.inode.id;
-        let unsynced = self.record.as_ref().map(|record| {
-            let attributes = if data_only { None } else { record.attributes.take(id) };
-            (record, record.files.take(id), attributes)
-        });
-        let synced = if data_only { fdatasync(&handle.file) } else { fsync(&handle.file) };
-        match (unsynced, synced) {
-            (Some((record, ..)), Ok(())) if handle.inode.kind == FileType::Directory => record.names.sync(id),
-            (Some(_), Ok(())) => {}
-            (Some((record, data, attributes)), Err(_)) => {
-                record.files.put_back(id, data);
-                record.attributes.put_back(id, attributes);
-            }
-            (None, _) => {}
+        let sync = || match (self.is_disposable, data_only) {
+            (true, _) => Ok(()),
+            (false, true) => fdatasync(&handle.file),
+            (false, false) => fsync(&handle.file),
+        };
+        match &self.record {
+            Some(record) => record.sync((handle.inode.id, handle.inode.kind), data_only, sync),
+            None => sync(),
         }
-        synced
     }
 
     /// The next data or hole after `offset`.

@@ -122,6 +122,12 @@ impl Volume {
         Ok(())
     }
 
+    /// Lower the mount's quota to the space in use, which may be none.
+    pub(crate) fn leave_no_space(&self) {
+        let bytes = Some(self.tree.space(Tree::ROOT).used_bytes);
+        self.tree.set_limits(Tree::ROOT, Limits { bytes, reserved_bytes: 0, ..self.limits() });
+    }
+
     /// The limits of a directory, given by its path in the mount.
     pub fn directory_limits(&self, path: &Path) -> Result<Option<Limits>, LimitError> {
         let id =

@@ -35,7 +35,7 @@ struct FiemapExtent {
 }
 
 /// The blocks that are allocated for an open file, preallocated ones included.
-pub(super) fn extents(file: impl AsFd) -> Result<Extents, Errno> {
+pub(crate) fn extents(file: impl AsFd) -> Result<Extents, Errno> {
     let stat = fstat(&file)?;
     if stat.st_blocks == 0 {
         return Ok(Extents::default());

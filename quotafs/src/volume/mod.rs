@@ -6,6 +6,7 @@
 
 mod account;
 mod attributes;
+mod copy;
 mod crash;
 mod create;
 mod data;
@@ -34,13 +35,15 @@ use parking_lot::{RwLock, RwLockReadGuard};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, fstat, open, statat};
 use rustix::io::Errno;
 
-use crate::durability::Record;
+use crate::durability::{Model, Record};
 use crate::quota::{Extents, Limits, QuotaId, Tree};
 use account::{Account, Accounts};
 pub(crate) use attributes::system_time;
 pub use attributes::{Attributes, Change, Time};
+pub(crate) use copy::copy_sparse;
 pub use crash::CrashError;
 pub use create::{New, Owner};
+pub(crate) use data::reopen_as_owner;
 pub use directory::DirectoryEntry;
 pub use handles::HandleId;
 use handles::Handles;
@@ -49,6 +52,7 @@ use inode::{Backing, Inodes, open_path};
 pub use inode::{Inode, InodeId};
 pub(crate) use limits::LIMITS_ATTRIBUTE;
 pub use limits::LimitError;
+pub(crate) use measure::extents as allocated_extents;
 pub use space::{Directory, Filesystem, Status};
 pub use verify::{Drift, Verification};
 
@@ -82,6 +86,8 @@ pub struct Volume {
     past: past::StaleData,
     operations: AtomicU64,
     is_root: bool,
+    /// Syncs do not reach the backing filesystem.
+    is_disposable: bool,
 }
 
 /// An inode that the kernel is told of: counts as one lookup until it is [forgotten](Volume::forget).
@@ -128,13 +134,26 @@ impl Volume {
             past: past::StaleData::default(),
             operations: AtomicU64::new(0),
             is_root: rustix::process::geteuid().is_root(),
+            is_disposable: false,
         })
     }
 
     /// Keep a record of what is durable, for a later [crash](Self::crash).
     #[must_use]
     pub fn with_record(self) -> Self {
-        Self { record: Some(Record::default()), ..self }
+        self.with_model(Model::default())
+    }
+
+    /// Keep a record of what is durable under a model's rules.
+    #[must_use]
+    pub fn with_model(self, model: Model) -> Self {
+        Self { record: Some(Record::new(model)), ..self }
+    }
+
+    /// Do not wait for the backing filesystem in syncs, because its content is thrown away.
+    #[must_use]
+    pub(crate) fn disposable(self) -> Self {
+        Self { is_disposable: true, ..self }
     }
 
     /// Held while an operation runs.

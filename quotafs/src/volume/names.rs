@@ -9,7 +9,7 @@ use rustix::io::Errno;
 
 use super::inode::open_path;
 use super::{Inode, InodeId, Result, Volume};
-use crate::durability::{Before, PreviousInode};
+use crate::durability::{Before, Pin, PreviousInode};
 
 /// The inode of a name before it was removed or moved.
 struct Named {
@@ -22,7 +22,7 @@ struct Named {
 
 impl From<Named> for PreviousInode {
     fn from(named: Named) -> Self {
-        Self { id: named.id, inode: named.held }
+        Self { id: named.id, inode: Pin::new(named.held) }
     }
 }
 
@@ -50,7 +50,8 @@ impl Volume {
         drop(place);
         self.lost_a_name(&named);
         if let Some(record) = &self.record {
-            record.names.change(parent.id, name, Before { directory, previous: Some(named.into()) }, None);
+            let before = Before { directory: Pin::new(directory), previous: Some(named.into()) };
+            record.names.change(parent.id, name, before, None);
             record.forget_gone(|id| self.accounts.get(id).is_some());
         }
         Ok(())
@@ -103,10 +104,13 @@ impl Volume {
         }
         if let Some(record) = &self.record {
             let before = |directory, named: Option<Named>| Before {
-                directory,
+                directory: Pin::new(directory),
                 previous: named.map(PreviousInode::from),
             };
             let exchanged = replaced.as_ref().filter(|_| flags.contains(RenameFlags::EXCHANGE));
+            if replaced.is_some() && exchanged.is_none() {
+                record.replaced_with(moved.id);
+            }
             let (from_now, to_now) = (exchanged.map(|named| named.id), Some(moved.id));
             record.names.rename(
                 ((source.id, from.1.to_owned()), before(source_directory, Some(moved)), from_now),

@@ -33,7 +33,10 @@ impl Found<'_> {
         if FileType::from_raw_mode(self.stat.st_mode) != FileType::RegularFile || self.stat.st_blocks == 0 {
             return Ok(Extents::default());
         }
-        measure::extents(self.open(OFlags::RDONLY)?)
+        measure::extents(match self.open(OFlags::RDONLY) {
+            Err(Errno::ACCESS) => super::reopen_as_owner(&self.open(OFlags::PATH)?, OFlags::RDONLY)?,
+            opened => opened?,
+        })
     }
 
     /// Open it.

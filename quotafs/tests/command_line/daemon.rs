@@ -17,6 +17,13 @@ pub(crate) fn succeed<S: AsRef<std::ffi::OsStr>>(arguments: impl IntoIterator<It
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// Run a shell script in a directory, with `quotafs` in its path.
+pub(crate) fn shell(directory: &Path, script: &str) -> Output {
+    let programs = Path::new(env!("CARGO_BIN_EXE_quotafs")).parent().unwrap();
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+    Command::new("sh").args(["-c", script]).current_dir(directory).env("PATH", path).output().unwrap()
+}
+
 /// A backing directory, an empty one to mount it on, and what may be mounted there. The test unmounts; if
 /// it fails before, this does.
 pub(crate) struct Place {

@@ -66,7 +66,7 @@ fn a_file_with_a_mistake_is_refused_with_its_line_and_changes_nothing() {
             "[[fault]]\nname = \"b\"\neffect = \"hang\"\npaht = \"x\"",
             ["line 8", "unknown field `paht`, expected one of"],
         ),
-        ("[[fault]]\nname = \"b\"\neffect = \"hung\"", ["line 7", "unknown variant `hung`, expected one of"]),
+        ("[[fault]]\nname = \"b\"\neffect = \"hung\"", ["line 7", "unknown value `hung`, expected one of"]),
         ("[[fault]]\nname = \"b\"\neffect = { errno = \"EFUN\" }", ["line 7", "there are EIO, ENOSPC"]),
         (
             "[[fault]]\nname = \"b\"\noperations = [\"wite\"]\neffect = \"hang\"",

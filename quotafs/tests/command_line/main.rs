@@ -15,3 +15,6 @@ mod crash;
 mod fault_files;
 mod killed;
 mod many_files;
+mod one_command;
+mod power_cut;
+mod typed_rules;

@@ -7,7 +7,10 @@
     reason = "a test that fails may panic"
 )]
 
+mod ext4;
 mod model;
+mod prediction;
+mod space;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Permissions};

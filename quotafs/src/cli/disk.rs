@@ -1,0 +1,68 @@
+//! The options of a disk, which `mount`, `run` and `trace` share.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use clap::Args;
+
+use super::quota::ExtraLimits;
+use super::{Failure, rule_path};
+use crate::Size;
+use crate::durability::Model;
+use crate::fault::{self, Faults, Rule};
+use crate::quota::Limits;
+use crate::volume::Volume;
+
+#[derive(Debug, Args)]
+pub(super) struct DiskOptions {
+    /// Bytes that can be allocated, such as 512MiB [default: what the backing filesystem has]
+    #[arg(long, value_name = "SIZE")]
+    quota: Option<Size>,
+    #[command(flatten)]
+    extra_limits: ExtraLimits,
+    /// A file of faults, in effect from the start
+    #[arg(long, value_name = "FILE")]
+    faults: Option<PathBuf>,
+    /// The seed for probabilistic faults
+    #[arg(long, default_value_t = 0)]
+    seed: u64,
+    /// Track durability for `quotafs crash`. sync(2) and syncfs(2) make nothing durable: use `quotafs sync`
+    #[arg(long)]
+    power_loss: bool,
+    /// The durability model; implies --power-loss [default: posix]
+    #[arg(long, ignore_case = true)]
+    model: Option<Model>,
+}
+
+/// Options that have been checked.
+pub(super) struct Disk {
+    limits: Limits,
+    model: Option<Model>,
+    pub(super) faults: Faults,
+}
+
+impl DiskOptions {
+    /// With `tracks_on_demand`, rules about durability imply `--power-loss`. `roots` are the paths at which
+    /// the files will be reached.
+    pub(super) fn check(&self, roots: &[&Path], tracks_on_demand: bool) -> Result<Disk, Failure> {
+        let usage = |error: &dyn std::error::Error| Failure::Usage(error.to_string());
+        let limits = self.extra_limits.apply(self.quota, Limits::default());
+        limits.check().map_err(|error| usage(&error))?;
+        let rules = self.faults.as_deref().map(fault::read).transpose().map_err(|error| usage(&error))?;
+        let rules: Vec<Rule> = rules.unwrap_or_default();
+        rules.iter().for_each(|rule| rule_path::warn_if_outside(rule, roots));
+        let is_tracked =
+            self.power_loss || tracks_on_demand && rules.iter().any(|rule| rule.effect.needs_record());
+        let model = self.model.or(is_tracked.then(Model::default));
+        let faults = Faults::new(self.seed, model.is_some());
+        faults.replace(rules).map_err(|error| usage(&error))?;
+        Ok(Disk { limits, model, faults })
+    }
+}
+
+impl Disk {
+    pub(super) fn open(&self, backing: &Path, progress: &mut dyn FnMut(u64)) -> Result<Volume, Failure> {
+        let volume = Volume::open(backing, self.limits, progress).context("nothing was mounted")?;
+        Ok(self.model.into_iter().fold(volume, Volume::with_model))
+    }
+}

@@ -1,0 +1,74 @@
+//! Mount namespaces for `quotafs run` and `quotafs sweep`.
+
+use std::ffi::{CStr, CString};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+use rustix::fs::{Mode, OFlags, open};
+use rustix::io::{Errno, write};
+use rustix::mount::{MountPropagationFlags, mount_bind, mount_change};
+use rustix::process::{chdir, getegid, geteuid};
+use rustix::thread::{UnshareFlags, unshare_unsafe};
+
+use crate::mount::has_fusermount;
+
+/// The lines that map the caller's user and group to themselves.
+struct IdentityMaps(String, String);
+
+impl IdentityMaps {
+    fn new() -> Self {
+        let line = |id: u32| format!("{id} {id} 1");
+        Self(line(geteuid().as_raw()), line(getegid().as_raw()))
+    }
+
+    /// Enter a new mount namespace, within a new user namespace if that takes one. It does not allocate.
+    fn enter(&self) -> Result<(), Errno> {
+        // SAFETY: the descriptor table stays shared.
+        let unshare = |flags| unsafe { unshare_unsafe(flags) };
+        let set = |file: &CStr, text: &str| {
+            write(open(file, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?, text.as_bytes())
+        };
+        if unshare(UnshareFlags::NEWNS).is_err() {
+            unshare(UnshareFlags::NEWUSER | UnshareFlags::NEWNS)?;
+            set(c"/proc/self/setgroups", "deny")?;
+            set(c"/proc/self/uid_map", &self.0)?;
+            set(c"/proc/self/gid_map", &self.1)?;
+        }
+        // Mounts in here must not propagate to the parent namespace.
+        mount_change(c"/", MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC)
+    }
+}
+
+/// Without root and without `fusermount3`, a process can mount in a user namespace of its own. To be called
+/// before any thread is started.
+pub(super) fn prepare_to_mount() {
+    if !geteuid().is_root()
+        && !has_fusermount()
+        && let Err(errno) = IdentityMaps::new().enter()
+    {
+        tracing::warn!(%errno, "mounting needs root, fusermount3 (package fuse3) or user namespaces");
+    }
+}
+
+/// Let a command, and no other process, see `mountpoint` in the place of `directory`.
+pub(super) fn cover(command: &mut Command, mountpoint: &Path, directory: &Path) -> io::Result<()> {
+    let name = |path: &Path| CString::new(path.as_os_str().as_bytes());
+    let (mountpoint, directory, origin) =
+        (name(mountpoint)?, name(directory)?, name(&std::env::current_dir()?)?);
+    let maps = IdentityMaps::new();
+    let cover = move || {
+        // The command's own errors are reported by their number, so this one needs another.
+        maps.enter().and_then(|()| mount_bind(&*mountpoint, &*directory)).map_err(|_| CANNOT_COVER)?;
+        // The working directory may lie below the new mount.
+        Ok(chdir(&*origin)?)
+    };
+    // SAFETY: the closure only makes system calls, and neither allocates nor takes a lock.
+    unsafe { command.pre_exec(cover) };
+    Ok(())
+}
+
+/// The error with which a command fails to start if [`cover`] is not permitted.
+pub(super) const CANNOT_COVER: Errno = Errno::OPNOTSUPP;

@@ -1,0 +1,144 @@
+//! `quotafs run`.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use rustix::process::{Pid, Signal, getpgrp, kill_process};
+use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+use signal_hook::iterator::Signals;
+
+use super::disk::DiskOptions;
+use super::trace::Printer;
+use super::{Failure, fault, mount, namespace, warn};
+use crate::control::socket_of;
+use crate::fault::Faults;
+use crate::script_path;
+use crate::watched::Watched;
+
+/// The exit codes of `env` and `timeout`.
+const OWN_FAILURE: u8 = 125;
+const CANNOT_EXECUTE: u8 = 126;
+const NOT_FOUND: u8 = 127;
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "The disk is at $QUOTAFS_DIR. The exit code is the command's; 2 for invalid options, 125 \
+                        if the disk cannot be mounted, 126 or 127 if the command cannot be started."
+)]
+pub(super) struct Run {
+    #[command(flatten)]
+    pub(super) options: RunOptions,
+    /// The command, which runs in an empty disk unless --over is given
+    #[arg(required = true, trailing_var_arg = true)]
+    pub(super) command: Vec<OsString>,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct RunOptions {
+    #[command(flatten)]
+    disk: DiskOptions,
+    /// Cover this directory for the command only. Its content counts towards the quota, and changes to it stay
+    #[arg(long, value_name = "DIRECTORY")]
+    over: Option<PathBuf>,
+}
+
+impl Run {
+    pub(super) fn run(self, control: Option<PathBuf>, printer: Option<Printer>) -> Result<(), Failure> {
+        match self.run_command(control, printer) {
+            Ok(0) => Ok(()),
+            Ok(code) => Err(Failure::Exit(code)),
+            Err(Failure::Failed(error)) => {
+                warn(format!("{error:#}"));
+                Err(Failure::Exit(OWN_FAILURE))
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    fn run_command(self, control: Option<PathBuf>, printer: Option<Printer>) -> Result<u8, Failure> {
+        let over = self.options.over.as_deref().map(|over| mount::directory(over, "--over")).transpose()?;
+        namespace::prepare_to_mount();
+        let disk = self.options.disk.check(over.as_deref().as_slice(), true)?;
+        let mut signals = Signals::new([SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP])?;
+        let work = tempfile::Builder::new()
+            .prefix("quotafs-run-")
+            .tempdir()
+            .context("cannot create a temporary directory")?;
+        let home = std::fs::canonicalize(work.path())?;
+        if let Some(over) = over.as_ref().filter(|over| home.starts_with(over)) {
+            return Err(Failure::Usage(format!(
+                "{} holds the temporary directory: set TMPDIR to another",
+                over.display()
+            )));
+        }
+        let (backing, mountpoint) = (home.join("backing"), home.join("disk"));
+        [&backing, &mountpoint].into_iter().try_for_each(std::fs::create_dir)?;
+        let volume = disk.open(over.as_ref().unwrap_or(&backing), &mut |_| ())?;
+        let volume = if over.is_some() { volume } else { volume.disposable() };
+        disk.faults.stay_off();
+        let mut watched = Watched::mount(volume, disk.faults.clone(), &mountpoint).context("cannot mount")?;
+        watched.listen(std::path::absolute(control.unwrap_or_else(|| socket_of(&mountpoint)))?)?;
+
+        let words = if over.is_some() { self.command } else { script_path::in_arguments(self.command) };
+        let mut command = Command::new(words.first().cloned().unwrap_or_default());
+        command.args(words.iter().skip(1));
+        watched.export(over.as_ref().unwrap_or(&mountpoint), &mut command);
+        match &over {
+            Some(over) => namespace::cover(&mut command, &mountpoint, over)?,
+            None => drop(command.current_dir(&mountpoint).env("PWD", &mountpoint)),
+        }
+        let trace = printer.map(|printer| (watched.mount.trace(), printer));
+        let mut run = || wait(&mut start(&mut command)?, &mut signals, &disk.faults);
+        let code = match trace {
+            Some((trace, printer)) => printer.print_during(|timeout: Duration| trace.read(timeout), run)?,
+            None => run()?,
+        };
+        fault::warn_of_unfired(&disk.faults.list());
+        Ok(code)
+    }
+}
+
+fn start(command: &mut Command) -> Result<Child, Failure> {
+    command.spawn().map_err(|error| {
+        if error.raw_os_error() == Some(namespace::CANNOT_COVER.raw_os_error()) {
+            return Failure::Failed(anyhow::anyhow!("--over needs root, or unprivileged user namespaces"));
+        }
+        warn(format!("cannot start {}: {error}", command.get_program().display()));
+        Failure::Exit(if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_EXECUTE })
+    })
+}
+
+/// Pass signals on until the command exits. Returns its exit code, as a shell reports it.
+fn wait(child: &mut Child, signals: &mut Signals, faults: &Faults) -> Result<u8, Failure> {
+    loop {
+        if let Some(status) = child.try_wait()? {
+            let code = status.code().or(status.signal().map(|signal| 128 + signal));
+            return Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(OWN_FAILURE));
+        }
+        for signal in signals.wait().filter(|signal| *signal != SIGCHLD) {
+            // A terminal sends its keys' signals to the command too.
+            let is_delivered = matches!(signal, SIGINT | SIGQUIT) && is_in_foreground();
+            if let Some(signal) = Signal::from_named_raw(signal).filter(|_| !is_delivered) {
+                // It may have exited meanwhile.
+                let _ = kill_process(Pid::from_child(child), signal);
+            }
+            // A process cannot handle a signal while its call is blocked.
+            for status in faults.list().iter().filter(|status| status.rule.effect.waits()) {
+                faults.remove(&status.rule.name);
+            }
+        }
+    }
+}
+
+fn is_in_foreground() -> bool {
+    let Ok(terminal) = std::fs::File::open("/dev/tty") else { return false };
+    // SAFETY: it takes no pointer, and the descriptor is open.
+    let group = unsafe { libc::tcgetpgrp(std::os::fd::AsRawFd::as_raw_fd(&terminal)) };
+    group == getpgrp().as_raw_pid()
+}

@@ -1,0 +1,115 @@
+//! Decides which unsynced changes survive a power loss.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::fault::random;
+
+/// The guarantees of the simulated filesystem. `docs/quotafs/power-loss.md` lists each rule with its source.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Model {
+    /// A sync makes only its own file or directory durable
+    #[default]
+    Posix,
+    /// ext4 with its default options: a sync also commits all earlier changes to names
+    Ext4,
+}
+
+impl std::fmt::Display for Model {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.serialize(formatter)
+    }
+}
+
+/// The unsynced changes that survive a power loss.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Survives {
+    /// Nothing.
+    #[default]
+    Nothing,
+    /// Each block that was written to a file with a chance of one half, in whatever order they came, and the
+    /// names that were changed before some moment; the seed decides.
+    SomeBlocks(u64),
+    /// Everything: the disk wrote all in order and at once. What is lost is what was about to be done.
+    Everything,
+}
+
+/// The survivors of a power loss, separately for names and for data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Survivors {
+    pub(crate) names: Survives,
+    pub(crate) data: Survives,
+}
+
+impl From<Survives> for Survivors {
+    fn from(survives: Survives) -> Self {
+        Self { names: survives, data: survives }
+    }
+}
+
+impl Model {
+    /// The names that survive. ext4's running transaction commits as a whole or not at all.
+    pub(super) fn names(self, survivors: Survivors) -> Survives {
+        match (self, survivors.names) {
+            (Self::Ext4, Survives::SomeBlocks(seed)) if random::share(seed, 0) < 0.5 => Survives::Everything,
+            (Self::Ext4, Survives::SomeBlocks(_)) => Survives::Nothing,
+            (_, names) => names,
+        }
+    }
+
+    /// The outcome for the file at a path.
+    pub(super) fn fate(self, survivors: Survivors, path: &Path) -> Fate {
+        let data = match survivors.data {
+            Survives::SomeBlocks(seed) => {
+                Survives::SomeBlocks(random::seed_of(seed, &path.to_string_lossy()))
+            }
+            data => data,
+        };
+        let journal = match self {
+            Self::Posix => Journal::None,
+            Self::Ext4 if self.names(survivors) == Survives::Everything => Journal::Committed,
+            Self::Ext4 => Journal::Lost,
+        };
+        Fate { data, journal }
+    }
+}
+
+/// The outcome for one file's unsynced changes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Fate {
+    pub(super) data: Survives,
+    pub(super) journal: Journal,
+}
+
+/// The outcome for the running transaction, which holds lengths, allocations and attributes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Journal {
+    /// The model has no journal.
+    None,
+    Committed,
+    Lost,
+}
+
+impl Fate {
+    pub(super) const LOST: Self = Self { data: Survives::Nothing, journal: Journal::None };
+
+    pub(super) fn keeps(self, block: u64) -> bool {
+        match self.data {
+            Survives::Nothing => false,
+            Survives::SomeBlocks(seed) => random::share(seed, block) < 0.5,
+            Survives::Everything => true,
+        }
+    }
+
+    /// Without a journal, the inode is in a block of its own.
+    pub(super) fn keeps_inode(self) -> bool {
+        match self.journal {
+            Journal::None => self.keeps(u64::MAX),
+            journal => journal == Journal::Committed,
+        }
+    }
+}

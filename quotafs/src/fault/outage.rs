@@ -1,0 +1,35 @@
+//! Keeps a program that has lost its power from changing the disk again.
+
+use std::collections::HashSet;
+use std::path::PathBuf;
+
+use crate::process::{self, Process};
+
+/// The processes that a power loss has hit.
+#[derive(Debug)]
+pub(super) enum Outage {
+    Everyone,
+    /// These, by id and start time, and their descendants.
+    Processes(HashSet<(u32, u64)>),
+}
+
+impl Outage {
+    /// The caller, the processes that have a file open for writing in the mount, and their descendants. The
+    /// process that serves the mount is exempt: it is the test, and reopens its files after the crash.
+    pub(super) fn of_program(thread: u32, mountpoints: &[PathBuf]) -> Self {
+        let caller = process::of_thread(thread);
+        let all: Vec<_> = process::ids().filter_map(Process::with_id).collect();
+        let users =
+            all.iter().filter(|process| Some(process.id) == caller || process.writes_below(mountpoints));
+        let users: HashSet<_> = users.map(|process| process.id).collect();
+        // Descendants are listed now, because they get another parent when theirs exits.
+        let hit = all.iter().filter(|process| process.ancestry().any(|found| users.contains(&found.id)));
+        Self::Processes(hit.map(|process| (process.id, process.started)).collect())
+    }
+
+    pub(super) fn covers(&self, thread: u32) -> bool {
+        let Self::Processes(hit) = self else { return true };
+        let caller = process::of_thread(thread).and_then(Process::with_id);
+        caller.is_some_and(|caller| caller.ancestry().any(|found| hit.contains(&(found.id, found.started))))
+    }
+}

@@ -1,0 +1,42 @@
+//! Turns a rule's path, as people type it, into globs over paths in the mount.
+
+use std::path::{Path, PathBuf};
+
+/// Whether a path component is a pattern and not a name.
+pub(crate) fn is_pattern(component: &str) -> bool {
+    component.contains(['*', '?', '[', '{', '\\'])
+}
+
+/// The globs for `path` in a mount that is reached at `roots`; none if it leads out of the mount.
+pub(super) fn globs(path: &str, roots: &[PathBuf]) -> Vec<String> {
+    if path.is_empty() {
+        return vec![String::new()];
+    }
+    // A leading slash also stands for the root of the mount.
+    let inside = roots.iter().filter_map(|root| Path::new(path).strip_prefix(root).ok()?.to_str());
+    let mut globs = Vec::new();
+    for components in inside.chain([path]).filter_map(components) {
+        let glob = components.join("/");
+        match components.last() {
+            None => globs.push("**".to_owned()),
+            // A directory stands for everything in it.
+            Some(last) if !is_pattern(last) || path.ends_with('/') => {
+                globs.extend([format!("{glob}/**"), glob])
+            }
+            Some(_) => globs.push(glob),
+        }
+    }
+    globs
+}
+
+fn components(path: &str) -> Option<Vec<&str>> {
+    let mut components = Vec::new();
+    for component in path.split('/') {
+        match component {
+            "" | "." => {}
+            ".." => drop(components.pop()?),
+            name => components.push(name),
+        }
+    }
+    Some(components)
+}

@@ -1,0 +1,77 @@
+//! Reads the state of processes from `/proc`.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+
+/// A process that has not exited.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Process {
+    pub(crate) id: u32,
+    pub(crate) parent: u32,
+    pub(crate) group: u32,
+    /// In clock ticks since boot. It tells processes apart that had the same id.
+    pub(crate) started: u64,
+}
+
+impl Process {
+    /// See proc_pid_stat(5).
+    pub(crate) fn with_id(id: u32) -> Option<Self> {
+        let stat = std::fs::read(format!("/proc/{id}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        // The name before the parenthesis can contain anything.
+        let fields: Vec<_> = stat.rsplit_once(") ")?.1.split(' ').collect();
+        let field = |number: usize| fields.get(number - 3).copied();
+        // A process whose first thread has exited is a zombie with other threads.
+        if matches!(field(3)?, "Z" | "X") && matches!(field(20)?, "0" | "1") {
+            return None;
+        }
+        let (parent, group) = (field(4)?.parse().ok()?, field(5)?.parse().ok()?);
+        Some(Self { id, parent, group, started: field(22)?.parse().ok()? })
+    }
+
+    /// This process, its parent, and so on, up to but not including the calling process.
+    pub(crate) fn ancestry(self) -> impl Iterator<Item = Self> {
+        let own = std::process::id();
+        let all = std::iter::successors(Some(self), |process| Self::with_id(process.parent));
+        all.take_while(move |process| process.id != own)
+    }
+
+    /// Whether it has a file open for writing below one of these directories. Does not touch the files.
+    pub(crate) fn writes_below(self, directories: &[PathBuf]) -> bool {
+        let descriptors = std::fs::read_dir(format!("/proc/{}/fd", self.id)).into_iter().flatten().flatten();
+        descriptors.into_iter().any(|link| {
+            let is_below =
+                |target: PathBuf| directories.iter().any(|directory| target.starts_with(directory));
+            std::fs::read_link(link.path()).is_ok_and(is_below)
+                && link.metadata().is_ok_and(|link| link.permissions().mode() & libc::S_IWUSR != 0)
+        })
+    }
+
+    /// Whether it was started with this `NAME=value` in its environment.
+    pub(crate) fn has_variable(self, variable: &[u8]) -> bool {
+        let environment = std::fs::read(format!("/proc/{}/environ", self.id)).unwrap_or_default();
+        environment.split(|byte| *byte == 0).any(|found| found == variable)
+    }
+}
+
+/// The ids of all processes.
+pub(crate) fn ids() -> impl Iterator<Item = u32> {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+}
+
+/// The id that was last given to a process or thread.
+pub(crate) fn last_id() -> Option<u32> {
+    std::fs::read_to_string("/proc/loadavg").ok()?.split_whitespace().last()?.parse().ok()
+}
+
+/// The id of a thread's process.
+pub(crate) fn of_thread(thread: u32) -> Option<u32> {
+    let status = std::fs::read(format!("/proc/{thread}/status")).ok()?;
+    String::from_utf8_lossy(&status).lines().find_map(|line| line.strip_prefix("Tgid:"))?.trim().parse().ok()
+}
+
+/// The name of a process or thread.
+pub(crate) fn name(id: u32) -> Option<Vec<u8>> {
+    Some(std::fs::read(format!("/proc/{id}/comm")).ok()?.trim_ascii_end().to_vec())
+}

@@ -1,0 +1,54 @@
+//! A report as JUnit XML.
+
+use std::collections::BTreeMap;
+
+use super::{Outcome, PointResult, Report};
+
+impl Report {
+    /// The report as JUnit XML, with a test case for each point.
+    pub fn junit(&self) -> String {
+        let failures =
+            self.failures.iter().flat_map(|failure| failure.points.iter().map(move |point| (point, failure)));
+        let failures: BTreeMap<_, _> = failures.collect();
+        let case = |PointResult { point, call, outcome }: &PointResult| {
+            let name = escape(format!("{point} {}", call.as_deref().unwrap_or_default()).trim_end());
+            let body = match (failures.get(point), outcome) {
+                (Some(failure), _) => {
+                    format!(
+                        "<failure message=\"{}\">{}</failure>",
+                        escape(&failure.cause),
+                        escape(&failure.to_string())
+                    )
+                }
+                (None, Outcome::NotReached) => {
+                    "<skipped message=\"the workload did not make this call\"/>".to_owned()
+                }
+                (None, _) => String::new(),
+            };
+            format!("<testcase classname=\"quotafs.{}\" name=\"{name}\">{body}</testcase>\n", point.fault())
+        };
+        let mut cases: String = self.points.iter().map(case).collect();
+        if self.interrupted {
+            cases += "<testcase classname=\"quotafs\" name=\"sweep\"><error message=\"interrupted\"/></testcase>\n";
+        }
+        let (errors, failed, skipped) =
+            (usize::from(self.interrupted), self.count(Outcome::Failed), self.count(Outcome::NotReached));
+        format!(
+            "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"quotafs sweep\" \
+             tests=\"{}\" failures=\"{failed}\" errors=\"{errors}\" skipped=\"{skipped}\" time=\"{:.3}\">\n\
+             {cases}<system-out>{}</system-out>\n</testsuite>\n</testsuites>\n",
+            self.points.len() + errors,
+            self.seconds,
+            escape(&[self.warnings.as_slice(), &self.notes].concat().join("\n")),
+        )
+    }
+}
+
+/// XML 1.0 cannot represent most control characters, not even as references.
+fn escape(text: &str) -> String {
+    let is_invalid = |found: char| {
+        found.is_control() && !matches!(found, '\n' | '\t') || matches!(found, '\u{fffe}' | '\u{ffff}')
+    };
+    let text = text.replace(is_invalid, "\u{fffd}");
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}

@@ -1,0 +1,244 @@
+//! Runs a workload with a fault at every point, and checks the disk after each.
+//!
+//! ```
+//! use quotafs::sweep::{Step, Sweep};
+//!
+//! let workload = Step::function(|disk| {
+//!     std::fs::write(disk.path().join("new"), "settings")?;
+//!     std::fs::rename(disk.path().join("new"), disk.path().join("conf"))?;
+//!     Ok(disk.print("saved")?)
+//! });
+//! let check = Step::function(|disk| match std::fs::read(disk.path().join("conf")) {
+//!     Ok(content) if content != b"settings" => Err("conf is damaged".into()),
+//!     _ => Ok(()),
+//! });
+//! let saved = tempfile::tempdir()?;
+//! let report = Sweep::new(workload, check).save_to(saved.path()).run()?;
+//! assert_eq!(report.failures[0].cause, "/conf: renamed before its data was synced");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod cause;
+mod child;
+mod injector;
+mod job;
+mod junit;
+mod point;
+mod recording;
+mod report;
+mod runner;
+mod save;
+mod step;
+mod tree;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use std::{fmt, io};
+
+pub use point::{Fault, Point, PointError};
+pub use report::{Failure, Outcome, PointResult, Report};
+pub use step::{Context, Step, StepResult};
+
+use crate::durability::Model;
+use crate::quota::{Limits, LimitsError};
+
+/// The reason why a sweep has no result.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The setup failed.
+    #[error("the setup {exit}\n{output}")]
+    Setup {
+        /// The way in which it ended.
+        exit: String,
+        /// The end of its output.
+        output: String,
+    },
+    /// The workload fails without a fault.
+    #[error("without any fault, the workload {exit}\n{output}")]
+    Workload {
+        /// The way in which it ended.
+        exit: String,
+        /// The end of its error output.
+        output: String,
+    },
+    /// The check fails without a fault.
+    #[error("without any fault, the check {exit}\n{output}")]
+    Check {
+        /// The way in which it ended.
+        exit: String,
+        /// The end of its output.
+        output: String,
+    },
+    /// The workload does not use the disk.
+    #[error("the workload did not use the disk: its files belong in its working directory, $QUOTAFS_DIR")]
+    NoCalls,
+    /// The workload makes no call that the chosen faults, or the point to replay, apply to.
+    #[error("the workload makes no call that can have the chosen fault")]
+    NoPoints,
+    /// It was stopped before the recording was complete.
+    #[error("interrupted")]
+    Interrupted,
+    /// The quota is invalid.
+    #[error(transparent)]
+    Limits(#[from] LimitsError),
+    /// The disk cannot be mounted.
+    #[error("cannot mount: {0}")]
+    Mount(io::Error),
+    /// The system refused.
+    #[error(transparent)]
+    Io(io::Error),
+}
+
+impl From<io::Error> for Error {
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::Interrupted { Self::Interrupted } else { Self::Io(error) }
+    }
+}
+
+/// The points of a running sweep.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct Progress {
+    /// Those that have been run.
+    pub done: usize,
+    /// Those that have failed.
+    pub failed: usize,
+    /// Those that were chosen.
+    pub total: usize,
+}
+
+/// The description of a sweep. `docs/quotafs/sweep.md` has the details.
+#[derive(Clone)]
+#[must_use]
+pub struct Sweep {
+    setup: Option<Step>,
+    workload: Step,
+    check: Step,
+    input: Option<PathBuf>,
+    faults: Vec<Fault>,
+    model: Model,
+    limits: Limits,
+    jobs: usize,
+    timeout: Option<Duration>,
+    sample: Option<usize>,
+    seed: u64,
+    replay: Option<Point>,
+    save_to: Option<PathBuf>,
+    stop: Arc<AtomicBool>,
+    progress: Option<Arc<dyn Fn(Progress) + Send + Sync>>,
+    /// The name of `quotafs` in replay commands.
+    pub(crate) program: String,
+}
+
+impl Sweep {
+    /// A sweep with every kind of fault. `check` runs after each run of `workload`, and fails if the disk is
+    /// not as the workload promised.
+    pub fn new(workload: Step, check: Step) -> Self {
+        Self {
+            setup: None,
+            workload,
+            check,
+            input: None,
+            faults: Fault::ALL.to_vec(),
+            model: Model::default(),
+            limits: Limits::default(),
+            jobs: std::thread::available_parallelism().map_or(1, usize::from),
+            timeout: None,
+            sample: None,
+            seed: 0,
+            replay: None,
+            save_to: None,
+            stop: Arc::default(),
+            progress: None,
+            program: "quotafs".to_owned(),
+        }
+    }
+
+    /// Create the initial state, which is durable. It runs once for each job.
+    pub fn setup(self, setup: Step) -> Self {
+        Self { setup: Some(setup), ..self }
+    }
+
+    /// The file that a workload command gets as its standard input.
+    pub fn input(self, file: impl Into<PathBuf>) -> Self {
+        Self { input: Some(file.into()), ..self }
+    }
+
+    /// Inject only these kinds of fault.
+    pub fn faults(self, faults: impl IntoIterator<Item = Fault>) -> Self {
+        Self { faults: faults.into_iter().collect(), ..self }
+    }
+
+    /// The durability model.
+    pub fn model(self, model: Model) -> Self {
+        Self { model, ..self }
+    }
+
+    /// The size of the disk.
+    pub fn quota(self, bytes: u64) -> Self {
+        Self { limits: Limits { bytes: Some(bytes), ..self.limits }, ..self }
+    }
+
+    /// The points that run at the same time; by default, the number of CPUs.
+    pub fn jobs(self, jobs: usize) -> Self {
+        Self { jobs, ..self }
+    }
+
+    /// The time limit of each command; by default, 20 times the recording's time and at least 30 seconds.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self }
+    }
+
+    /// Run only so many points, which the seed chooses.
+    pub fn sample(self, points: usize) -> Self {
+        Self { sample: Some(points), ..self }
+    }
+
+    /// The seed of the sample and of partial power losses.
+    pub fn seed(self, seed: u64) -> Self {
+        Self { seed, ..self }
+    }
+
+    /// Run only this point.
+    pub fn replay(self, point: Point) -> Self {
+        Self { replay: Some(point), ..self }
+    }
+
+    /// The directory in which failures are saved; by default, a new temporary one that is kept.
+    pub fn save_to(self, directory: impl Into<PathBuf>) -> Self {
+        Self { save_to: Some(directory.into()), ..self }
+    }
+
+    /// Stop, and report the points so far, when this flag is set.
+    pub fn stop_on(self, flag: Arc<AtomicBool>) -> Self {
+        Self { stop: flag, ..self }
+    }
+
+    /// Call this before the first point and after each.
+    pub fn on_progress(self, progress: impl Fn(Progress) + Send + Sync + 'static) -> Self {
+        Self { progress: Some(Arc::new(progress)), ..self }
+    }
+
+    /// Run it. Failed points are in the report, and are not an error.
+    pub fn run(&self) -> Result<Report, Error> {
+        self.limits.check()?;
+        let named =
+            |path: &PathBuf, error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
+        if let Some(input) = &self.input {
+            std::fs::File::open(input).map_err(|error| named(input, error))?;
+        }
+        if let Some(directory) = &self.save_to {
+            std::fs::create_dir_all(directory).map_err(|error| named(directory, error))?;
+        }
+        runner::run(self)
+    }
+}
+
+impl fmt::Debug for Sweep {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Sweep").field("workload", &self.workload).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,156 @@
+//! The faults of a sweep, and the calls at which they are injected.
+
+use std::fmt;
+use std::str::FromStr;
+
+use clap::ValueEnum;
+use serde::{Serialize, Serializer};
+
+use crate::durability::Model;
+use crate::fault::{Operation, random};
+use crate::trace::Traced;
+
+const SECTOR_BYTES: u64 = 512;
+
+/// A kind of fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Fault {
+    /// The disk has no free space from this call on
+    #[value(alias = "disk-full", alias = "enospc")]
+    Full,
+    /// This call fails with EIO
+    Eio,
+    /// This sync fails and its data never reaches the disk; the power is lost after the workload's exit
+    #[value(alias = "failed-fsync", alias = "failed-sync")]
+    Fsync,
+    /// The power is lost before this call
+    #[value(alias = "power_loss", alias = "crash")]
+    PowerLoss,
+    /// The power is lost in the middle of this write
+    #[value(alias = "torn", alias = "torn_write")]
+    TornWrite,
+}
+
+impl Fault {
+    /// All kinds.
+    pub const ALL: &[Self] = &[Self::Full, Self::Eio, Self::Fsync, Self::PowerLoss, Self::TornWrite];
+
+    pub(super) fn suits(self, call: &Observed, model: Model) -> bool {
+        use Operation::{CopyFileRange, Fallocate, Write};
+        let operation = call.traced.operation;
+        match self {
+            Self::Full => matches!(operation, Write | CopyFileRange | Fallocate),
+            Self::Eio => true,
+            Self::Fsync => operation.is_sync(),
+            // Before any other call, the disk is as it is before the next change.
+            Self::PowerLoss => operation.changes() || operation.is_sync(),
+            Self::TornWrite => call.torn_length(model).is_some(),
+        }
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(formatter)
+    }
+}
+
+/// A call of the workload.
+#[derive(Debug, Clone)]
+pub(super) struct Observed {
+    pub(super) traced: Traced,
+    /// The length of the file before a write.
+    pub(super) file_bytes: u64,
+    /// The length of the workload's output before the call.
+    pub(super) output_bytes: u64,
+}
+
+impl Observed {
+    /// The part of a write that reaches the disk when it is torn. A sector is overwritten as a whole, but
+    /// POSIX lets an append stop at any byte.
+    pub(super) fn torn_length(&self, model: Model) -> Option<u64> {
+        let Traced { operation: Operation::Write, offset, length, .. } = self.traced else { return None };
+        let (middle, end) = (offset + length / 2, offset + length);
+        let is_append = model == Model::Posix && middle > self.file_bytes;
+        let cuts = [middle / SECTOR_BYTES * SECTOR_BYTES, (middle + 1).next_multiple_of(SECTOR_BYTES)];
+        let mut cuts = cuts.into_iter().chain(is_append.then_some(middle));
+        cuts.find(|cut| offset < *cut && *cut < end).map(|cut| cut - offset)
+    }
+}
+
+/// A fault at a call, written `12:eio` or `end:power-loss`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Point {
+    pub(super) call: u64,
+    pub(super) fault: Fault,
+}
+
+impl Point {
+    /// The power loss after the workload has exited.
+    pub(super) const END: Self = Self { call: u64::MAX, fault: Fault::PowerLoss };
+
+    /// The number of the call, from 1; `None` after the workload's exit.
+    pub fn call(self) -> Option<u64> {
+        (self != Self::END).then_some(self.call)
+    }
+
+    /// The kind of fault.
+    pub fn fault(self) -> Fault {
+        self.fault
+    }
+
+    /// Every point of a recording, in order.
+    pub(super) fn all(calls: &[Observed], faults: &[Fault], model: Model) -> Vec<Self> {
+        let chosen = || Fault::ALL.iter().copied().filter(|fault| faults.contains(fault));
+        let points = calls.iter().flat_map(|call| {
+            let faults = chosen().filter(move |fault| fault.suits(call, model));
+            faults.map(|fault| Self { call: call.traced.number, fault })
+        });
+        points.chain(faults.contains(&Fault::PowerLoss).then_some(Self::END)).collect()
+    }
+
+    /// The `count` points that the seed chooses, in order. The end is among them, because a missing sync
+    /// shows there.
+    pub(super) fn sample(mut points: Vec<Self>, count: usize, seed: u64) -> Vec<Self> {
+        let rank = |point: &Self| random::draw(random::draw(seed, point.fault as u64), point.call);
+        points.sort_by_cached_key(|point| (*point != Self::END, rank(point)));
+        points.truncate(count);
+        points.sort();
+        points
+    }
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.call() {
+            Some(call) => write!(formatter, "{call}:{}", self.fault),
+            None => write!(formatter, "end:{}", self.fault),
+        }
+    }
+}
+
+impl Serialize for Point {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// Text that is not a [`Point`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{0}` is not a point such as 12:eio or end:power-loss")]
+pub struct PointError(String);
+
+impl FromStr for Point {
+    type Err = PointError;
+
+    fn from_str(text: &str) -> Result<Self, PointError> {
+        let point =
+            text.split_once(':').and_then(|(call, fault)| match (call, Fault::from_str(fault, true).ok()?) {
+                ("end", Fault::PowerLoss) => Some(Self::END),
+                (call, fault) => Some(Self { call: call.parse().ok().filter(|call| *call > 0)?, fault }),
+            });
+        point.ok_or_else(|| PointError(text.to_owned()))
+    }
+}

@@ -1,0 +1,57 @@
+//! The workload's calls without a fault, and their comparison with other runs.
+
+use std::collections::{HashMap, HashSet};
+
+use super::point::Observed;
+use crate::fault::Operation;
+
+/// A call without the names of its files, because temporary names are random: the operation, the files in
+/// the order of their first use, and the range.
+type Shape = (Operation, usize, Option<usize>, u64, u64);
+
+#[derive(Debug)]
+pub(super) struct Recording {
+    pub(super) calls: Vec<Observed>,
+    shapes: Vec<Shape>,
+    paths: HashSet<String>,
+}
+
+impl Recording {
+    pub(super) fn new(calls: Vec<Observed>) -> Self {
+        let paths = calls.iter().flat_map(|call| call.traced.other_path.iter().chain([&call.traced.path]));
+        Self { shapes: shapes(&calls).collect(), paths: paths.cloned().collect(), calls }
+    }
+
+    /// The index of the first of these calls that differs from the recording.
+    pub(super) fn first_difference(&self, calls: &[Observed]) -> Option<usize> {
+        shapes(calls).enumerate().position(|(index, shape)| self.shapes.get(index) != Some(&shape))
+    }
+
+    /// A path without the parts that vary between failures of one cause: numbers, and random names.
+    pub(super) fn pattern(&self, path: &str) -> String {
+        let path = match path.rsplit_once('/') {
+            _ if self.paths.contains(path) => path.to_owned(),
+            Some((directory, _)) => format!("{directory}/*"),
+            None => "*".to_owned(),
+        };
+        let parts = path.split(|character: char| character.is_ascii_digit()).filter(|part| !part.is_empty());
+        parts.collect::<Vec<_>>().join("#")
+    }
+}
+
+fn shapes(calls: &[Observed]) -> impl Iterator<Item = Shape> {
+    let mut files = HashMap::new();
+    calls.iter().map(move |Observed { traced, .. }| {
+        let mut file = |path: &String| {
+            let next = files.len();
+            *files.entry(path.clone()).or_insert(next)
+        };
+        (
+            traced.operation,
+            file(&traced.path),
+            traced.other_path.as_ref().map(file),
+            traced.offset,
+            traced.length,
+        )
+    })
+}

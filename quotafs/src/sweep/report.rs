@@ -1,0 +1,148 @@
+//! The result of a sweep.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use super::{Fault, Point};
+use crate::durability::Model;
+
+/// The points of a failure that the text form lists.
+const POINTS_SHOWN: usize = 8;
+/// The last lines of a check's output that the text form shows.
+const LINES_SHOWN: usize = 6;
+
+/// The result of a sweep. It is displayed as text, and serializes to the JSON of `quotafs sweep --json`.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// The durability model.
+    pub model: Model,
+    /// The seed of the sample and of partial power losses.
+    pub seed: u64,
+    /// The calls of the workload without a fault.
+    pub calls: usize,
+    /// The points that the workload has, including those that were not run.
+    pub total_points: usize,
+    /// The runs of the workload with a fault. A power loss takes several.
+    pub runs: usize,
+    /// The time that the sweep took.
+    pub seconds: f64,
+    /// Whether it was stopped before all chosen points were run.
+    pub interrupted: bool,
+    /// The points that were run, in order.
+    pub points: Vec<PointResult>,
+    /// The failures, grouped by cause.
+    pub failures: Vec<Failure>,
+    /// Reasons to distrust this result.
+    pub warnings: Vec<String>,
+    /// Limits of the simulation that can explain a failure.
+    pub notes: Vec<String>,
+}
+
+/// The result of one point.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct PointResult {
+    /// The point.
+    pub point: Point,
+    /// The call that got the fault, such as `write /log 0+100`.
+    pub call: Option<String>,
+    /// The result.
+    pub outcome: Outcome,
+}
+
+/// The verdict on a point.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Outcome {
+    /// The check passed.
+    Passed,
+    /// The check failed, or the workload timed out.
+    Failed,
+    /// The workload exited before it made the call, and the check passed.
+    NotReached,
+}
+
+/// The failed points that have one cause. The other fields describe the first of them.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct Failure {
+    /// The file and the missing step, such as `/conf: renamed before its data was synced`.
+    pub cause: String,
+    /// The points, in order.
+    pub points: Vec<Point>,
+    /// The fault, and the way in which the workload and the check ended.
+    pub detail: String,
+    /// The end of the check's output.
+    pub check_output: String,
+    /// The directory with the disk as the check found it, the outputs and the trace.
+    pub saved: PathBuf,
+    /// One line that runs this point again.
+    pub replay: String,
+}
+
+impl Report {
+    /// Whether the sweep was completed without a failure.
+    pub fn passed(&self) -> bool {
+        self.failures.is_empty() && !self.interrupted
+    }
+
+    pub(super) fn count(&self, outcome: Outcome) -> usize {
+        self.points.iter().filter(|point| point.outcome == outcome).count()
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut points: Vec<_> = self.points.iter().take(POINTS_SHOWN).map(ToString::to_string).collect();
+        if self.points.len() > POINTS_SHOWN {
+            points.push(format!("and {} more", self.points.len() - POINTS_SHOWN));
+        }
+        writeln!(
+            formatter,
+            "FAILED {}\n  points: {}\n  first:  {}",
+            self.cause,
+            points.join(" "),
+            self.detail
+        )?;
+        let lines: Vec<_> = self.check_output.lines().collect();
+        for line in lines.iter().skip(lines.len().saturating_sub(LINES_SHOWN)) {
+            writeln!(formatter, "        | {line}")?;
+        }
+        writeln!(formatter, "  saved:  {}\n  replay: {}", self.saved.display(), self.replay)
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.failures.iter().try_for_each(|failure| writeln!(formatter, "{failure}"))?;
+        for fault in Fault::ALL {
+            let points = || self.points.iter().filter(|result| result.point.fault() == *fault);
+            let failed = points().filter(|result| result.outcome == Outcome::Failed).count();
+            if points().next().is_some() {
+                writeln!(
+                    formatter,
+                    "{:<10} {:>6} points {failed:>6} failed",
+                    fault.to_string(),
+                    points().count()
+                )?;
+            }
+        }
+        self.notes.iter().try_for_each(|note| writeln!(formatter, "note: {note}"))?;
+        self.warnings.iter().try_for_each(|warning| writeln!(formatter, "warning: {warning}"))?;
+        let verdict = match (self.interrupted, self.count(Outcome::Failed)) {
+            (true, failed) => format!("INTERRUPTED, {failed} failed"),
+            (false, 0) => "passed".to_owned(),
+            (false, failed) => format!("FAILED at {failed}"),
+        };
+        let Self { total_points, runs, seconds, model, seed, .. } = self;
+        writeln!(
+            formatter,
+            "{} of {total_points} points ({runs} runs, {seconds:.1} s, model {model}, seed {seed}): {verdict}",
+            self.points.len()
+        )
+    }
+}

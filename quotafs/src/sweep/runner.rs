@@ -1,0 +1,294 @@
+//! Records a workload, and runs its points on parallel jobs.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::child::Exit;
+use super::job::{CHECK_OUTPUT, ERRORS, Job, OUTPUT, Trial};
+use super::recording::Recording;
+use super::{Error, Failure, Fault, Outcome, Point, PointResult, Progress, Report, Sweep, cause, save, tree};
+use crate::durability::Survives::{Everything, Nothing, SomeBlocks};
+use crate::durability::{Loss, Survivors};
+use crate::fault::random;
+
+/// Without a timeout of the user's: the limit for the setup and the recording, and the factor and the minimum
+/// by which the limit for the other runs follows from the recording.
+const RECORDING_TIMEOUT: Duration = Duration::from_secs(600);
+const TIMEOUT_FACTOR: u32 = 20;
+const TIMEOUT_MIN: Duration = Duration::from_secs(30);
+
+const SYNC_NOTE: &str = "Linux does not pass sync(2) and syncfs(2) on to this filesystem, so they make nothing \
+                         durable here. A workload that relies on them must run `quotafs sync \"$QUOTAFS_DIR\"`.";
+
+struct Runner<'a> {
+    sweep: &'a Sweep,
+    work: &'a Path,
+    recording: Recording,
+    points: Vec<Point>,
+    next: AtomicUsize,
+    has_error: AtomicBool,
+    results: Mutex<Results>,
+}
+
+#[derive(Default)]
+struct Results {
+    points: Vec<PointResult>,
+    failed: usize,
+    /// By the pattern of the cause's path, and its text.
+    failures: BTreeMap<(String, String), Failure>,
+    runs: usize,
+    /// The points whose run differed from the recording before the fault.
+    diverged: usize,
+}
+
+pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
+    let start = Instant::now();
+    let directory = tempfile::Builder::new().prefix("quotafs-sweep-").tempdir()?;
+    let work = std::fs::canonicalize(directory.path())?;
+    let mut job = Job::start(sweep, &work, 0, sweep.timeout.unwrap_or(RECORDING_TIMEOUT))?;
+    let setup_timeout = job.timeout;
+    let (recording, mut warnings) = record(sweep, &mut job)?;
+
+    let all = Point::all(&recording.calls, &sweep.faults, sweep.model);
+    let total_points = all.len();
+    let points = match (sweep.replay, sweep.sample) {
+        (Some(point), _) => vec![point],
+        (None, Some(count)) => Point::sample(all, count, sweep.seed),
+        (None, None) => all,
+    };
+    if points.is_empty() {
+        return Err(Error::NoPoints);
+    }
+    let (next, has_error, results) = Default::default();
+    let runner = Runner { sweep, work: &work, recording, points, next, has_error, results };
+    let interrupted = match runner.run_jobs(job, setup_timeout) {
+        Err(Error::Interrupted) => true,
+        finished => finished.map(|()| false)?,
+    };
+
+    let Results { mut points, failures, runs, diverged, .. } = runner.results.into_inner();
+    points.sort_by_key(|result| result.point);
+    let mut failures: Vec<_> = failures.into_values().collect();
+    failures.iter_mut().for_each(|failure| failure.points.sort());
+    failures.sort_by_key(|failure| failure.points.first().copied());
+    save::failures(sweep, &mut failures)?;
+    tree::empty(&work)?;
+    let not_reached = points.iter().filter(|result| result.outcome == Outcome::NotReached).count();
+    if sweep.replay.is_some() && not_reached > 0 {
+        return Err(Error::NoPoints);
+    }
+    if diverged + not_reached > 0 {
+        warnings.push(format!(
+            "the workload is not deterministic: at {diverged} points its calls differed from the recording \
+             before the fault, and {not_reached} points were not reached"
+        ));
+    }
+    let loses_power = points.iter().any(|result| !matches!(result.point.fault(), Fault::Full | Fault::Eio));
+    Ok(Report {
+        model: sweep.model,
+        seed: sweep.seed,
+        calls: runner.recording.calls.len(),
+        total_points,
+        runs,
+        seconds: start.elapsed().as_secs_f64(),
+        interrupted,
+        points,
+        failures,
+        warnings,
+        notes: loses_power.then(|| SYNC_NOTE.to_owned()).into_iter().collect(),
+    })
+}
+
+/// Run the workload twice without a fault, and derive the job's timeout. Returns warnings about it too.
+fn record(sweep: &Sweep, job: &mut Job<'_>) -> Result<(Recording, Vec<String>), Error> {
+    let start = Instant::now();
+    let recording = Recording::new(run_without_fault(job)?.history.calls);
+    if recording.calls.is_empty() {
+        return Err(Error::NoCalls);
+    }
+    job.timeout = sweep.timeout.unwrap_or((start.elapsed() * TIMEOUT_FACTOR).max(TIMEOUT_MIN));
+    let mut warnings = Vec::new();
+    if recording.calls.iter().all(|call| call.output_bytes == 0) && job.tail(OUTPUT).lines().count() > 1 {
+        let warning = "the workload printed nothing before its last call, so the check sees no acknowledgements \
+                       after a power loss; flush each line if the output is buffered";
+        warnings.push(warning.to_owned());
+    }
+    let again = run_without_fault(job)?.history.calls;
+    let shorter = (again.len() < recording.calls.len()).then_some(again.len());
+    if let Some(index) = recording.first_difference(&again).or(shorter) {
+        let [first, second] = [&recording.calls, &again]
+            .map(|calls| calls.get(index).map_or_else(|| "missing".to_owned(), |call| call.traced.call()));
+        warnings.push(format!(
+            "the workload is not deterministic, so points can be missed and replays can differ: call {} was \
+             `{first}` in one run and `{second}` in the next",
+            index + 1
+        ));
+    }
+    Ok((recording, warnings))
+}
+
+fn run_without_fault(job: &mut Job<'_>) -> Result<Trial, Error> {
+    let trial = job.run(None, Everything.into())?;
+    match trial.check {
+        Some(Exit::SUCCESS) if trial.workload == Exit::SUCCESS => Ok(trial),
+        Some(exit) if trial.workload == Exit::SUCCESS => {
+            Err(Error::Check { exit: exit.to_string(), output: job.tail(CHECK_OUTPUT) })
+        }
+        _ => Err(Error::Workload { exit: trial.workload.to_string(), output: job.tail(ERRORS) }),
+    }
+}
+
+/// The further outcomes of a power loss, from the mildest on, without those that equal an earlier one.
+fn outcomes(unsynced: &Loss, seed: u64) -> Vec<Survivors> {
+    let (has_data, has_names) =
+        (!unsynced.files.is_empty() || !unsynced.attributes.is_empty(), !unsynced.names.is_empty());
+    let outcomes = [
+        (has_data, Survivors { names: Everything, data: Nothing }),
+        (has_names, Survivors { names: Nothing, data: Everything }),
+        (has_data && has_names, Nothing.into()),
+        (has_data || unsynced.names.len() > 1, SomeBlocks(seed).into()),
+    ];
+    outcomes.into_iter().filter_map(|(differs, survivors)| differs.then_some(survivors)).collect()
+}
+
+fn describe(survivors: Survivors) -> &'static str {
+    match (survivors.names, survivors.data) {
+        (Everything, Everything) => "that kept every change",
+        (Everything, _) => "that lost the unsynced data",
+        (_, Everything) => "that lost the unsynced names",
+        (Nothing, _) => "that lost all unsynced changes",
+        (SomeBlocks(_), _) => "that lost some unsynced changes",
+    }
+}
+
+impl Runner<'_> {
+    fn run_jobs(&self, first: Job<'_>, setup_timeout: Duration) -> Result<(), Error> {
+        self.show_progress(&self.results.lock());
+        let timeout = first.timeout;
+        let work = |job: Result<Job<'_>, Error>| {
+            let result = job.and_then(|mut job| {
+                job.timeout = timeout;
+                self.run_points(&mut job)
+            });
+            self.has_error.fetch_or(result.is_err(), Ordering::Relaxed);
+            result
+        };
+        std::thread::scope(|scope| {
+            let start =
+                |number| scope.spawn(move || work(Job::start(self.sweep, self.work, number, setup_timeout)));
+            let others: Vec<_> = (1..self.sweep.jobs.min(self.points.len())).map(start).collect();
+            let result = work(Ok(first));
+            let others = others
+                .into_iter()
+                .map(|job| job.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+            others.fold(result, Result::and)
+        })
+    }
+
+    fn run_points(&self, job: &mut Job<'_>) -> Result<(), Error> {
+        while let Some(&point) = self.points.get(self.next.fetch_add(1, Ordering::Relaxed)) {
+            if self.sweep.stop.load(Ordering::Relaxed) {
+                return Err(Error::Interrupted);
+            }
+            if self.has_error.load(Ordering::Relaxed) {
+                break;
+            }
+            let (mut survivors, mut runs) = (Everything.into(), 1);
+            let mut trial = job.run(Some(point), survivors)?;
+            if point.fault() == Fault::PowerLoss {
+                for outcome in outcomes(&trial.unsynced, random::draw(self.sweep.seed, point.call)) {
+                    if trial.has_passed() {
+                        (trial, survivors, runs) = (job.run(Some(point), outcome)?, outcome, runs + 1);
+                    }
+                }
+            }
+            self.add(job, (point, survivors), &trial, runs)?;
+        }
+        Ok(())
+    }
+
+    fn add(
+        &self,
+        job: &Job<'_>,
+        (point, survivors): (Point, Survivors),
+        trial: &Trial,
+        runs: usize,
+    ) -> io::Result<()> {
+        let call = trial.history.hit().map(|call| call.traced.call());
+        let outcome = match trial.has_passed() {
+            false => Outcome::Failed,
+            true if call.is_none() && point.call().is_some() => Outcome::NotReached,
+            true => Outcome::Passed,
+        };
+        let calls = &trial.history.calls;
+        let before_fault = trial.history.hit.and_then(|hit| calls.get(..=hit)).unwrap_or(calls);
+        let has_diverged = self.recording.first_difference(before_fault).is_some();
+        let mut results = self.results.lock();
+        results.runs += runs;
+        results.diverged += usize::from(has_diverged);
+        if outcome == Outcome::Failed {
+            results.failed += 1;
+            self.add_failure(&mut results, job, (point, survivors), trial)?;
+        }
+        results.points.push(PointResult { point, call, outcome });
+        self.show_progress(&results);
+        Ok(())
+    }
+
+    /// Group a failure with the others of its cause, of which only the first is kept.
+    fn add_failure(
+        &self,
+        results: &mut Results,
+        job: &Job<'_>,
+        (point, survivors): (Point, Survivors),
+        trial: &Trial,
+    ) -> io::Result<()> {
+        let cause::Cause { path, text } = cause::of(point, survivors, trial);
+        let key = (self.recording.pattern(&path), text.clone());
+        let mut points = vec![point];
+        if let Some(known) = results.failures.get_mut(&key) {
+            if known.points.iter().any(|known| *known < point) {
+                known.points.push(point);
+                return Ok(());
+            }
+            points.append(&mut known.points);
+            tree::remove(&known.saved)?;
+        }
+        let call = trial
+            .history
+            .hit()
+            .map_or_else(|| "the exit".to_owned(), |call| format!("`{}`", call.traced.call()));
+        let check = trial.check.map(|exit| format!("the check {exit}"));
+        let check = check.unwrap_or_else(|| format!("the workload {}", trial.workload));
+        let detail = match point.fault() {
+            Fault::PowerLoss => format!("a power loss at {call} {}; {check}", describe(survivors)),
+            fault => format!("{fault} at {call}; {check}"),
+        };
+        let failure = Failure {
+            cause: format!("/{}: {text}", path.escape_debug()),
+            points,
+            detail,
+            check_output: job.tail(CHECK_OUTPUT),
+            saved: self.work.join(point.to_string()),
+            replay: String::new(),
+        };
+        job.save(trial, &failure.saved)?;
+        results.failures.insert(key, failure);
+        Ok(())
+    }
+
+    fn show_progress(&self, results: &Results) {
+        if let Some(progress) = &self.sweep.progress {
+            progress(Progress {
+                done: results.points.len(),
+                failed: results.failed,
+                total: self.points.len(),
+            });
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Keeps the state of failed runs, with a command that replays them.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use super::job::{DISK, TRACE};
+use super::{Failure, Point, Sweep, tree};
+
+/// Copy the first run of each failure out of the sweep's work directory.
+pub(super) fn failures(sweep: &Sweep, failures: &mut [Failure]) -> io::Result<()> {
+    if failures.is_empty() {
+        return Ok(());
+    }
+    let directory = match &sweep.save_to {
+        Some(directory) => std::path::absolute(directory)?,
+        None => tempfile::Builder::new().prefix("quotafs-failures-").tempdir()?.keep(),
+    };
+    for failure in failures {
+        let Some(&point) = failure.points.first() else { continue };
+        let saved = free_name(&directory, point)?;
+        tree::copy(&failure.saved, &saved)?;
+        failure.replay = match command(sweep, point) {
+            Some(command) => write_script(&saved, command)?,
+            None => format!(".replay(\"{point}\".parse()?)"),
+        };
+        failure.saved = saved;
+    }
+    Ok(())
+}
+
+/// An empty directory for a point. One that an earlier sweep saved is replaced.
+fn free_name(directory: &Path, point: Point) -> io::Result<PathBuf> {
+    let saved = directory.join(point.to_string().replace(':', "-"));
+    if saved.join(TRACE).is_file() && saved.join(DISK).is_dir() {
+        tree::remove(&saved)?;
+    }
+    fs::create_dir(&saved)
+        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", saved.display())))?;
+    Ok(saved)
+}
+
+/// Returns the command if it is one line that works in any directory, and otherwise the script's path.
+fn write_script(saved: &Path, command: String) -> io::Result<String> {
+    let path = saved.join("replay");
+    let origin = quote(&std::env::current_dir()?.to_string_lossy());
+    fs::write(&path, format!("#!/bin/sh\ncd {origin} && exec {command}\n"))?;
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
+    let needs_script = command.contains('\n') || command.contains("QUOTAFS_ORIGIN");
+    Ok(if needs_script { quote(&path.to_string_lossy()) } else { command })
+}
+
+/// The command line for one point, unless a step is a function.
+fn command(sweep: &Sweep, point: Point) -> Option<String> {
+    let setup = match &sweep.setup {
+        Some(setup) => Some(setup.script()?),
+        None => None,
+    };
+    let input = sweep.input.as_ref().and_then(|input| std::path::absolute(input).ok());
+    let options = [
+        ("--replay", Some(point.to_string())),
+        (
+            "--model",
+            Some(sweep.model).filter(|model| *model != Default::default()).map(|model| model.to_string()),
+        ),
+        ("--seed", (sweep.seed != 0).then(|| sweep.seed.to_string())),
+        ("--quota", sweep.limits.bytes.map(|bytes| bytes.to_string())),
+        ("--timeout", sweep.timeout.map(|timeout| format!("{}ms", timeout.as_millis()))),
+        ("--input", input.map(|input| input.to_string_lossy().into_owned())),
+        ("--setup", setup),
+        ("--check", Some(sweep.check.script()?)),
+    ];
+    let mut words = vec![quote(&sweep.program), "sweep".to_owned()];
+    words.extend(
+        options.into_iter().filter_map(|(option, value)| Some(format!("{option} {}", quote(&value?)))),
+    );
+    words.push("--".to_owned());
+    words.extend(sweep.workload.words()?.iter().map(|word| quote(&word.to_string_lossy())));
+    Some(words.join(" "))
+}
+
+fn quote(word: &str) -> String {
+    // Only a zero byte cannot be quoted, and no argument has one.
+    shlex::try_quote(word).unwrap_or_default().into_owned()
+}

@@ -1,0 +1,75 @@
+//! Copies and removes the content of a disk.
+
+use std::collections::HashMap;
+use std::fs::{self, File, Metadata, Permissions};
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, FileType, Mode, OFlags, XattrFlags, getxattr, mknodat, open, setxattr};
+
+use crate::durability::Known;
+use crate::volume::{LIMITS_ATTRIBUTE, copy_sparse, reopen_as_owner};
+
+/// Copy a directory's content and attributes into an empty one, with links, holes and directory quotas.
+pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    copy_directory(from, to, &mut HashMap::new())?;
+    Ok(Known::of(&inode(from)?)?.restore(&inode(to)?)?)
+}
+
+fn copy_directory(from: &Path, to: &Path, linked: &mut HashMap<u64, PathBuf>) -> io::Result<()> {
+    let mut limits = [0; 1024];
+    if let Ok(length) = getxattr(from, LIMITS_ATTRIBUTE, &mut limits[..]) {
+        setxattr(to, LIMITS_ATTRIBUTE, limits.get(..length).unwrap_or_default(), XattrFlags::empty())?;
+    }
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        copy_entry(&entry.path(), &entry.metadata()?, &to.join(entry.file_name()), linked)?;
+    }
+    Ok(())
+}
+
+fn copy_entry(
+    from: &Path,
+    found: &Metadata,
+    to: &Path,
+    linked: &mut HashMap<u64, PathBuf>,
+) -> io::Result<()> {
+    if !found.is_dir() && found.nlink() > 1 {
+        if let Some(first) = linked.get(&found.ino()) {
+            return fs::hard_link(first, to);
+        }
+        linked.insert(found.ino(), to.to_owned());
+    }
+    let source = inode(from)?;
+    let attributes = Known::of(&source)?;
+    match FileType::from_raw_mode(found.mode()) {
+        FileType::Directory => fs::create_dir(to).and_then(|()| copy_directory(from, to, linked))?,
+        FileType::RegularFile => {
+            copy_sparse(&reopen_as_owner(&source, OFlags::RDONLY)?.into(), &File::create_new(to)?)?;
+        }
+        FileType::Symlink => symlink(fs::read_link(from)?, to)?,
+        kind => mknodat(CWD, to, kind, Mode::RUSR | Mode::WUSR, found.rdev())?,
+    }
+    Ok(attributes.restore(&inode(to)?)?)
+}
+
+fn inode(path: &Path) -> io::Result<OwnedFd> {
+    Ok(open(path, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?)
+}
+
+/// Remove everything in a directory, also from directories that are read-only.
+pub(super) fn empty(directory: &Path) -> io::Result<()> {
+    fs::set_permissions(directory, Permissions::from_mode(0o755))?;
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() { remove(&entry.path())? } else { fs::remove_file(entry.path())? }
+    }
+    Ok(())
+}
+
+/// Remove a directory with everything in it.
+pub(super) fn remove(directory: &Path) -> io::Result<()> {
+    empty(directory).and_then(|()| fs::remove_dir(directory))
+}

@@ -1,0 +1,61 @@
+//! A mount that ends with its owner, however that ends.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::mpsc::channel;
+
+use crate::control::Server;
+use crate::fault::Faults;
+use crate::mount::{Mount, detach};
+use crate::volume::Volume;
+use crate::watchdog::{Connection, Watchdog};
+
+/// The variable that tells a command where its disk is.
+pub(crate) const DIRECTORY_VARIABLE: &str = "QUOTAFS_DIR";
+/// The variable that tells a command where the disk's control socket is.
+pub(crate) const SOCKET_VARIABLE: &str = "QUOTAFS_CONTROL";
+
+/// A mount with a watchdog. After the drop, files that are still open in it fail every call.
+#[derive(Debug)]
+pub(crate) struct Watched {
+    // Fields are dropped in this order.
+    control: Option<(Server, PathBuf)>,
+    pub(crate) mount: Mount,
+    connection: Connection,
+    _watchdog: Watchdog,
+}
+
+impl Watched {
+    pub(crate) fn mount(volume: Volume, faults: Faults, mountpoint: &Path) -> io::Result<Self> {
+        let mount = Mount::watched(volume, faults, mountpoint)?;
+        let connection = Connection::of(mountpoint)?;
+        let watchdog = Watchdog::start(mountpoint, connection.clone())?;
+        Ok(Self { control: None, mount, connection, _watchdog: watchdog })
+    }
+
+    /// Serve the control socket, except for requests to unmount.
+    pub(crate) fn listen(&mut self, socket: PathBuf) -> io::Result<()> {
+        self.control = Some((Server::start(&socket, &self.mount, channel().0)?, socket));
+        Ok(())
+    }
+
+    /// Tell a command about the mount, which it sees at `directory`.
+    pub(crate) fn export(&self, directory: &Path, command: &mut Command) {
+        command.env(DIRECTORY_VARIABLE, directory);
+        command.envs(self.control.as_ref().map(|(_, socket)| (SOCKET_VARIABLE, socket)));
+        command.envs(std::env::current_dir().ok().map(|origin| ("QUOTAFS_ORIGIN", origin)));
+    }
+}
+
+impl Drop for Watched {
+    fn drop(&mut self) {
+        // Files may still be open, for example in threads of a test that has panicked. This process could not
+        // exit while the kernel waits for a response about one of them.
+        if !self.connection.end()
+            && let Err(error) = detach(self.mount.path(), true)
+        {
+            tracing::warn!(%error, path = %self.mount.path().display(), "cannot unmount");
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! `quotafs run`, `trace` and `sweep`.
+
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+
+use crate::daemon::{Place, shell};
+
+/// The exit code and the outputs of a script, which must leave nothing in its temporary directory.
+#[track_caller]
+fn run(place: &Place, script: &str) -> (i32, String, String) {
+    let output = shell(place.path(), &format!("mkdir tmp; export TMPDIR=$PWD/tmp; {script}"));
+    std::fs::remove_dir(place.path().join("tmp")).unwrap_or_else(|error| panic!("{error}: {output:?}"));
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+}
+
+fn write_script(path: &Path, body: &str) {
+    std::fs::write(path, body).unwrap();
+    std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)).unwrap();
+}
+
+#[test]
+fn run_passes_on_the_exit_code_and_cleans_up() {
+    let place = Place::new();
+    write_script(&place.path().join("fill"), "#!/bin/sh\nhead -c 2M /dev/zero > big; wc -c < big; exit 7");
+    for command in ["./fill", "sh -u fill"] {
+        let (code, output, errors) = run(&place, &format!("quotafs run --quota 1Mi -- {command}"));
+        assert_eq!((code, &*output), (7, "1048576\n"), "{errors}");
+        assert!(errors.contains("No space left"), "{errors}");
+    }
+    assert_eq!(run(&place, "quotafs run -- sh -c 'kill -KILL $$'").0, 137);
+    assert_eq!(run(&place, "quotafs run -- no-such-program").0, 127);
+    assert_eq!(run(&place, "quotafs run --faults missing -- true").0, 2);
+}
+
+#[test]
+fn run_ends_a_hanging_command_at_a_signal() {
+    let place = Place::new();
+    let script = "quotafs run -- sh -c 'quotafs fault . add h --hang --on mkdir
+            (until quotafs events . | grep -q mkdir; do sleep 0.05; done; kill $PPID) & mkdir d; exec sleep 1000'";
+    assert_eq!(run(&place, script).0, 143);
+}
+
+#[test]
+fn run_keeps_the_power_off_for_a_whole_script_and_reports_unfired_rules() {
+    let place = Place::new();
+    let rules = "[[fault]]\nname = 'cut'\noperations = 'mkdir'\neffect = { power_loss = 'nothing' }\n\
+                 [[fault]]\nname = 'idle'\npath = 'none'\neffect = { errno = 5 }";
+    std::fs::write(place.path().join("faults.toml"), rules).unwrap();
+    let (code, _, errors) = run(&place, "quotafs run --faults faults.toml -- sh -c 'mkdir d || touch file'");
+    assert_eq!(code, 1);
+    assert!(errors.contains("rule `idle` never fired") && !errors.contains("`cut`"), "{errors}");
+}
+
+#[test]
+#[ignore = "needs root, or unprivileged user namespaces"]
+fn run_covers_a_directory_for_its_command_only() {
+    let place = Place::new();
+    std::fs::write(place.backing().join("old"), [1; 8192]).unwrap();
+    let script = "cd backing; quotafs run --quota 16Ki --over . -- sh -c '
+        head -c 1M /dev/zero > new; quotafs quota . 20Ki > /dev/null; echo x > more
+        ! grep \"$PWD\\ .*fuse\" /proc/$PPID/mountinfo' && wc -c < new && ls";
+    let (code, output, errors) = run(&place, script);
+    assert_eq!((code, &*output), (0, "8192\nmore\nnew\nold\n"), "{errors}");
+}
+
+#[test]
+fn trace_shows_the_process_paths_range_and_result() {
+    let place = Place::new();
+    let script = "quotafs trace --json --on changes --quota 4Ki -- sh -c 'head -c 4k /dev/zero > a; mv a b; echo x >> b'";
+    let (code, output, _) = run(&place, script);
+    let fields = |line: &str| {
+        let call: Value = serde_json::from_str(line).unwrap();
+        json!(
+            ["program", "operation", "path", "other_path", "offset", "length", "bytes", "error"]
+                .map(|name| &call[name])
+        )
+    };
+    let expected = [
+        json!(["sh", "create", "a", null, 0, 0, null, null]),
+        json!(["head", "write", "a", null, 0, 4096, 4096, null]),
+        json!(["mv", "rename", "a", "b", 0, 0, null, null]),
+        json!(["sh", "write", "b", null, 4096, 2, null, "ENOSPC"]),
+    ];
+    assert_eq!((code, output.lines().map(fields).collect::<Vec<_>>()), (1, expected.to_vec()));
+}
+
+#[test]
+fn trace_follows_a_mount_until_it_is_interrupted() {
+    let place = Place::new();
+    place.mount(&[]);
+    let mut trace = Command::new(env!("CARGO_BIN_EXE_quotafs"));
+    trace
+        .args(["trace", "--on", "write"])
+        .arg(place.mountpoint())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut trace = trace.spawn().unwrap();
+    BufReader::new(trace.stderr.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
+    std::fs::write(place.mountpoint().join("a\nb"), "data").unwrap();
+    kill_process(Pid::from_child(&trace), Signal::INT).unwrap();
+    let output = String::from_utf8(trace.wait_with_output().unwrap().stdout).unwrap();
+    assert!(output.ends_with(&format!("[{}] write /a\\nb 0+4 = 4\n", std::process::id())), "{output}");
+}
+
+#[test]
+fn sweep_saves_each_failure_with_a_replay_and_reports_as_json_and_junit() {
+    let place = Place::new();
+    write_script(&place.path().join("save"), "#!/bin/sh\nset -e\necho new > tmp; mv tmp conf");
+    let script = r#"quotafs sweep --json --junit junit.xml --save 'sa ved' --setup 'echo old > conf' \
+        --check 'grep -q . conf || { echo "<empty> & lost"; echo repaired > conf; exit 1; }' --faults power-loss -- ./save"#;
+    let (code, output, errors) = run(&place, script);
+    assert_eq!(code, 1, "{errors}");
+    let report: Value = serde_json::from_str(&output).unwrap();
+    assert!(report["notes"][0].as_str().unwrap().contains("syncfs"));
+    let [failure] = &report["failures"].as_array().unwrap()[..] else { panic!("{report}") };
+    assert_eq!(failure["cause"], "/conf: renamed before its data was synced");
+    assert_eq!(std::fs::read(Path::new(failure["saved"].as_str().unwrap()).join("disk/conf")).unwrap(), b"");
+    let junit = std::fs::read_to_string(place.path().join("junit.xml")).unwrap();
+    assert!(junit.contains("failures=\"1\"") && junit.contains("&lt;empty&gt; &amp; lost"), "{junit}");
+
+    let replay = failure["replay"].as_str().unwrap().replace(" sweep ", " sweep --save again ");
+    let (code, output, _) = run(&place, &replay);
+    assert!(
+        code == 1 && output.contains("renamed before its data") && output.contains("\n1 of "),
+        "{output}"
+    );
+}
+
+#[test]
+fn a_workload_in_a_sweep_can_sync_by_command() {
+    let place = Place::new();
+    let script = "quotafs sweep --check '! read -r saved || [ -s file ]' -- sh -ec 'echo x > file; quotafs sync .; echo saved'";
+    let (code, output, errors) = run(&place, script);
+    assert_eq!(code, 0, "{output}{errors}");
+}

@@ -1,0 +1,32 @@
+//! A sweep catches programs with classic bugs, names the cause, and passes their fixed twins.
+
+#![allow(
+    clippy::indexing_slicing,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "a test that fails may panic"
+)]
+
+mod planted;
+mod runs;
+mod sqlite;
+
+use quotafs::sweep::{Report, Sweep};
+
+fn run(sweep: Sweep) -> Report {
+    let saved = tempfile::tempdir().unwrap();
+    sweep.save_to(saved.path()).run().unwrap()
+}
+
+#[track_caller]
+fn assert_passes(sweep: Sweep) {
+    let report = run(sweep);
+    assert!(report.passed() && report.warnings.is_empty(), "{report}");
+    assert_eq!(report.points.len(), report.total_points);
+}
+
+#[track_caller]
+fn assert_caught(sweep: Sweep, cause: &str) {
+    let report = run(sweep);
+    assert!(report.failures.iter().any(|failure| failure.cause == cause), "expected {cause}\n{report}");
+}
