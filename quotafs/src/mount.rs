@@ -38,7 +38,7 @@ pub struct Mount {
 impl Mount {
     /// Mount a volume on an empty directory. `ended` is notified when it is unmounted for any reason.
     pub fn new(volume: Volume, faults: Faults, path: &Path, ended: Sender<()>) -> io::Result<Self> {
-        Self::start(volume, faults, path, ended, has_fusermount())
+        Self::start(volume, faults, path, ended, fusermount().is_some())
     }
 
     /// The same for a mount that the caller watches over. The helper that unmounts for a process that is gone
@@ -174,7 +174,8 @@ fn config(volume: &Volume, threads: usize, is_helped: bool) -> fuser::Config {
     config
 }
 
-pub(crate) fn has_fusermount() -> bool {
+/// The helper that mounts for users other than root, if it is installed.
+pub(crate) fn fusermount() -> Option<std::fs::Metadata> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|directory| directory.join("fusermount3").is_file())
+    std::env::split_paths(&path).find_map(|directory| directory.join("fusermount3").metadata().ok())
 }

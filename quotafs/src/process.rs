@@ -60,6 +60,16 @@ pub(crate) fn ids() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
+/// The ids that may have been given out after `first`, up to `span` ids later. A few are cheaper to try than
+/// to list.
+pub(crate) fn ids_after(first: u32, span: u32) -> Vec<u32> {
+    const TRIED_MAX: u32 = 64;
+    match span {
+        0..=TRIED_MAX => (first + 1..=first + span).collect(),
+        _ => ids().filter(|id| id.wrapping_sub(first) <= span).collect(),
+    }
+}
+
 /// The id that was last given to a process or thread.
 pub(crate) fn last_id() -> Option<u32> {
     std::fs::read_to_string("/proc/loadavg").ok()?.split_whitespace().last()?.parse().ok()

@@ -3,6 +3,7 @@
 use std::ffi::{CStr, CString};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
@@ -13,7 +14,7 @@ use rustix::mount::{MountPropagationFlags, mount_bind, mount_change};
 use rustix::process::{chdir, getegid, geteuid};
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
-use crate::mount::has_fusermount;
+use crate::mount::fusermount;
 
 /// The lines that map the caller's user and group to themselves.
 struct IdentityMaps(String, String);
@@ -42,11 +43,11 @@ impl IdentityMaps {
     }
 }
 
-/// Without root and without `fusermount3`, a process can mount in a user namespace of its own. To be called
+/// Without root and without a privileged `fusermount3`, a process can mount in a user namespace of its own. To be called
 /// before any thread is started.
 pub(super) fn prepare_to_mount() {
     if !geteuid().is_root()
-        && !has_fusermount()
+        && !fusermount().is_some_and(|helper| helper.uid() == 0 && helper.mode() & libc::S_ISUID != 0)
         && let Err(errno) = IdentityMaps::new().enter()
     {
         tracing::warn!(%errno, "mounting needs root, fusermount3 (package fuse3) or user namespaces");

@@ -101,8 +101,11 @@ fn kill_all(leader: Pid, marker: &[u8]) -> io::Result<()> {
             let mut ancestry = process.ancestry().take_while(|found| is_newer(found.id));
             ancestry.any(|found| found.group == first || found.has_variable(marker))
         };
-        let left: Vec<_> =
-            process::ids().filter(|id| is_newer(*id)).filter_map(Process::with_id).filter(is_ours).collect();
+        let left: Vec<_> = process::ids_after(first, span)
+            .into_iter()
+            .filter_map(Process::with_id)
+            .filter(is_ours)
+            .collect();
         let Some(Process { id, .. }) = left.first() else { return Ok(()) };
         if start.elapsed() > KILL_TIMEOUT {
             return Err(io::Error::other(format!("process {id} does not exit after SIGKILL")));

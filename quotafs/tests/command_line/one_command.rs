@@ -70,6 +70,21 @@ fn run_covers_a_directory_for_its_command_only() {
 }
 
 #[test]
+#[ignore = "needs root, or unprivileged user namespaces"]
+fn run_and_sweep_work_without_root_in_a_user_namespace() {
+    let place = Place::new();
+    for command in [
+        "run --quota 4Ki -- sh -c '! head -c 1M /dev/zero > big'",
+        "run --quota 4Ki --over backing -- sh -c '! head -c 1M /dev/zero > backing/big && [ $(id -u) = 1000 ]'",
+        "sweep --setup 'mkdir -m 555 d' --check true -- sh -c 'umask 277; echo x > file; sync file'",
+    ] {
+        let (code, output, errors) =
+            run(&place, &format!("unshare --map-user=1000 --map-group=1000 quotafs {command}"));
+        assert_eq!(code, 0, "{command}: {output}{errors}");
+    }
+}
+
+#[test]
 fn trace_shows_the_process_paths_range_and_result() {
     let place = Place::new();
     let script = "quotafs trace --json --on changes --quota 4Ki -- sh -c 'head -c 4k /dev/zero > a; mv a b; echo x >> b'";
@@ -130,6 +145,18 @@ fn sweep_saves_each_failure_with_a_replay_and_reports_as_json_and_junit() {
         code == 1 && output.contains("renamed before its data") && output.contains("\n1 of "),
         "{output}"
     );
+}
+
+#[test]
+fn the_readme_sweep_fails_as_shown_and_passes_with_its_fix() {
+    let place = Place::new();
+    let readme = include_str!("../../README.md").split_once("## Find a bug").unwrap().1;
+    let block = |start| readme.split_once(start).unwrap().1.split_once("```").unwrap().0;
+    let script = block("```sh\n").replace("quotafs sweep", "quotafs sweep --save saved");
+    let (code, output, _) = run(&place, &script);
+    assert_eq!(code, 1);
+    assert!(output.lines().take(3).eq(block("```text\n").lines().take(3)), "{output}");
+    assert_eq!(run(&place, &script.replace("mv ", "sync tmp; mv ")).0, 0);
 }
 
 #[test]
