@@ -114,6 +114,7 @@ class Saturate(Scenario):
 
     def prepare(self) -> None:
         node.create("new")
+        node.create("later")
         for topic in ["old-1", "old-2", "old-3"]:
             fill(topic)
 
@@ -131,12 +132,14 @@ class Saturate(Scenario):
             print(f"the disk is full: {error!r}", file=sys.stderr)
         with node.admin() as admin:
             admin.delete_topics(["old-1", "old-2", "old-3"])
-        with node.producer("new") as send:
-            send(record(RECORDS))
-            print(RECORDS)
+        # The record that timed out can still arrive, so this one goes to another topic.
+        with node.producer("later") as send:
+            send(record(0))
+            print("online")
 
     def verify(self, acknowledged: list[str]) -> None:
         expect("new", produced(acknowledged))
+        expect("later", [0] if "online" in acknowledged else [])
 
 
 class Delete(Scenario):

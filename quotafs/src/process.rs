@@ -1,7 +1,11 @@
 //! Reads the state of processes from `/proc`.
 
+use std::fs::File;
+use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 /// A process that has not exited.
 #[derive(Debug, Clone, Copy)]
@@ -77,11 +81,17 @@ pub(crate) fn last_id() -> Option<u32> {
 
 /// The id of a thread's process.
 pub(crate) fn of_thread(thread: u32) -> Option<u32> {
+    // Only a process's first thread has a pidfd, which is much cheaper to get than its status.
+    if pidfd_open(Pid::from_raw(i32::try_from(thread).ok()?)?, PidfdFlags::empty()).is_ok() {
+        return Some(thread);
+    }
     let status = std::fs::read(format!("/proc/{thread}/status")).ok()?;
     String::from_utf8_lossy(&status).lines().find_map(|line| line.strip_prefix("Tgid:"))?.trim().parse().ok()
 }
 
 /// The name of a process or thread.
 pub(crate) fn name(id: u32) -> Option<Vec<u8>> {
-    Some(std::fs::read(format!("/proc/{id}/comm")).ok()?.trim_ascii_end().to_vec())
+    let mut name = [0; 64];
+    let length = File::open(format!("/proc/{id}/comm")).ok()?.read(&mut name).ok()?;
+    Some(name.get(..length)?.trim_ascii_end().to_vec())
 }

@@ -42,15 +42,13 @@ pub(super) struct Disk {
 }
 
 impl DiskOptions {
-    /// With `tracks_on_demand`, rules about durability imply `--power-loss`. `roots` are the paths at which
-    /// the files will be reached.
-    pub(super) fn check(&self, roots: &[&Path], tracks_on_demand: bool) -> Result<Disk, Failure> {
+    /// With `tracks_on_demand`, rules about durability imply `--power-loss`.
+    pub(super) fn check(&self, tracks_on_demand: bool) -> Result<Disk, Failure> {
         let usage = |error: &dyn std::error::Error| Failure::Usage(error.to_string());
         let limits = self.extra_limits.apply(self.quota, Limits::default());
         limits.check().map_err(|error| usage(&error))?;
         let rules = self.faults.as_deref().map(fault::read).transpose().map_err(|error| usage(&error))?;
         let rules: Vec<Rule> = rules.unwrap_or_default();
-        rules.iter().for_each(|rule| rule_path::warn_if_outside(rule, roots));
         let is_tracked =
             self.power_loss || tracks_on_demand && rules.iter().any(|rule| rule.effect.needs_record());
         let model = self.model.or(is_tracked.then(Model::default));
@@ -61,6 +59,11 @@ impl DiskOptions {
 }
 
 impl Disk {
+    /// `roots` are the paths at which the files will be reached.
+    pub(super) fn warn_of_paths_outside(&self, roots: &[&Path]) {
+        self.faults.list().iter().for_each(|status| rule_path::warn_if_outside(&status.rule, roots));
+    }
+
     pub(super) fn open(&self, backing: &Path, progress: &mut dyn FnMut(u64)) -> Result<Volume, Failure> {
         let volume = Volume::open(backing, self.limits, progress).context("nothing was mounted")?;
         Ok(self.model.into_iter().fold(volume, Volume::with_model))

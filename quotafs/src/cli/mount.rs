@@ -52,7 +52,10 @@ impl Mount {
         let backing = directory(&self.backing, "the backing directory")?;
         let mountpoint = directory(&self.mountpoint, "the mount point")?;
         check(&backing, &mountpoint)?;
-        let disk = self.disk.check(&[&mountpoint, &backing], false)?;
+        let disk = self.disk.check(false)?;
+        if !self.detached {
+            disk.warn_of_paths_outside(&[&mountpoint, &backing]);
+        }
         if self.stay_off {
             disk.faults.stay_off();
         }

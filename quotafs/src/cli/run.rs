@@ -64,7 +64,8 @@ impl Run {
     fn run_command(self, control: Option<PathBuf>, printer: Option<Printer>) -> Result<u8, Failure> {
         let over = self.options.over.as_deref().map(|over| mount::directory(over, "--over")).transpose()?;
         namespace::prepare_to_mount();
-        let disk = self.options.disk.check(over.as_deref().as_slice(), true)?;
+        let disk = self.options.disk.check(true)?;
+        disk.warn_of_paths_outside(over.as_deref().as_slice());
         let mut signals = Signals::new([SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP])?;
         let work = tempfile::Builder::new()
             .prefix("quotafs-run-")
