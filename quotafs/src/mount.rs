@@ -13,6 +13,7 @@ use rustix::mount::UnmountFlags;
 use crate::durability::{Loss, Survives};
 use crate::fault::Faults;
 use crate::fuse::{Kernel, Server, Turns};
+use crate::trace::Trace;
 use crate::volume::{CrashError, Volume};
 
 /// The filesystem's type in `/proc/mounts` is `fuse.` and this.
@@ -37,7 +38,7 @@ pub struct Mount {
 impl Mount {
     /// Mount a volume on an empty directory. `ended` is notified when it is unmounted for any reason.
     pub fn new(volume: Volume, faults: Faults, path: &Path, ended: Sender<()>) -> io::Result<Self> {
-        Self::start(volume, faults, path, ended, has_fusermount())
+        Self::start(volume, faults, path, ended, fusermount().is_some())
     }
 
     /// The same for a mount that the caller watches over. The helper that unmounts for a process that is gone
@@ -53,6 +54,11 @@ impl Mount {
         ended: Sender<()>,
         is_helped: bool,
     ) -> io::Result<Self> {
+        for root in
+            [std::fs::canonicalize(path)?, std::path::absolute(path)?, std::path::absolute(volume.root())?]
+        {
+            faults.add_root(root);
+        }
         let volume = Arc::new(volume);
         let kernel = Kernel::new(volume.clone());
         let threads = threads();
@@ -90,6 +96,16 @@ impl Mount {
     /// Lose the power, where a record of what is durable is kept.
     pub fn crash(&self, survives: Survives) -> Result<Loss, CrashError> {
         self.kernel.crash(survives)
+    }
+
+    /// Make everything durable. `sync(2)` and `syncfs(2)` do not reach the mount.
+    pub fn sync(&self) -> io::Result<()> {
+        Ok(self.kernel.sync()?)
+    }
+
+    /// Collect the operations from now on.
+    pub fn trace(&self) -> Trace {
+        self.kernel.trace()
     }
 
     pub(crate) fn kernel(&self) -> &Kernel {
@@ -158,7 +174,8 @@ fn config(volume: &Volume, threads: usize, is_helped: bool) -> fuser::Config {
     config
 }
 
-fn has_fusermount() -> bool {
+/// The helper that mounts for users other than root, if it is installed.
+pub(crate) fn fusermount() -> Option<std::fs::Metadata> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|directory| directory.join("fusermount3").is_file())
+    std::env::split_paths(&path).find_map(|directory| directory.join("fusermount3").metadata().ok())
 }
