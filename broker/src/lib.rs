@@ -5,6 +5,7 @@ pub mod cli;
 pub mod config;
 pub mod coordinators;
 mod credentials;
+mod join;
 pub mod lifecycle;
 pub mod log_levels;
 pub mod metrics;

@@ -21,6 +21,7 @@ const LAYERS: &[&str] = &[
     "config",
     "log_levels",
     "program_files",
+    "join",
 ];
 
 fn sources(path: &Path) -> Vec<PathBuf> {

@@ -18,8 +18,8 @@ use wire::ids::{BrokerId, TopicName};
 
 use super::loggers::{BROKER_LOGGER, check_node};
 use crate::config::{
-    BROKER, CLIENT_METRICS, Entry, GROUP, GROUP_UNLISTED, INERT, Key, Kind, Levels, Properties, Setting,
-    Source, TOPIC, TopicKey, Update,
+    BROKER, CLIENT_METRICS, DOUBLES, Entry, GROUP, GROUP_UNLISTED, INERT, Key, Kind, Levels, Properties,
+    Setting, Source, TOPIC, TopicKey, Update,
 };
 use crate::log_levels;
 
@@ -88,7 +88,14 @@ impl View<'_> {
         Ok(match &resource {
             ConfigResource::Topic(_) => self.each(TOPIC, |key| self.levels.topic_entry(key, own(key))),
             ConfigResource::Group(_) => {
-                let keys = GROUP.iter().chain(GROUP_UNLISTED.iter().filter(|key| own(key).is_some()));
+                let is_set = |key: &&'static TopicKey| {
+                    self.levels
+                        .group_entry(key, own(key))
+                        .settings
+                        .iter()
+                        .any(|it| it.source != Source::Default)
+                };
+                let keys = GROUP.iter().chain(GROUP_UNLISTED.iter().filter(is_set));
                 self.each(keys, |key| with_own_default(key, self.levels.group_entry(key, own(key))))
             }
             ConfigResource::ClientMetrics(_) => {
@@ -166,7 +173,7 @@ impl View<'_> {
             .with_read_only(key.update == Update::ReadOnly)
             .with_config_source(source as i8)
             .with_synonyms(synonyms.collect())
-            .with_config_type(type_number(key.kind))
+            .with_config_type(type_number(if DOUBLES.contains(&key.name) { Kind::Ratio } else { key.kind }))
             .with_documentation(self.request.include_documentation.then_some(documentation))
     }
 }

@@ -2,6 +2,10 @@
 
 use super::key::items;
 
+/// The keys that take any floating-point number. Their kind is text.
+pub(crate) const DOUBLES: [&str; 2] =
+    ["log.cleaner.io.buffer.load.factor", "log.cleaner.io.max.bytes.per.second"];
+
 /// Checks a value that is valid for its key's kind. The error says what is allowed.
 pub(super) fn check(key: &str, value: &str) -> Result<(), String> {
     let (is_valid, allowed) = match key {
@@ -24,6 +28,11 @@ pub(super) fn check(key: &str, value: &str) -> Result<(), String> {
             let is_http = |url: hyper::Uri| url.scheme_str() == Some("http") && url.host().is_some();
             (value.parse().is_ok_and(is_http), "a URL such as http://localhost:4318/v1/metrics is expected")
         }
+        "metric.reporters" => (
+            items(value).all(|class| class == "org.apache.kafka.common.metrics.JmxReporter"),
+            "Plimsoll loads no Java plugins",
+        ),
+        _ if DOUBLES.contains(&key) => (value.parse::<f64>().is_ok(), "a number is expected"),
         _ => return Ok(()),
     };
     if is_valid { Ok(()) } else { Err(allowed.to_owned()) }

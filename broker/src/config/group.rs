@@ -65,11 +65,11 @@ keys! {
     /// Without effect, as in Kafka 4.4: the assignor gives out no warm-up tasks.
     "streams.num.warmup.replicas", Kind::Between(0, 20), "2", &[];
     /// Without effect: assignors run in the coordinator.
-    "consumer.assignor.offload.enable", Boolean, "true", &[];
+    "consumer.assignor.offload.enable", Boolean, "true", &[("group.consumer.assignor.offload.enable", 1)];
     /// Without effect: assignors run in the coordinator.
-    "share.assignor.offload.enable", Boolean, "true", &[];
+    "share.assignor.offload.enable", Boolean, "true", &[("group.share.assignor.offload.enable", 1)];
     /// Without effect: assignors run in the coordinator.
-    "streams.assignor.offload.enable", Boolean, "true", &[];
+    "streams.assignor.offload.enable", Boolean, "true", &[("group.streams.assignor.offload.enable", 1)];
 }
 
 /// The group's key of that name.

@@ -38,7 +38,7 @@ pub fn check_group_configs(
     check_timeouts(own, "streams", groups.streams_session_timeout_ms, groups.streams_heartbeat_interval_ms)
 }
 
-fn bounds(key: &str, config: &GroupsConfig) -> Option<RangeInclusive<i32>> {
+pub(super) fn bounds(key: &str, config: &GroupsConfig) -> Option<RangeInclusive<i32>> {
     Some(match key {
         "consumer.assignment.interval.ms" => {
             config.consumer_min_assignment_interval_ms..=config.consumer_max_assignment_interval_ms

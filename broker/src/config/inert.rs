@@ -1,7 +1,7 @@
 //! Kafka's dynamic broker keys that have no effect here. Admin tools can still set and read them.
 
 use super::key::{Key, Kind, Update};
-use Kind::{Boolean, Int, List, Long, Ratio, Text};
+use Kind::{Boolean, Int, List, Long, Text};
 
 /// Each group has the reason, and rows of name, kind and default.
 macro_rules! inert {
@@ -32,7 +32,7 @@ inert! {
         "group.coordinator.cached.buffer.max.bytes", Int(524_288), "1048588";
         "share.coordinator.cached.buffer.max.bytes", Int(524_288), "1048588";
         "log.cleaner.dedupe.buffer.size", Long(i64::MIN), "134217728";
-        "log.cleaner.io.buffer.load.factor", Ratio, "0.9";
+        "log.cleaner.io.buffer.load.factor", Text, "0.9";
         "log.cleaner.io.buffer.size", Int(0), "524288";
     }
     "Compaction is not throttled." {

@@ -98,7 +98,8 @@ impl Levels {
             TOPIC.iter().find(|topic| topic.synonyms.first().is_some_and(|(name, _)| *name == key.name));
         let keys = units.map_or_else(|| vec![key], |topic| synonyms(topic).map(|(key, _)| key).collect());
         let set = keys.iter().flat_map(|key| self.settings(key));
-        let settings = set.chain(keys.iter().filter_map(|key| default(key))).collect();
+        let defaults = keys.iter().filter(|it| it.name == key.name || lists_default(it));
+        let settings = set.chain(defaults.filter_map(|key| default(key))).collect();
         Entry { value: value.or_else(|| key.default.map(str::to_owned)), settings }
     }
 
@@ -127,7 +128,8 @@ impl Levels {
             None => key.key.default.map(str::to_owned),
         };
         let mut settings: Vec<Setting> = settings.into_iter().map(|(_, setting)| setting).collect();
-        settings.extend(synonyms(key).filter_map(|(key, _)| default(key)));
+        settings
+            .extend(synonyms(key).filter(|(key, _)| lists_default(key)).filter_map(|(key, _)| default(key)));
         Entry { value, settings }
     }
 
@@ -157,6 +159,11 @@ impl Levels {
 /// The broker keys that a key inherits from, each with the factor to its unit.
 fn synonyms(key: &TopicKey) -> impl Iterator<Item = (&'static Key, i64)> {
     key.synonyms.iter().filter_map(|(name, factor)| Some((broker_key(name)?, *factor)))
+}
+
+/// Kafka does not show the defaults of these keys among the synonyms of others.
+fn lists_default(key: &Key) -> bool {
+    !["log.roll.hours", "log.roll.jitter.hours"].contains(&key.name)
 }
 
 fn default(key: &'static Key) -> Option<Setting> {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coordinator::journal::{AppendError, Appended, CoordinatorShard};
-use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use storage::Origin;
 use tokio::time::Instant;
@@ -15,6 +14,7 @@ use wire::ids::LeaderEpoch;
 use super::batches::{pack, replay};
 use super::clock::Clock;
 use super::shard::Shard;
+use crate::join::join_all;
 use crate::replica::{Acks, Partition, ReplicaError};
 
 /// The size of one read during loading.

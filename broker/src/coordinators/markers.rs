@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use coordinator::transaction::{Decision, Ending, Transactions};
 use futures::StreamExt as _;
-use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode as _;
@@ -18,6 +17,7 @@ use wire::messages::{
 
 use super::peers::Peers;
 use super::shard::Shard;
+use crate::join::join_all;
 use crate::lifecycle::Metadata;
 use crate::network::Backoff;
 

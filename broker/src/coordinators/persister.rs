@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordinator::share::{DeliveryChange, coordinator_key};
-use futures::future::join_all;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode as _;
 use kafka_protocol::messages::{
@@ -29,6 +29,9 @@ use crate::network::Backoff;
 
 /// A coordinator that moves is waited for so long, with these pauses.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The requests that one group's operation has in flight. More would wait on the connection until they time out.
+const IN_FLIGHT_MAX: usize = 256;
 
 /// FindCoordinator's number for a share partition.
 const SHARE_PARTITION: i8 = 2;
@@ -102,7 +105,7 @@ impl Persister {
             let key = key(group_id, *topic_id, *partition);
             self.ask(&key, request).await
         });
-        join_all(each).await.into_iter().try_for_each(|outcome| outcome.map(|_| ()))
+        run_all(each.collect()).await
     }
 
     /// Forgets what a group has read.
@@ -120,7 +123,7 @@ impl Persister {
                 .with_topics(vec![topic]);
             self.ask(&key(group_id, *topic_id, *partition), request).await
         });
-        join_all(each).await.into_iter().try_for_each(|outcome| outcome.map(|_| ()))
+        run_all(each.collect()).await
     }
 
     /// Reads the state for the partition's leader, which fences earlier leaders.
@@ -245,6 +248,15 @@ impl Persister {
         let found = self.peers.call(self.me, request).await.ok()?.coordinators.into_iter().next()?;
         (found.error_code == 0).then_some(BrokerId(found.node_id.0))
     }
+}
+
+/// Sends the requests, and stops at the first error.
+async fn run_all<T>(
+    requests: Vec<impl Future<Output = Result<T, ResponseError>>>,
+) -> Result<(), ResponseError> {
+    let mut responses = stream::iter(requests).buffer_unordered(IN_FLIGHT_MAX);
+    while responses.try_next().await?.is_some() {}
+    Ok(())
 }
 
 fn key(group_id: &StrBytes, topic_id: TopicId, partition: i32) -> SharePartitionKey {

@@ -1,12 +1,12 @@
 //! The newest metadata as groups see it.
 
-use coordinator::group::{GroupConfig, ProtocolSettings, Topic, Topics};
+use coordinator::group::{GroupConfig, MigrationPolicy, ProtocolSettings, Topic, Topics};
 use metadata::image::ConfigResource;
 use metadata::{BrokerImage, MetadataImage, TopicImage};
 use tokio::sync::watch;
 use wire::ids::{BrokerId, TopicId, TopicName};
 
-use crate::config::{GroupOverrides, GroupsConfig};
+use crate::config::{GroupOverrides, GroupsConfig, assignor_name};
 use crate::lifecycle::Metadata;
 
 /// The cluster's topics at any moment.
@@ -63,6 +63,17 @@ impl Topics for LiveTopics {
         settings.has_first_release_brokers = image.brokers().any(is_of_first_release);
         settings.consumer_assignment_interval_ms =
             own.get("consumer.assignment.interval.ms", config.consumer_assignment_interval_ms).into();
+        let assignors: Vec<_> =
+            config.consumer_assignors.iter().filter_map(|name| assignor_name(name)).collect();
+        if !assignors.is_empty() {
+            settings.consumer_assignors = assignors;
+        }
+        settings.migration_policy = match config.consumer_migration_policy.to_ascii_lowercase().as_str() {
+            "upgrade" => MigrationPolicy::Upgrade,
+            "downgrade" => MigrationPolicy::Downgrade,
+            "disabled" => MigrationPolicy::Disabled,
+            _ => MigrationPolicy::Bidirectional,
+        };
         settings.share_assignment_interval_ms =
             own.get("share.assignment.interval.ms", config.share_assignment_interval_ms).into();
         let streams = &mut settings.streams;

@@ -134,6 +134,10 @@ impl Shares {
     }
 
     fn replica(&self, (topic_id, partition): Shared) -> Result<(Arc<Partition>, LeaderEpoch), ResponseError> {
+        // Without an id the replica would be looked up by name.
+        if topic_id.0.is_nil() {
+            return Err(ResponseError::UnknownTopicId);
+        }
         let replica =
             self.replicas.find("", topic_id.0, partition).map_err(|error| error.response_error())?;
         let epoch = replica.leading(|leader| leader.epoch()).ok_or(ResponseError::NotLeaderOrFollower)?;

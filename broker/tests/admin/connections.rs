@@ -15,9 +15,9 @@ async fn connection_limits_apply_at_once_and_never_close_the_controller_listener
     let server = Server::start(&[]).await;
     let address = server.address("PLAINTEXT");
     for (key, value, is_open) in [
-        ("max.connections.per.ip", "0", false),
+        ("max.connections.per.ip.overrides", "127.0.0.1:0", false),
         ("max.connections.per.ip.overrides", "127.0.0.1:100", true),
-        ("max.connections", "0", false),
+        ("max.connections", "1", false),
         ("max.connections", "100", true),
     ] {
         assert_eq!(set(&server.controller().await, (BROKER, ""), key, value).await, None);

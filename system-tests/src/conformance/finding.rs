@@ -44,7 +44,7 @@ impl Lists {
         for (index, (step, (kafka, plimsoll))) in
             sequence.steps.iter().zip(kafka.iter().zip(plimsoll)).enumerate()
         {
-            let (differences, has_diverged) = self.unlisted(sequence, step, kafka, plimsoll);
+            let (differences, has_diverged) = self.unlisted(sequence, index, step, kafka, plimsoll);
             if let Some(first) = differences.first() {
                 // One wrong error code can have a different cause on each line of a case.
                 let place = if first.is_error() && !sequence.is_generated() { &step.origin } else { "" };
@@ -71,15 +71,17 @@ impl Lists {
     fn unlisted(
         &self,
         sequence: &Sequence,
+        index: usize,
         step: &Step,
         kafka: &Value,
         plimsoll: &Value,
     ) -> (Vec<Difference>, bool) {
-        let mut has_listed_error = false;
+        let (mut has_listed_error, earlier) = (false, sequence.steps.get(..index).unwrap_or_default());
         let mut differences = compare::differences(kafka, plimsoll);
         differences.retain(|difference| {
             let signature = format!("{}: {step} => {difference}", sequence.name);
-            let is_listed = self.intended.covers(&signature) || self.known_faults.covers(&signature);
+            let is_listed =
+                self.intended.covers(&signature, earlier) || self.known_faults.covers(&signature, earlier);
             has_listed_error |= is_listed && difference.is_error();
             !is_listed && (difference.is_error() || !has_listed_error)
         });

@@ -32,9 +32,15 @@ impl List {
         Self { entries: (1..).zip(text.lines()).filter_map(entry).collect() }
     }
 
-    /// Whether a pattern matches `signature`, which is `sequence: step => path: Kafka's -> Plimsoll's`.
-    pub(super) fn covers(&self, signature: &str) -> bool {
-        let matching = self.entries.iter().filter(|entry| matches(&entry.pattern, signature));
+    /// Whether a pattern matches `signature`, which is `sequence: step => path: Kafka's -> Plimsoll's`. A pattern
+    /// `A ; B ; C` applies `C` to it only if steps that match `A` and then `B` are among the `earlier` ones.
+    pub(super) fn covers(&self, signature: &str, earlier: &[impl ToString]) -> bool {
+        let matching = self.entries.iter().filter(|entry| {
+            let mut parts = entry.pattern.split(" ; ").collect::<Vec<_>>();
+            let mut steps = earlier.iter();
+            parts.pop().is_some_and(|last| matches(last, signature))
+                && parts.iter().all(|part| steps.any(|step| matches(part, &step.to_string())))
+        });
         matching.inspect(|entry| entry.is_used.store(true, Ordering::Relaxed)).count() > 0
     }
 
@@ -70,8 +76,16 @@ mod tests {
     #[test]
     fn a_pattern_that_matched_nothing_is_reported() {
         let list = List::parse("list.md", "- A reason.\n  - `a/*: (X|Y) * => T[*].E: 1 -> 2`\n  - `b/*`\n");
-        assert!(list.covers("a/one: X v1 => T[t].E: 1 -> 2"));
-        assert!(!list.covers("a/one: X v1 => T[t].E: 1 -> 23"));
+        assert!(list.covers("a/one: X v1 => T[t].E: 1 -> 2", &[""]));
+        assert!(!list.covers("a/one: X v1 => T[t].E: 1 -> 23", &[""]));
         assert_eq!(list.unused().collect::<Vec<_>>(), ["list.md:3"]);
+    }
+
+    #[test]
+    fn earlier_steps_must_match_in_order() {
+        let list = List::parse("list.md", "  - `A* ; B* ; *: C => *`\n");
+        assert!(list.covers("case: C => x", &["A v1", "D", "B v2"]));
+        assert!(!list.covers("case: C => x", &["B v2", "A v1"]));
+        assert!(!list.covers("case: D => x", &["A v1", "B v2"]));
     }
 }

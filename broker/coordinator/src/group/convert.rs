@@ -18,6 +18,7 @@ impl ClassicGroup {
     pub(super) fn upgrade(&mut self, context: &Context<'_>) -> Option<ConsumerGroup> {
         if self.protocol_type.as_deref() != Some(CONSUMER)
             || self.members.len() > context.config.consumer_group_size_max
+            || !context.topics.protocol_settings(&self.id).migration_policy.allows_upgrade()
         {
             return None;
         }

@@ -119,6 +119,8 @@ impl Group {
     pub(crate) fn downgrade_if_all_classic(&mut self, context: &mut Context<'_>) {
         if let Kind::Consumer(group) = &self.kind
             && group.is_all_classic()
+            && group.state.members.len() <= context.config.group_size_max
+            && context.topics.protocol_settings(&self.id).migration_policy.allows_downgrade()
         {
             self.kind = Kind::Classic(group.downgrade(context));
         }

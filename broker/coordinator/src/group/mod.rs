@@ -43,7 +43,7 @@ pub use commit::Commit;
 pub use config::GroupConfig;
 pub use consumer::{Heartbeat as ConsumerHeartbeat, Topic, TopicFilter, Topics};
 pub use offsets::CommittedOffset;
-pub use settings::{ProtocolSettings, StreamsSettings};
+pub use settings::{MigrationPolicy, ProtocolSettings, StreamsSettings};
 pub use share::{Heartbeat as ShareHeartbeat, PersisterOperation, PersisterRequest};
 pub use streams::{
     Heartbeat as StreamsHeartbeat, HeartbeatResult as StreamsHeartbeatResult, StreamsError, StreamsStatus,

@@ -8,6 +8,10 @@ use crate::journal::Millis;
 pub struct ProtocolSettings {
     /// `consumer.assignment.interval.ms`
     pub consumer_assignment_interval_ms: Millis,
+    /// `group.consumer.assignors`, by their short names. The first is the default.
+    pub consumer_assignors: Vec<&'static str>,
+    /// `group.consumer.migration.policy`
+    pub migration_policy: MigrationPolicy,
     /// `share.assignment.interval.ms`
     pub share_assignment_interval_ms: Millis,
     /// The settings of a streams group.
@@ -21,10 +25,35 @@ impl Default for ProtocolSettings {
     fn default() -> Self {
         Self {
             consumer_assignment_interval_ms: 1_000,
+            consumer_assignors: vec!["uniform", "range"],
+            migration_policy: MigrationPolicy::Bidirectional,
             share_assignment_interval_ms: 1_000,
             streams: StreamsSettings::default(),
             has_first_release_brokers: false,
         }
+    }
+}
+
+/// The conversions between the classic and the consumer protocol that a group with members may undergo.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MigrationPolicy {
+    /// Both.
+    Bidirectional,
+    /// From classic to consumer.
+    Upgrade,
+    /// From consumer to classic.
+    Downgrade,
+    /// Neither, and classic members cannot join a consumer group.
+    Disabled,
+}
+
+impl MigrationPolicy {
+    pub(super) const fn allows_upgrade(self) -> bool {
+        matches!(self, Self::Bidirectional | Self::Upgrade)
+    }
+
+    pub(super) const fn allows_downgrade(self) -> bool {
+        matches!(self, Self::Bidirectional | Self::Downgrade)
     }
 }
 

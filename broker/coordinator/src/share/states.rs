@@ -4,6 +4,7 @@
 //! snapshot is of no use: [`ShareStates::take_redundant`] lets the broker delete it, and a snapshot that has
 //! become old is written again.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kafka_protocol::ResponseError;
@@ -260,6 +261,12 @@ impl Slot {
             }
             (Operation::Write { reply, .. }, None) => reply.send(Err(UNKNOWN)),
             (Operation::Write { write, complete_count, reply }, Some(state)) => {
+                // The count belongs to a start offset, and writes can arrive out of order.
+                let complete_count = match write.start.cmp(&state.start) {
+                    Ordering::Less => state.complete_count,
+                    Ordering::Equal => complete_count.max(state.complete_count),
+                    Ordering::Greater => complete_count,
+                };
                 if write.leader_epoch < state.leader_epoch {
                     reply.send(Err(ResponseError::FencedLeaderEpoch));
                 } else if write.state_epoch < state.state_epoch {

@@ -1,13 +1,15 @@
 //! Epochs, offset commits and records of consumer groups.
 
-use coordinator::group::{Client, ConsumerHeartbeat};
+use coordinator::group::{Client, ConsumerHeartbeat, Join, MigrationPolicy};
 use coordinator::journal::{Content, CoordinatorShard, Reply};
 use kafka_protocol::ResponseError::{
-    GroupIdNotFound, IllegalGeneration, InvalidRegularExpression, StaleMemberEpoch, UnsupportedVersion,
+    GroupIdNotFound, IllegalGeneration, InvalidRegularExpression, StaleMemberEpoch, UnsupportedAssignor,
+    UnsupportedVersion,
 };
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
+use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest as Request, ConsumerGroupHeartbeatResponse as Response,
+    ConsumerGroupHeartbeatRequest as Request, ConsumerGroupHeartbeatResponse as Response, JoinGroupRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use tokio::sync::oneshot::Receiver;
@@ -151,5 +153,59 @@ fn members_are_written_in_the_encoding_that_every_broker_reads() {
             checked += 1;
         }
         assert_eq!(checked, 2);
+    }
+}
+
+#[test]
+fn only_the_configured_assignors_are_used_and_the_first_is_the_default() {
+    let mut harness = Harness::new(&[("t", 2)]);
+    harness.configure(|settings| settings.consumer_assignors = vec!["range"]);
+    let refused = send(&mut harness, join("a").with_server_assignor(Some("uniform".into())));
+    assert_eq!(refused.error_code, UnsupportedAssignor.code());
+    assert_eq!(partitions(&send(&mut harness, join("a"))), [0, 1]);
+    assert_eq!(&*harness.groups.describe_consumer_group(&GROUP.into()).unwrap().assignor_name, "range");
+}
+
+/// Joins with the classic protocol and a subscription to `t`, and returns the error code.
+fn join_classic(harness: &mut Harness) -> i16 {
+    let subscription = b"\0\0\0\0\0\x01\0\x01t\xff\xff\xff\xff";
+    let protocol =
+        JoinGroupRequestProtocol::default().with_name("range".into()).with_metadata(subscription[..].into());
+    let request = JoinGroupRequest::default()
+        .with_group_id(StrBytes::from(GROUP).into())
+        .with_session_timeout_ms(30_000)
+        .with_rebalance_timeout_ms(30_000)
+        .with_protocol_type("consumer".into())
+        .with_protocols(vec![protocol]);
+    let join = Join { request, client: Client::default(), takes_id_first: false, can_skip_assignment: false };
+    let (reply, response) = Reply::channel();
+    harness.groups.join(join, reply, harness.now);
+    harness.wait(3_000);
+    harness.finish(response).error_code
+}
+
+#[test]
+fn the_migration_policy_decides_which_conversions_happen() {
+    for (policy, after_upgrade, after_downgrade) in [
+        (MigrationPolicy::Bidirectional, "consumer", "classic"),
+        (MigrationPolicy::Upgrade, "consumer", "consumer"),
+        (MigrationPolicy::Downgrade, "classic", "classic"),
+        (MigrationPolicy::Disabled, "classic", "consumer"),
+    ] {
+        let new = || {
+            let harness = Harness::new(&[("t", 2)]);
+            harness.configure(|settings| settings.migration_policy = policy);
+            harness
+        };
+        let mut harness = new();
+        assert_eq!(join_classic(&mut harness), 0);
+        let is_refused = send(&mut harness, join("a")).error_code == GroupIdNotFound.code();
+        assert_eq!((&*harness.group_types()[0], is_refused), (after_upgrade, after_upgrade == "classic"));
+
+        let mut harness = new();
+        send(&mut harness, join("a"));
+        assert_eq!(join_classic(&mut harness) != 0, policy == MigrationPolicy::Disabled);
+        send(&mut harness, beat("a", -1));
+        assert_eq!(harness.group_types(), [after_downgrade], "{policy:?}");
     }
 }

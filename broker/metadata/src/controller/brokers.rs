@@ -96,6 +96,10 @@ fn feature(feature: kafka_protocol::messages::broker_registration_request::Featu
 }
 
 fn check_features(draft: &Draft<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
+    if request.features.iter().all(|feature| *feature.name != *crate::METADATA_VERSION) {
+        let message = "the registration does not say which metadata.version the broker supports";
+        return Err(ApiError::new(ResponseError::InvalidRegistration, message));
+    }
     for (name, level) in draft.image().features() {
         let supported = request.features.iter().find(|feature| *feature.name == *name);
         let levels =

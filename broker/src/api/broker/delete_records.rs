@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
 use kafka_protocol::messages::delete_records_response::{
@@ -18,6 +17,7 @@ use uuid::Uuid;
 use wire::ids::{LeaderEpoch, Offset};
 
 use crate::api::broker::Broker;
+use crate::join::join_all;
 use crate::network::{Answer, RequestContext};
 
 /// Asks for everything that is committed.

@@ -17,18 +17,20 @@ use crate::api::broker::Broker;
 use crate::network::RequestContext;
 use crate::replica::ReplicaError;
 
+/// The repeated partitions of a request that get a result. Each result can be large.
+const REPEATS_MAX: usize = 100;
+
 pub(super) async fn handle(
     broker: &Arc<Broker>,
     _context: &RequestContext,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
-    // A repeated partition is skipped, because each result can be large.
-    let mut seen = HashSet::new();
+    let (mut seen, mut repeats) = (HashSet::new(), 0..REPEATS_MAX);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
         for index in topic.partition_indexes {
-            if !seen.insert((topic.name.clone(), index)) {
+            if !seen.insert((topic.name.clone(), index)) && repeats.next().is_none() {
                 continue;
             }
             let response = PartitionResponse::default().with_partition_index(index);

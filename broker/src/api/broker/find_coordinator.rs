@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -15,6 +14,7 @@ use crate::api::broker::Broker;
 use crate::api::broker::topic_creation::create_missing;
 use crate::api::policy::Access;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::join::join_all;
 use crate::network::RequestContext;
 
 /// The key types.

@@ -126,7 +126,8 @@ async fn find(
     let found = found.map_err(|error| error.response_error())?;
     match found {
         Some(found) if found.offset < end => {
-            let epoch = log.epoch_at(found.offset).unwrap_or(LeaderEpoch::NONE);
+            // The record with the largest timestamp may lie before the first epoch that the log still knows.
+            let epoch = log.epoch_at(found.offset).unwrap_or(found.leader_epoch);
             Ok((found.timestamp_ms, found.offset, epoch))
         }
         Some(_) if !end_is_known => Err(ResponseError::OffsetNotAvailable),

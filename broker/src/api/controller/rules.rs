@@ -6,8 +6,9 @@ use metadata::image::ConfigResource;
 use metadata::{Holds, MetadataImage};
 
 use crate::config::{
-    BrokerConfig, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey, Update, broker_key, check_enforced,
-    check_group, check_group_configs, client_conditions, client_metrics_key, group_key, listener_key,
+    BrokerConfig, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey, Update, broker_key, check_dynamic,
+    check_enforced, check_group, check_group_configs, client_conditions, client_metrics_key, group_key,
+    listener_key,
 };
 
 /// The keys for the shortest and the longest compaction lag, of topics and of brokers.
@@ -144,6 +145,10 @@ impl Rules for ConfigRules {
             let config = Levels::of(&self.file, image, node).effective();
             checked = checked
                 .and(config.and_then(|config| config.pressure.check()).map_err(|error| error.to_string()));
+        }
+        if let ConfigResource::Broker(_) = resource {
+            let dynamic = check_dynamic(&Levels::of(&self.file, image, node), changed);
+            checked = checked.and(dynamic.map_err(|error| error.to_string()));
         }
         if let ConfigResource::Group(_) = resource {
             let own =

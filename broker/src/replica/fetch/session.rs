@@ -114,6 +114,10 @@ impl Sessions {
         session.next_epoch = next_epoch(epoch);
         session.used = now;
         session.update(request);
+        if session.wanted.is_empty() {
+            sessions.remove(&id);
+            return Ok(Context { session_id: 0, incremental: false, wanted: Vec::new() });
+        }
         let wanted = session.wanted.values().map(|entry| entry.wanted.clone()).collect();
         Ok(Context { session_id: id, incremental: true, wanted })
     }

@@ -202,6 +202,9 @@ impl ClassicGroup {
                 );
             }
             State::CompletingRebalance | State::Stable => {
+                if self.state == State::CompletingRebalance {
+                    self.members.values_mut().for_each(|member| member.assignment.clear());
+                }
                 self.end_sync(Err(ResponseError::RebalanceInProgress), context.now);
                 let ends_at = context.now + self.rebalance_timeout_ms();
                 self.enter(State::PreparingRebalance { ends_at, first: None }, context.now);

@@ -15,9 +15,9 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::state::{Member, MemberState};
 use super::{ConsumerGroup, HeartbeatData, Listener, Topics};
-use crate::group::Context;
 use crate::group::classic::{Join, common_protocols, new_member_id, owned_protocols, refusal};
 use crate::group::subscription::{CONSUMER, Subscription, write_assignment};
+use crate::group::{Context, MigrationPolicy};
 use crate::journal::{Millis, Reply};
 
 /// The metadata that only classic-protocol members have.
@@ -42,7 +42,8 @@ impl ConsumerGroup {
         };
         let classic = self.state.members.values().filter_map(|member| member.terms.as_ref());
         let offers = classic.map(|terms| terms.protocols.as_slice()).chain([request.protocols.as_slice()]);
-        if common_protocols(offers).is_empty() {
+        let policy = context.topics.protocol_settings(&self.id).migration_policy;
+        if common_protocols(offers).is_empty() || policy == MigrationPolicy::Disabled {
             return reply.send(refusal(join.request.member_id, ResponseError::InconsistentGroupProtocol));
         }
         let mut member_id = request.member_id.clone();

@@ -30,7 +30,7 @@ impl ConsumerGroup {
                 .with_client_host(member.client.host.clone())
                 .with_subscribed_topic_names(member.topics.iter().map(|name| name.clone().into()).collect())
                 .with_subscribed_topic_regex(Some(member.pattern.clone().unwrap_or_default()))
-                .with_assignment(assignment(&member.assigned, topics))
+                .with_assignment(assignment(&(&member.assigned | &member.revoking), topics))
                 .with_target_assignment(assignment(&target, topics))
                 .with_member_type(if member.terms.is_some() { CLASSIC_MEMBER } else { CONSUMER_MEMBER })
         };
@@ -39,7 +39,9 @@ impl ConsumerGroup {
             .with_group_state(state.name().into())
             .with_group_epoch(state.epoch)
             .with_assignment_epoch(state.target_epoch)
-            .with_assignor_name(state.assignor().name().into())
+            .with_assignor_name(
+                state.assignor(&topics.protocol_settings(&self.id).consumer_assignors).name().into(),
+            )
             .with_members(state.members.iter().map(member).collect())
     }
 

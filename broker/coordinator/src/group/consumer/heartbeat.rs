@@ -29,9 +29,15 @@ const LEAVES: i32 = -1;
 pub(crate) struct ApiError(pub(crate) ResponseError, pub(crate) &'static str);
 
 const UNKNOWN_ASSIGNOR: ApiError =
-    ApiError(ResponseError::UnsupportedAssignor, "only `uniform` and `range` are supported");
+    ApiError(ResponseError::UnsupportedAssignor, "the assignor is not one of group.consumer.assignors");
 
 type Outcome<T> = Result<T, ApiError>;
+
+/// The topics and assignors that a group's members may use.
+pub(super) struct Policy<'a> {
+    pub(super) filter: &'a TopicFilter,
+    pub(super) assignors: &'a [&'a str],
+}
 
 /// The effect of a heartbeat on its member.
 #[derive(Debug)]
@@ -49,18 +55,18 @@ impl GroupState {
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
         terms: Option<ClassicMetadata>,
-        filter: &TopicFilter,
+        policy: &Policy<'_>,
         context: &Context<'_>,
     ) -> Outcome<HeartbeatResult> {
-        if let Some(name) = &request.server_assignor {
-            Assignor::from_name(name).ok_or(UNKNOWN_ASSIGNOR)?;
+        if request.server_assignor.as_deref().is_some_and(|name| !policy.assignors.contains(&name)) {
+            return Err(UNKNOWN_ASSIGNOR);
         }
         match request.member_epoch {
-            JOINS => self.join(request, client, terms, filter, context).map(HeartbeatResult::Present),
+            JOINS => self.join(request, client, terms, policy, context).map(HeartbeatResult::Present),
             LEAVES | AWAY => self.leave(request).map(|()| HeartbeatResult::Left(request.member_epoch)),
             _ => {
                 let updated = self.current_member(request)?.clone().updated(request, client, terms);
-                self.adopt(&request.member_id, owned_text(&request.member_id), updated, filter, context)?;
+                self.adopt(&request.member_id, owned_text(&request.member_id), updated, policy, context)?;
                 Ok(HeartbeatResult::Present(request.member_id.clone()))
             }
         }
@@ -71,7 +77,7 @@ impl GroupState {
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
         terms: Option<ClassicMetadata>,
-        filter: &TopicFilter,
+        policy: &Policy<'_>,
         context: &Context<'_>,
     ) -> Outcome<StrBytes> {
         let member_id = owned_text(&request.member_id);
@@ -93,9 +99,11 @@ impl GroupState {
             ));
         }
         let mut member = former.cloned().unwrap_or_default().updated(request, client, terms);
-        member.epoch = JOINS;
-        member.former_epoch = JOINS;
-        self.adopt(&former_id, member_id.clone(), member, filter, context)?;
+        // A member that joins again under its own id keeps its epoch until it is reconciled.
+        if former_id != member_id || member.epoch == AWAY {
+            (member.epoch, member.former_epoch) = (JOINS, JOINS);
+        }
+        self.adopt(&former_id, member_id.clone(), member, policy, context)?;
         Ok(member_id)
     }
 
@@ -164,13 +172,14 @@ impl GroupState {
         former_id: &StrBytes,
         member_id: StrBytes,
         member: Member,
-        filter: &TopicFilter,
+        policy: &Policy<'_>,
         context: &Context<'_>,
     ) -> Outcome<()> {
         if let Some(pattern) = &member.pattern
             && !self.patterns.contains_key(pattern)
         {
-            let matches = Matches::find(pattern, &filter.names(context.topics), context.topics, context.now);
+            let matches =
+                Matches::find(pattern, &policy.filter.names(context.topics), context.topics, context.now);
             let invalid = "the expression is not a valid RE2 pattern, or is too large";
             let matches = matches.ok_or(ApiError(ResponseError::InvalidRegularExpression, invalid))?;
             self.patterns.insert(pattern.clone(), matches);
@@ -178,14 +187,14 @@ impl GroupState {
         if self.epoch == 0 {
             (self.epoch, self.target_epoch) = (FIRST_EPOCH, FIRST_EPOCH);
         }
-        let assignor = self.assignor();
+        let assignor = self.assignor(policy.assignors);
         let former = self.members.remove(former_id).unwrap_or_default();
         let is_same = former.topics == member.topics && former.pattern == member.pattern;
         if let Some(target) = self.target.remove(former_id) {
             self.target.insert(member_id.clone(), target);
         }
         self.members.insert(member_id, member);
-        if !is_same || self.assignor() != assignor {
+        if !is_same || self.assignor(policy.assignors) != assignor {
             self.epoch += 1;
         }
         Ok(())
@@ -233,9 +242,9 @@ impl GroupState {
     }
 
     /// Makes a new target where members, subscriptions or topics have changed.
-    pub(super) fn assign(&mut self, spec: &GroupSpec, now: Millis) {
+    pub(super) fn assign(&mut self, spec: &GroupSpec, policy: &Policy<'_>, now: Millis) {
         if self.epoch > self.target_epoch {
-            self.target = self.assignor().assign(spec, &self.target);
+            self.target = self.assignor(policy.assignors).assign(spec, &self.target);
             self.target_epoch = self.epoch;
             self.target_at = now;
         }

@@ -40,7 +40,7 @@ pub(crate) use heartbeat::ApiError;
 pub(crate) use record::{by_topic, changes, differences, from_target, tombstones, with_epochs};
 pub(crate) use state::{GroupState, Member, MemberState};
 
-use heartbeat::{HeartbeatResult, assignment, is_complete, owned_partitions};
+use heartbeat::{HeartbeatResult, Policy, assignment, is_complete, owned_partitions};
 
 /// The backoff before a failed member removal is written again.
 const RETRY_MS: Millis = 1_000;
@@ -241,20 +241,21 @@ impl ConsumerGroup {
             }
         }
         let filter = self.filter.clone().unwrap_or_default();
+        let settings = topics.protocol_settings(&self.id);
+        let policy = Policy { filter: &filter, assignors: &settings.consumer_assignors };
         let mut result = Vec::new();
         for data in std::mem::take(&mut self.waiting) {
-            match next.apply_heartbeat(&data.request, &data.client, data.terms, &filter, context) {
+            match next.apply_heartbeat(&data.request, &data.client, data.terms, &policy, context) {
                 Ok(outcome) => result.push((data.request, data.listener, outcome)),
                 Err(refusal) => data.listener.send(refused(&refusal)),
             }
         }
-        let settings = topics.protocol_settings(&self.id);
         let spec = next.update_subscriptions(self.state.epoch.max(FIRST_EPOCH), topics);
         // As in Kafka, only a heartbeat that can receive the new assignment computes it.
         if result.iter().any(|(.., outcome)| matches!(outcome, HeartbeatResult::Present(_)))
             && may_assign(next.target_at, settings.consumer_assignment_interval_ms, context.now)
         {
-            next.assign(&spec, context.now);
+            next.assign(&spec, &policy, context.now);
         }
         let answers = result.into_iter().map(|(request, listener, result)| {
             let answer = match result {

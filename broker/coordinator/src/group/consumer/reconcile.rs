@@ -17,8 +17,11 @@ impl GroupState {
             && member.epoch == self.target_epoch
             && member.assigned.iter().all(|partition| is_subscribed(&partition));
         let has_let_go = owned.is_some_and(|owned| owned.is_disjoint(&member.revoking));
-        if settled || (member.state == MemberState::Revoking && !has_let_go) {
+        if settled {
             return;
+        }
+        if member.state == MemberState::Revoking && !has_let_go {
+            return self.revoke_unsubscribed(member_id, spec);
         }
         let target: Partitions =
             self.target.get(member_id).into_iter().flatten().filter(is_subscribed).copied().collect();
@@ -41,5 +44,16 @@ impl GroupState {
         member.state = if member.assigned == target { MemberState::Stable } else { MemberState::Waiting };
         member.revoking.clear();
         member.epoch = target_epoch;
+    }
+
+    /// Adds the partitions of topics that a member no longer subscribes to to those that it is revoking.
+    fn revoke_unsubscribed(&mut self, member_id: &StrBytes, spec: &GroupSpec) {
+        let Some(member) = self.members.get_mut(member_id) else { return };
+        let (kept, dropped): (Partitions, Partitions) =
+            member.assigned.iter().partition(|(topic, _)| spec.wants(member_id, topic));
+        if !dropped.is_empty() {
+            member.revoking.extend(dropped);
+            (member.assigned, member.former_epoch) = (kept, member.epoch);
+        }
     }
 }

@@ -86,13 +86,16 @@ pub(crate) struct Member {
 pub(crate) const AWAY: i32 = -2;
 
 impl GroupState {
-    /// The assignor that most members ask for.
-    pub(crate) fn assignor(&self) -> Assignor {
+    /// The one of the `allowed` assignors that most members ask for, or else the first.
+    pub(crate) fn assignor(&self, allowed: &[&str]) -> Assignor {
         let mut votes = BTreeMap::<Assignor, usize>::new();
         for assignor in self.members.values().filter_map(|member| member.assignor) {
             *votes.entry(assignor).or_default() += 1;
         }
-        votes.into_iter().max_by_key(|(_, count)| *count).map(|(assignor, _)| assignor).unwrap_or_default()
+        // A tie goes to `uniform`, as in Kafka.
+        let votes = votes.into_iter().rev().filter(|(assignor, _)| allowed.contains(&assignor.name()));
+        let preferred = votes.max_by_key(|(_, count)| *count).map(|(assignor, _)| assignor);
+        preferred.or_else(|| Assignor::from_name(allowed.first()?)).unwrap_or_default()
     }
 
     /// The names of the topics that `member` reads.

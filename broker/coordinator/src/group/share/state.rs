@@ -65,9 +65,7 @@ impl ShareGroupState {
         let unknown = ApiError(ResponseError::UnknownMemberId, "the group has no such member");
         let known = self.members.get(&request.member_id);
         let mut member = match (known, request.member_epoch) {
-            (known, JOINS) => {
-                Member { epoch: JOINS, former_epoch: JOINS, ..known.cloned().unwrap_or_default() }
-            }
+            (known, JOINS) => known.cloned().unwrap_or_default(),
             (None, _) => return Err(unknown),
             (Some(_), LEAVES) => {
                 self.remove(&request.member_id);

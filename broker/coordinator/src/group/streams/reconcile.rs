@@ -18,7 +18,9 @@ impl StreamsState {
             return;
         }
         let target = self.target.get(member_id).cloned().unwrap_or_default();
-        let free = self.released(member_id, &member.metadata.process_id, &target - &current.assigned);
+        // As in Kafka, a task that the member has just revoked comes back only with its next heartbeat.
+        let wanted = &(&target - &current.assigned) - &current.revoking;
+        let free = self.released(member_id, &member.metadata.process_id, wanted);
         let as_active = |task: &TaskId| (Role::Active, task.clone());
         // A replica that is to become active is not closed: it changes its role in place, and so does an
         // active task that is to become a standby.

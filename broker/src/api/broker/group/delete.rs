@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::future::join_all;
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 
 use super::error_code;
 use crate::api::broker::Broker;
+use crate::join::join_all;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(

@@ -4,6 +4,7 @@ mod framing;
 mod response;
 mod write;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use futures::FutureExt as _;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
 use tokio::time::Instant;
+use wire::ids::TopicPartition;
 
 use super::transaction::verification;
 use crate::api::broker::Broker;
@@ -81,7 +83,10 @@ async fn verify(broker: &Broker, version: i16, request: &ProduceRequest, topics:
     let writes =
         topics.iter().flat_map(|topic| &topic.partitions).filter_map(|(_, write)| write.as_ref().ok());
     let batches: Vec<_> = writes.filter_map(Write::transactional).collect();
-    let verified = verification::verify(broker, version, transactional_id, &batches).await;
+    let mut verified = verification::verify(broker, version, transactional_id, &batches).await;
+    if let Ok(results) = &mut verified {
+        report_fencing(topics, results).await;
+    }
     for (_, entry) in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         let Ok(write) = entry else { continue };
         match &verified {
@@ -93,6 +98,24 @@ async fn verify(broker: &Broker, version: i16, request: &ProduceRequest, topics:
                 Some(Ok(verified)) => write.verified = Some(verified.clone()),
                 Some(Err(error)) => *entry = Err(ApiError::Refused(*error, verification::explain(*error))),
             },
+        }
+    }
+}
+
+/// As in Kafka, a producer that a log has fenced is told so, even if its transactional id is gone.
+async fn report_fencing<T>(
+    topics: &[Topic<Write>],
+    results: &mut BTreeMap<TopicPartition, Result<T, ResponseError>>,
+) {
+    let mut checked = BTreeSet::new();
+    for (_, write) in topics.iter().flat_map(|topic| &topic.partitions) {
+        if let Ok(write) = write
+            && let Some((partition, _)) = write.transactional()
+            && let Some(Err(error @ ResponseError::InvalidProducerIdMapping)) = results.get_mut(partition)
+            && checked.insert(partition)
+            && write.is_fenced().await
+        {
+            *error = ResponseError::InvalidProducerEpoch;
         }
     }
 }

@@ -61,6 +61,15 @@ impl Write {
         (header.attributes.is_transactional() && header.has_producer()).then(|| (self.replica.name(), header))
     }
 
+    /// Whether the log has a later epoch of the batch's producer.
+    pub(super) async fn is_fenced(&self) -> bool {
+        let (header, producers) = (&self.batch.header, self.replica.log().active_producers().await);
+        producers
+            .iter()
+            .flatten()
+            .any(|(id, known)| *id == header.producer_id && known.epoch > header.producer_epoch)
+    }
+
     /// Returns once the batch has its place in the log. Only then may its transaction's marker follow.
     async fn queue(self, request_bytes: usize, request_batches: usize) -> Result<Queued, ApiError> {
         let rejected = RejectedRecords::default();

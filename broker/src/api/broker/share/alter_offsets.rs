@@ -1,5 +1,6 @@
 //! AlterShareGroupOffsets: a share group without members is to continue from other offsets.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
@@ -20,7 +21,8 @@ pub(in crate::api::broker) async fn handle(
     request: AlterShareGroupOffsetsRequest,
 ) -> AlterShareGroupOffsetsResponse {
     let image = broker.image();
-    let (mut offsets, mut topics) = (Vec::new(), Vec::new());
+    // Of a partition that is named more than once, the last offset counts.
+    let (mut offsets, mut topics) = (BTreeMap::new(), Vec::new());
     for topic in &request.topics {
         let known = image.topic(&topic.topic_name);
         let id = known.map(|known| known.id).unwrap_or_default();
@@ -28,7 +30,7 @@ pub(in crate::api::broker) async fn handle(
             let index = partition.partition_index;
             let exists = known.is_some_and(|known| known.partitions.contains_key(&index));
             if exists {
-                offsets.push((id, index, Offset(partition.start_offset)));
+                offsets.insert((id, index), Offset(partition.start_offset));
             }
             let error_code = if exists { 0 } else { ResponseError::UnknownTopicOrPartition.code() };
             AlterShareGroupOffsetsResponsePartition::default()
@@ -42,6 +44,7 @@ pub(in crate::api::broker) async fn handle(
                 .with_partitions(partitions.collect()),
         );
     }
+    let offsets = offsets.into_iter().map(|((id, index), start)| (id, index, start)).collect();
     match alter(broker, &request.group_id, offsets).await {
         Ok(()) => AlterShareGroupOffsetsResponse::default().with_responses(topics),
         Err(error) => AlterShareGroupOffsetsResponse::default().with_error_code(error.code()),

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ShareFetchResponse as Response;
@@ -22,6 +21,7 @@ use super::{Asked, abandon, by_topic, current_leader, given, member};
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::api::policy::refusal::extract;
+use crate::join::join_all;
 use crate::network::{Answer, RequestContext};
 use crate::quotas::Quota;
 use crate::share::{AcquiredBatches, SessionAction, Shared, Wanted};
@@ -100,6 +100,10 @@ async fn fetch(
             let deadline = if partitions.is_empty() && !denied.is_empty() { now } else { now + wait };
             if asked.epoch == 0 {
                 check(broker, &asked, &partitions).await;
+                // The first response of a session also names the partitions that have no records.
+                for partition in partitions.iter().filter(|_| wanted.bytes_max > 0) {
+                    outcomes.entry(*partition).or_default();
+                }
             }
             for (partition, fetched) in
                 read(broker, &asked, &partitions, wanted, deadline).await.into_iter().chain(denied)

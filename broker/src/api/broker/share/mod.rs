@@ -13,7 +13,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use coordinator::share::AcknowledgeType;
-use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use security::acl::Operation::Read;
@@ -23,6 +22,7 @@ use wire::messages::{AcknowledgementBatch, ShareTopic};
 
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
+use crate::join::join_all;
 use crate::share::{Member, SessionAction, Shared};
 
 use acknowledgements::{GivenBatch, acknowledgements};

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use futures::future::join_all;
 use kafka_protocol::messages::delete_share_group_state_response::{DeleteStateResult, PartitionResult};
 use kafka_protocol::messages::{DeleteShareGroupStateRequest, DeleteShareGroupStateResponse};
 
 use super::{check_partition, is_empty, key};
 use crate::api::broker::Broker;
+use crate::join::join_all;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures::future::join_all;
 use kafka_protocol::messages::initialize_share_group_state_response::{
     InitializeStateResult, PartitionResult,
 };
@@ -11,6 +10,7 @@ use wire::ids::Offset;
 
 use super::{check_numbers, check_partition, is_empty, key};
 use crate::api::broker::Broker;
+use crate::join::join_all;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use coordinator::share::ShareState;
-use futures::future::join_all;
 use kafka_protocol::messages::read_share_group_state_response::{
     PartitionResult, ReadStateResult, StateBatch,
 };
@@ -13,6 +12,7 @@ use wire::ids::LeaderEpoch;
 use super::{check_numbers, is_empty, key};
 use crate::api::broker::Broker;
 use crate::api::broker::group::limit_repeats;
+use crate::join::join_all;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(

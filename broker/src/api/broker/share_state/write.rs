@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use coordinator::share::StateWrite;
-use futures::future::join_all;
 use kafka_protocol::messages;
 use kafka_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use wire::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse, WriteStateTopic};
@@ -11,6 +10,7 @@ use wire::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse, 
 use super::{check_numbers, is_empty, key};
 use crate::api::broker::Broker;
 use crate::api::broker::group::error_code;
+use crate::join::join_all;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(

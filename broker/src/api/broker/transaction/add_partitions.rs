@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -19,6 +18,7 @@ use wire::ids::{TopicName, TopicPartition};
 use super::{ask_coordinator, code, producer, with_coordinator};
 use crate::api::broker::Broker;
 use crate::coordinators::internal_topics::is_internal;
+use crate::join::join_all;
 use crate::network::RequestContext;
 
 /// The first version with the error PRODUCER_FENCED.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordinator::journal::Producer;
-use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use storage::Origin;
 use tokio::time::Instant;
@@ -19,6 +18,7 @@ use wire::messages::{
 
 use crate::api::broker::Broker;
 use crate::coordinators::internal_topics::OFFSETS_TOPIC;
+use crate::join::join_all;
 use crate::network::RequestContext;
 use crate::replica::Acks;
 

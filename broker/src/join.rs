@@ -1,0 +1,52 @@
+//! Awaits many futures together, in time that is linear in their number.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use futures::future::JoinAll;
+use tokio::task::coop::has_budget_remaining;
+
+/// As `futures::future::join_all`, which takes quadratic time under Tokio: once a task has used up its budget
+/// of operations, each further future is still polled in vain, in every turn of the task.
+pub(crate) fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) -> JoinAll<WithinBudget<F>> {
+    futures::future::join_all(futures.into_iter().map(|future| WithinBudget(Box::pin(future))))
+}
+
+/// A future that is not polled while its task has no budget.
+pub(crate) struct WithinBudget<F>(Pin<Box<F>>);
+
+impl<F: Future> Future for WithinBudget<F> {
+    type Output = F::Output;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        if has_budget_remaining() {
+            return self.0.as_mut().poll(context);
+        }
+        // A future that wakes itself at once makes the set of futures end its turn.
+        context.waker().wake_by_ref();
+        Poll::Pending
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::future::poll_fn;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn polls_are_linear_in_the_number_of_futures() {
+        let (polls, lock) = (&Cell::new(0), &tokio::sync::RwLock::new(()));
+        let counted = |number| {
+            let mut read = Box::pin(lock.read());
+            poll_fn(move |context| {
+                polls.set(polls.get() + 1);
+                read.as_mut().poll(context).map(|_| number)
+            })
+        };
+        let nested = (0..100).map(|outer| join_all((outer * 100..(outer + 1) * 100).map(counted)));
+        assert_eq!(join_all(nested).await.concat(), Vec::from_iter(0..10_000));
+        assert!(polls.get() <= 20_000, "{}", polls.get());
+    }
+}
