@@ -63,8 +63,8 @@ impl ShareSessions {
         self.sessions.lock()
     }
 
-    /// Takes in a request of `epoch` that adds and forgets partitions. The second value is what a session
-    /// that is begun again has left behind.
+    /// Takes in a request of `epoch` that adds and forgets partitions. A member that begins its session again
+    /// keeps its acquired records, as in Kafka.
     pub(crate) fn next(
         &self,
         member: &Member,
@@ -73,10 +73,10 @@ impl ShareSessions {
         added: impl Iterator<Item = Shared>,
         forgotten: &[Shared],
         now: Instant,
-    ) -> Result<(SessionAction, Vec<Shared>), ResponseError> {
+    ) -> Result<SessionAction, ResponseError> {
         let mut sessions = self.lock();
         if epoch == BEGINS {
-            let former = sessions.remove(member).map(|session| session.partitions).unwrap_or_default();
+            sessions.remove(member);
             if sessions.len() >= self.count_max {
                 let idle = sessions.iter().min_by_key(|(_, session)| session.used);
                 let idle = idle.filter(|(_, session)| now.saturating_duration_since(session.used) > IDLE_MIN);
@@ -89,12 +89,12 @@ impl ShareSessions {
             let member =
                 Member { group_id: owned_text(&member.group_id), member_id: owned_text(&member.member_id) };
             sessions.insert(member, session);
-            return Ok((SessionAction::Read(partitions), former));
+            return Ok(SessionAction::Read(partitions));
         }
         let session = sessions.get_mut(member).ok_or(ResponseError::ShareSessionNotFound)?;
         if epoch == ENDS {
             let partitions = sessions.remove(member).map(|session| session.partitions);
-            return Ok((SessionAction::End(partitions.unwrap_or_default()), Vec::new()));
+            return Ok(SessionAction::End(partitions.unwrap_or_default()));
         }
         if epoch != session.next_epoch {
             return Err(ResponseError::InvalidShareSessionEpoch);
@@ -102,7 +102,7 @@ impl ShareSessions {
         session.next_epoch = if epoch == i32::MAX { 1 } else { epoch + 1 };
         session.used = now;
         session.update(added, forgotten);
-        Ok((SessionAction::Read(session.partitions.clone()), Vec::new()))
+        Ok(SessionAction::Read(session.partitions.clone()))
     }
 
     /// Ends the sessions of a connection; each had these partitions.
@@ -155,22 +155,15 @@ mod tests {
             sessions.next(&one, peer(1), epoch, added.iter().copied().map(shared), &forgotten, now)
         };
         assert_eq!(next(1, &[0], &[]), Err(ResponseError::ShareSessionNotFound));
-        assert_eq!(next(0, &[0, 1], &[]), Ok((SessionAction::Read(vec![shared(0), shared(1)]), vec![])));
+        assert_eq!(next(0, &[0, 1], &[]), Ok(SessionAction::Read(vec![shared(0), shared(1)])));
         sessions.served(&one, &shared(0));
-        assert_eq!(
-            next(1, &[2], &[]),
-            Ok((SessionAction::Read(vec![shared(1), shared(0), shared(2)]), vec![]))
-        );
+        assert_eq!(next(1, &[2], &[]), Ok(SessionAction::Read(vec![shared(1), shared(0), shared(2)])));
         assert_eq!(next(1, &[], &[]), Err(ResponseError::InvalidShareSessionEpoch));
-        assert_eq!(next(2, &[], &[1, 2]), Ok((SessionAction::Read(vec![shared(0)]), vec![])));
+        assert_eq!(next(2, &[], &[1, 2]), Ok(SessionAction::Read(vec![shared(0)])));
         let other = sessions.next(&member("other"), peer(2), 0, [].into_iter(), &[], now);
         assert_eq!(other, Err(ResponseError::ShareSessionLimitReached));
-        assert_eq!(
-            next(0, &[3], &[]),
-            Ok((SessionAction::Read(vec![shared(3)]), vec![shared(0)])),
-            "begun anew"
-        );
-        assert_eq!(next(-1, &[], &[]), Ok((SessionAction::End(vec![shared(3)]), vec![])));
+        assert_eq!(next(0, &[3], &[]), Ok(SessionAction::Read(vec![shared(3)])), "begun anew");
+        assert_eq!(next(-1, &[], &[]), Ok(SessionAction::End(vec![shared(3)])));
         assert!(sessions.next(&member("other"), peer(2), 0, [].into_iter(), &[], now).is_ok());
         assert_eq!(sessions.left(peer(1)), []);
         assert_eq!(sessions.left(peer(2)), [(member("other"), vec![])]);

@@ -84,9 +84,35 @@ impl fmt::Display for Difference {
 /// The differences, with those of error codes first.
 pub(super) fn differences(kafka: &Value, plimsoll: &Value) -> Vec<Difference> {
     let mut found = Vec::new();
-    collect("", Some(&without_messages(kafka)), Some(&without_messages(plimsoll)), &mut found);
+    let [mut kafka, mut plimsoll] = [kafka, plimsoll].map(without_messages);
+    join_redeliveries(&mut kafka);
+    join_redeliveries(&mut plimsoll);
+    collect("", Some(&kafka), Some(&plimsoll), &mut found);
     found.sort_by_key(|difference| !difference.is_error());
     found
+}
+
+/// Joins the adjacent ranges of records that are delivered again. Kafka lists them one by one if their batch was
+/// acknowledged in part.
+fn join_redeliveries(value: &mut Value) {
+    if let Some(Value::Array(ranges)) = value.get_mut("AcquiredRecords") {
+        let number = |range: &Value, name: &str| range.get(name).and_then(Value::as_i64).unwrap_or(0);
+        ranges.dedup_by(|next, range| {
+            let (count, last) = (number(range, "DeliveryCount"), number(range, "LastOffset"));
+            let joins = count > 1
+                && number(next, "DeliveryCount") == count
+                && number(next, "FirstOffset") == last + 1;
+            if let Some(range) = range.as_object_mut().filter(|_| joins) {
+                range.insert("LastOffset".into(), number(next, "LastOffset").into());
+            }
+            joins
+        });
+    }
+    match value {
+        Value::Array(elements) => elements.iter_mut().for_each(join_redeliveries),
+        Value::Object(fields) => fields.values_mut().for_each(join_redeliveries),
+        _ => {}
+    }
 }
 
 fn collect(path: &str, kafka: Option<&Value>, plimsoll: Option<&Value>, found: &mut Vec<Difference>) {
@@ -121,6 +147,8 @@ fn children(value: &Value) -> Option<BTreeMap<String, &Value>> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn compare(kafka: &str, plimsoll: &str) -> Vec<String> {
@@ -135,6 +163,18 @@ mod tests {
             compare(kafka, "{T=[{Name=b ErrorMessage=two}]}"),
             ["T[b].ErrorCode: X -> -", "T[a]: {Name=a} -> -"]
         );
+    }
+
+    #[test]
+    fn only_adjacent_redeliveries_are_joined() {
+        let acquired = |count: i32, ranges: &[(i32, i32)]| {
+            let range = |(first, last): &(i32, i32)| json!({"DeliveryCount": count, "FirstOffset": first, "LastOffset": last});
+            json!({"P": [{"AcquiredRecords": Vec::from_iter(ranges.iter().map(range))}]})
+        };
+        let agree =
+            |count, ranges| differences(&acquired(count, ranges), &acquired(count, &[(3, 5)])).is_empty();
+        assert!(agree(2, &[(3, 3), (4, 4), (5, 5)]));
+        assert!(!agree(2, &[(3, 3), (5, 5)]) && !agree(1, &[(3, 3), (4, 5)]));
     }
 
     #[test]

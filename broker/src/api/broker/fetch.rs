@@ -1,17 +1,18 @@
 //! Fetch: records for consumers and for the brokers that follow.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint};
 use kafka_protocol::messages::{FetchRequest, FetchResponse, TopicName};
 use security::acl::Operation::{ClusterAction, Read};
 use security::acl::Resource;
 use storage::StoredRecords;
 use tokio::time::Instant;
-use wire::ids::{BrokerEpoch, BrokerId};
+use wire::ids::{BrokerEpoch, BrokerId, TopicId};
 
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
@@ -23,6 +24,8 @@ use crate::replica::fetch::{Fetch, Follower, Reader, Responses, Wanted};
 
 /// The first version that names topics by id.
 const BY_TOPIC_ID: i16 = 13;
+/// The first version that names a partition's new leader (KIP-951).
+const WITH_LEADERS: i16 = 16;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
@@ -61,11 +64,13 @@ pub(super) async fn handle(
         let mut responses = fetch.run(&broker.replicas, &context.wanted).await;
         responses.extend(refused);
         broker.fetch_sessions.responses(&context, &mut responses);
+        let leaders = name_leaders(&broker, asked.api_version, &mut responses);
         let (topics, records) = by_topic(responses);
         asked.charge(Quota::Fetch, records.iter().map(StoredRecords::size_bytes).sum());
         let response = FetchResponse::default()
             .with_session_id(context.session_id)
             .with_throttle_time_ms(asked.throttle.time_ms())
+            .with_node_endpoints(endpoints(&broker, &asked.listener, leaders))
             .with_responses(topics);
         Frame::spliced::<FetchRequest>(&asked, &response, records)
     };
@@ -104,14 +109,45 @@ fn follow(
     let (broker, asked) = (Arc::clone(broker), asked.clone());
     let frame = async move {
         let answered = broker.follower_sessions.answer(&broker.replicas, &fetch, follower, request).await;
-        let (response, responses) = match answered {
+        let (response, mut responses) = match answered {
             Ok((session_id, responses)) => (FetchResponse::default().with_session_id(session_id), responses),
             Err(error) => (FetchResponse::default().with_error_code(error.code()), Responses::new()),
         };
+        name_leaders(&broker, asked.api_version, &mut responses);
         let (topics, records) = by_topic(responses);
         Frame::spliced::<FetchRequest>(&asked, &response.with_responses(topics), records)
     };
     Answer::Encoded(Reply::Later(frame.boxed()))
+}
+
+/// Tells a client that has asked the wrong broker, or with an old epoch, who leads now. Returns those leaders.
+fn name_leaders(broker: &Broker, version: i16, responses: &mut Responses) -> BTreeSet<BrokerId> {
+    let moved = [ResponseError::NotLeaderOrFollower.code(), ResponseError::FencedLeaderEpoch.code()];
+    let mut leaders = BTreeSet::new();
+    for (key, response, _) in responses {
+        if version < WITH_LEADERS || !moved.contains(&response.error_code) {
+            continue;
+        }
+        let image = broker.image();
+        let partition =
+            image.topic_by_id(TopicId(key.topic_id)).and_then(|it| it.partitions.get(&key.partition));
+        if let Some((leader, epoch)) = partition.and_then(|it| Some((it.leader?, it.leader_epoch))) {
+            response.current_leader =
+                LeaderIdAndEpoch::default().with_leader_id(leader.0.into()).with_leader_epoch(epoch.0);
+            leaders.insert(leader);
+        }
+    }
+    leaders
+}
+
+fn endpoints(broker: &Broker, listener: &str, leaders: BTreeSet<BrokerId>) -> Vec<NodeEndpoint> {
+    let endpoint = |leader: BrokerId| {
+        let image = broker.image();
+        let (endpoint, rack) = (image.endpoint(leader, listener)?, image.broker(leader)?.rack.as_ref());
+        let node = NodeEndpoint::default().with_node_id(leader.0.into()).with_port(endpoint.port.into());
+        Some(node.with_host(endpoint.host.clone().into()).with_rack(rack.map(|rack| rack.to_string().into())))
+    };
+    leaders.into_iter().filter_map(endpoint).collect()
 }
 
 pub(super) fn reader(request: &FetchRequest) -> Reader {

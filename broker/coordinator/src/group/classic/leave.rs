@@ -22,8 +22,11 @@ impl ClassicGroup {
             }
             _ => leaving.member_id.clone(),
         };
-        if instance_id.is_none() && self.expected.remove(&member_id).is_some() {
-            self.begin_generation_if_ready(context);
+        if self.expected.remove(&member_id).is_some() {
+            // As in Kafka, the group rebalances although the member has not joined yet.
+            if self.state != State::Empty {
+                self.rebalance(context);
+            }
             return Ok(());
         }
         self.member(&member_id, instance_id)?;
@@ -35,7 +38,7 @@ impl ClassicGroup {
 
     pub(super) fn remove(&mut self, member_id: &StrBytes, context: &mut Context<'_>) {
         let Some(member) = self.members.remove(member_id) else { return };
-        member.phase.refuse(member_id, ResponseError::UnknownMemberId);
+        member.phase.refuse(&StrBytes::default(), ResponseError::UnknownMemberId);
         if self.is_leader(member_id) {
             self.leader = self.members.keys().next().cloned();
         }

@@ -49,7 +49,7 @@ fn by_task(offsets: &[TaskOffset]) -> Arc<BTreeMap<TaskId, i64>> {
 
 /// A static member that restarts, perhaps on another host, causes no rebalance.
 pub(super) fn needs_assignment(former: &MemberMetadataValue, next: &MemberMetadataValue) -> bool {
-    if former.instance_id.is_none() {
+    if next.instance_id.is_none() {
         return former != next;
     }
     (former.topology_epoch, &former.rack_id, &former.client_tags, &former.process_id)

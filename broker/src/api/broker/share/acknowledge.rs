@@ -55,7 +55,7 @@ async fn acknowledge(
     if asked.epoch == 0 {
         return Err(ResponseError::InvalidShareSessionEpoch);
     }
-    let turn = asked.begin(broker, false).await?;
+    let turn = asked.begin(broker, false)?;
     let outcomes = asked.acknowledge(broker).await;
     if let SessionAction::End(partitions) = turn {
         abandon(broker, &asked.member, &partitions).await;

@@ -85,7 +85,7 @@ async fn fetch(
         portion: request.batch_size.max(1).into(),
     };
     let asked = asked(peer, version, access, request);
-    let turn = match asked.begin(broker, true).await {
+    let turn = match asked.begin(broker, true) {
         Ok(turn) => turn,
         Err(error) => return Response::default().with_error_code(error.code()),
     };

@@ -9,6 +9,7 @@ pub(super) mod describe_offsets;
 pub(super) mod fetch;
 pub(super) mod heartbeat;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -51,7 +52,7 @@ struct Asked {
 impl Asked {
     /// Takes the request for the next of its session, which begins to read what the request names where
     /// `reads` is true.
-    async fn begin(&self, broker: &Broker, reads: bool) -> Result<SessionAction, ResponseError> {
+    fn begin(&self, broker: &Broker, reads: bool) -> Result<SessionAction, ResponseError> {
         if self.member.group_id.is_empty()
             || !(1..=MEMBER_ID_LENGTH_MAX).contains(&self.member.member_id.len())
         {
@@ -63,15 +64,14 @@ impl Asked {
         }
         let added = self.given.iter().map(|given| given.partition).filter(|_| reads);
         let sessions = &broker.shares.sessions;
-        let (turn, left) =
-            sessions.next(&self.member, self.peer, self.epoch, added, &self.forgotten, Instant::now())?;
-        abandon(broker, &self.member, &left).await;
-        Ok(turn)
+        sessions.next(&self.member, self.peer, self.epoch, added, &self.forgotten, Instant::now())
     }
 
     /// Passes the member's word on, and returns what came of it for each partition that it spoke of.
     async fn acknowledge(&self, broker: &Broker) -> Vec<(Shared, Result<(), ResponseError>)> {
-        let given = self.given.iter().filter(|given| !given.batches.is_empty());
+        // Of a partition that is named more than once, the last entry counts.
+        let given: BTreeMap<_, _> = self.given.iter().map(|given| (given.partition, given)).collect();
+        let given = given.into_values().filter(|given| !given.batches.is_empty());
         let outcomes = given.map(async |Given { partition, batches }| {
             let outcome = async {
                 let acknowledgements = acknowledgements(batches)?;
