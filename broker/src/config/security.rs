@@ -15,7 +15,10 @@ pub(crate) fn check_enforced(properties: &Properties) -> Result<(), ConfigError>
 pub(super) fn check_supported(key: &str, value: &str) -> Result<(), ConfigError> {
     match support(&key.to_ascii_lowercase()) {
         Some(Support::Refused { reason, harmless }) if !is_harmless(value, harmless) => {
-            let reason = format!("{reason} Remove the key only if this node may run without that");
+            let reason = format!(
+                "{reason} A node does not start with a setting that it would not enforce. Remove the key only if \
+                 this node may run without it"
+            );
             Err(ConfigError::new(key, value, reason))
         }
         _ => Ok(()),

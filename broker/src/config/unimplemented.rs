@@ -190,13 +190,22 @@ pub static REFUSED: &[KeyGroup<(&str, &str)>] = &[
     KeyGroup { reason: "Finish the migration from ZooKeeper with Kafka first.", keys: &[
         ("zookeeper.metadata.migration.enable", "false"),
     ] },
-    KeyGroup { reason: "Plimsoll loads no Java plugins, and does not start with a security setting that \
-        it would not enforce.", keys: &[
+    KeyGroup { reason: "Plimsoll does not implement config change policies.", keys: &[
         ("alter.config.policy.class.name", ""),
+    ] },
+    KeyGroup { reason: "Plimsoll does not implement custom quota callbacks.", keys: &[
         ("client.quota.callback.class", ""),
+    ] },
+    KeyGroup { reason: "Plimsoll does not implement topic creation policies.", keys: &[
         ("create.topic.policy.class.name", ""),
+    ] },
+    KeyGroup { reason: "Plimsoll does not implement custom principal builders.", keys: &[
         ("principal.builder.class", "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"),
+    ] },
+    KeyGroup { reason: "Plimsoll does not implement Java security providers.", keys: &[
         ("security.providers", ""),
+    ] },
+    KeyGroup { reason: "Plimsoll does not implement custom SSL engines.", keys: &[
         ("ssl.engine.factory.class", "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"),
     ] },
 ];
