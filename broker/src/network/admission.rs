@@ -52,6 +52,8 @@ impl Default for Limits {
 #[derive(Debug)]
 pub struct Admission {
     limits: Limits,
+    /// The static `max.connections.per.ip.overrides`.
+    overrides: HashMap<IpAddr, usize>,
     /// The dynamic limits, and the time at which the last connection was due under them.
     dynamic: Mutex<Option<(ConnectionLimits, Instant)>>,
     connections: Mutex<HashMap<IpAddr, usize>>,
@@ -83,13 +85,19 @@ pub(super) struct RequestMemory {
 impl Admission {
     /// Nobody is connected yet.
     #[must_use]
-    pub fn new(mut limits: Limits) -> Arc<Self> {
+    pub fn new(limits: Limits) -> Arc<Self> {
+        Self::with_overrides(limits, HashMap::new())
+    }
+
+    /// As [`new`](Self::new), with other connection limits for some addresses.
+    pub(crate) fn with_overrides(mut limits: Limits, overrides: HashMap<IpAddr, usize>) -> Arc<Self> {
         if let Some(bytes) = getrlimit(Resource::As).current {
             let share = usize::try_from(bytes / ADDRESS_SPACE_DIVISOR).unwrap_or(usize::MAX);
             limits.queued_bytes_max = limits.queued_bytes_max.min(share);
         }
         Arc::new(Self {
             limits,
+            overrides,
             dynamic: Mutex::default(),
             connections: Mutex::default(),
             queued_bytes: AtomicUsize::new(0),
@@ -118,8 +126,8 @@ impl Admission {
     /// A place for a connection from `ip`, if there is one.
     pub(super) fn admit(self: &Arc<Self>, listener: &str, ip: IpAddr) -> Option<Place> {
         let dynamic = self.dynamic.lock().as_ref().and_then(|(limits, _)| limits.counts(listener, ip));
-        let (total_max, per_ip_max) =
-            dynamic.unwrap_or((self.limits.connections_max, self.limits.connections_per_ip_max));
+        let per_ip = self.overrides.get(&ip.to_canonical()).unwrap_or(&self.limits.connections_per_ip_max);
+        let (total_max, per_ip_max) = dynamic.unwrap_or((self.limits.connections_max, *per_ip));
         let mut connections = self.connections.lock();
         let total: usize = connections.values().sum();
         let from_ip = connections.get(&ip).copied().unwrap_or_default();

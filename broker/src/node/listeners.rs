@@ -127,8 +127,9 @@ pub(super) async fn bind_all(
     Ok(listeners)
 }
 
-async fn connection_limits(config: &BrokerConfig, node: &NodeConfig) -> ConnectionLimits {
-    let mut overrides: HashMap<IpAddr, usize> = HashMap::new();
+/// Resolves the hosts in `max.connections.per.ip.overrides`.
+pub(super) async fn ip_limits(config: &BrokerConfig) -> HashMap<IpAddr, usize> {
+    let mut overrides = HashMap::new();
     for (host, count) in host_limits(&config.max_connections_per_ip_overrides) {
         match tokio::net::lookup_host((host, 0)).await {
             Ok(addresses) => overrides.extend(addresses.map(|address| (address.ip().to_canonical(), count))),
@@ -137,7 +138,11 @@ async fn connection_limits(config: &BrokerConfig, node: &NodeConfig) -> Connecti
             }
         }
     }
-    let limits = settings::limits(config);
+    overrides
+}
+
+async fn connection_limits(config: &BrokerConfig, node: &NodeConfig) -> ConnectionLimits {
+    let (limits, overrides) = (settings::limits(config), ip_limits(config).await);
     ConnectionLimits {
         total: limits.connections_max,
         per_ip: limits.connections_per_ip_max,

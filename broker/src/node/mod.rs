@@ -138,7 +138,8 @@ impl Node {
         }
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let security = NodeSecurity::load(&levels, &config, &node).await?;
-        let admission = Admission::new(settings::limits(&config));
+        let admission =
+            Admission::with_overrides(settings::limits(&config), listeners::ip_limits(&config).await);
         metrics.add(SecurityCollector(Arc::clone(&security)));
         if !node.is_broker {
             metrics.add(AdmissionCollector(Arc::clone(&admission)));

@@ -64,3 +64,11 @@ async fn a_client_that_reached_another_node_is_told_to_rebootstrap() {
     }
     server.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn static_connection_overrides_apply_to_the_controller_listener() {
+    let limits = [("max.connections.per.ip", "0"), ("max.connections.per.ip.overrides", "127.0.0.1:100")];
+    let server = Server::start(&limits).await;
+    server.controller().await;
+    server.node.stop().await;
+}

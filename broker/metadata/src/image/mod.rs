@@ -120,7 +120,7 @@ impl MetadataImage {
     /// Where a broker is reached on the listener of that name.
     #[must_use]
     pub fn endpoint(&self, broker: BrokerId, listener: &str) -> Option<&Endpoint> {
-        self.broker(broker)?.endpoints.iter().find(|endpoint| endpoint.name == listener)
+        self.broker(broker)?.endpoints.iter().find(|endpoint| endpoint.name.eq_ignore_ascii_case(listener))
     }
 
     /// The registration of the controller with that id.
