@@ -179,6 +179,14 @@ class Compact(Scenario):
         assert set(found) >= set(range(RECORDS - self.KEYS, RECORDS)), f"a key has lost its last value: {found}"
 
 
+class Migrate(Scenario):
+    """Exports the metadata for Apache Kafka, and imports it again."""
+
+    def workload(self) -> None:
+        for command in ["export", "import"]:
+            subprocess.run(["plimsoll", "migrate", command, "-c", node.properties()], check=True, stdout=sys.stderr)
+
+
 SCENARIOS: dict[str, Scenario] = {
     "format": Format(),
     "start": Scenario(),
@@ -186,6 +194,7 @@ SCENARIOS: dict[str, Scenario] = {
     "saturate": Saturate(),
     "delete": Delete(),
     "compact": Compact(),
+    "migrate": Migrate(),
 }
 
 if __name__ == "__main__":

@@ -170,14 +170,13 @@ fn greet(node: &Node, advertised: Option<&(String, u16)>, kept: Option<&Path>) {
 
 /// Gives a new directory its identity.
 fn format(directory: &Path) -> anyhow::Result<()> {
-    std::fs::create_dir_all(directory).with_context(|| format!("cannot make {}", directory.display()))?;
     if storage::MetaProperties::read(directory)?.is_none() {
         let identity = storage::MetaProperties {
             cluster_id: uuid_to_string(random_uuid()),
             node_id: NODE,
             directory_id: Some(DirectoryId::random()),
         };
-        identity.write(directory)?;
+        identity.format(directory)?;
     }
     Ok(())
 }

@@ -131,9 +131,7 @@ impl Format {
             }
             // It comes last: without it, the directory is formatted again.
             if is_new {
-                std::fs::create_dir_all(&directory)
-                    .with_context(|| format!("cannot make {}", directory.display()))?;
-                identity.write(&directory)?;
+                identity.format(&directory)?;
                 println!("formatted {} for cluster {}", directory.display(), self.cluster_id);
             }
         }

@@ -195,7 +195,7 @@ keys! {
     max_incremental_fetch_session_cache_slots: i32 = "max.incremental.fetch.session.cache.slots", Int(0), Some("1000"), ReadOnly;
     /// Maximum number of partitions in a DescribeTopicPartitions response.
     max_request_partition_size_limit: i32 = "max.request.partition.size.limit", Int(1), Some("2000"), ReadOnly;
-    /// HTTP address of /metrics and /health, as host:port. If not set, they are not served.
+    /// HTTP address of /metrics, /health, /health/live and /health/ready, as host:port. If not set, they are not served.
     metrics_listener: Option<String> = "metrics.listener", Text, None, ReadOnly;
     /// URL of an OTLP/HTTP receiver for the metrics that clients push. Without it, clients are not asked for any.
     client_telemetry_otlp_endpoint: Option<String> = "client.telemetry.otlp.endpoint", Text, None, ReadOnly;

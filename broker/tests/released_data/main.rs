@@ -89,3 +89,13 @@ async fn newly_written_data_is_served() {
         verify(&directory).await;
     }
 }
+
+#[test]
+fn a_formatted_directory_survives_a_power_loss() {
+    let disk = quotafs::QuotaDir::builder().power_loss().build().unwrap();
+    let directory = disk.path().join("parent/data");
+    std::fs::create_dir(disk.path().join("parent")).unwrap();
+    server::format(CURRENT.as_ref(), &directory);
+    disk.crash(quotafs::durability::Survives::Nothing).unwrap();
+    assert!(storage::MetaProperties::read(&directory).unwrap().is_some());
+}

@@ -66,6 +66,15 @@ impl MetaProperties {
         }
     }
 
+    /// Creates `directory` durably if it is missing, and writes the file into it.
+    ///
+    /// # Errors
+    /// When the directory cannot be created or written.
+    pub fn format(&self, directory: &Path) -> Result<(), FileError> {
+        io::create_with_parents(directory)?;
+        self.write(directory)
+    }
+
     /// Writes it, whole or not at all.
     ///
     /// # Errors

@@ -9,6 +9,7 @@ use rustix::fs::{Mode, OFlags};
 use super::lock::DirectoryLock;
 use super::{LogDirectory, MetaProperties, State};
 use crate::FileError;
+use crate::log::io;
 use crate::log::presence::Identity;
 
 /// Why a directory's files cannot be put back.
@@ -73,7 +74,7 @@ impl LogDirectory {
         if nearest.transpose()?.is_none_or(|nearest| nearest.device != device) {
             return Err(RestoreError::OtherFilesystem(self.path.clone()));
         }
-        std::fs::create_dir_all(&self.path).map_err(FileError::of("create", &self.path))?;
+        io::create_with_parents(&self.path)?;
         let folder = open_folder(&self.path)?;
         let is_another = Identity::of(&folder, &self.path)? != Identity::of(old, &self.path)?;
         // Another broker's identity keeps this one from its directory at the next start.

@@ -156,7 +156,9 @@ type Prepared = (DirectoryLock, Identity, Option<String>);
 fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Prepared, PrepareError> {
     // Without a lock nothing may be done with the directory, so that a new one needs room for that at least.
     let refused = |error| refuse(path, ballast, error);
-    std::fs::create_dir_all(path).map_err(FileError::needing("create", path, 1)).map_err(refused)?;
+    if !path.is_dir() {
+        io::create_with_parents(path).map_err(refused)?;
+    }
     let in_use = || PrepareError::Fatal(OpenDirectoryError::InUse(path.to_owned()));
     let lock = DirectoryLock::acquire(path).map_err(refused)?.ok_or_else(in_use)?;
     let identity = identify(config, path, ballast)?;

@@ -267,6 +267,21 @@ pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<(), FileError> {
     written
 }
 
+/// Creates a directory and its parents, and syncs their names. An earlier attempt may have created some, so
+/// every readable parent on the same filesystem is synced.
+pub(crate) fn create_with_parents(path: &Path) -> Result<(), FileError> {
+    std::fs::create_dir_all(path).map_err(FileError::needing("create", path, 1))?;
+    let path = path.canonicalize().map_err(FileError::of("open", path))?;
+    let device = |path: &Path| rustix::fs::stat(path).ok().map(|stat| stat.st_dev);
+    for parent in path.ancestors().skip(1).take_while(|parent| device(parent) == device(&path)) {
+        match sync_folder(parent) {
+            Err(error) if error.source.kind() == std::io::ErrorKind::PermissionDenied => {}
+            synced => synced?,
+        }
+    }
+    Ok(())
+}
+
 /// Puts `content` in place of a file, whole or not at all: the old file stays until the new one is on disk.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
     let mut beside = path.as_os_str().to_owned();
