@@ -156,12 +156,13 @@ public class Migration {
         return consumer.endOffsets(consumer.assignment()).entrySet().stream().allMatch(it -> consumer.position(it.getKey()) >= it.getValue());
     }
 
+    /** Small batches make indexes as large as a real node's, and a rescue needs their space. */
     static void fill(int mebibytes) throws Exception {
-        try (var admin = Admin.create(login("admin")); var producer = producer("admin")) {
+        try (var admin = Admin.create(login("admin")); var producer = producer("admin", "batch.size", "0")) {
             admin.createTopics(List.of(new NewTopic("filler", 1, replicas))).all().get();
-            var value = "x".repeat(1 << 18);
+            var value = "x".repeat(1 << 13);
             var sent = new ArrayList<Future<?>>();
-            while (sent.size() < 4 * mebibytes) sent.add(producer.send(new ProducerRecord<>("filler", value)));
+            while (sent.size() < 128 * mebibytes) sent.add(producer.send(new ProducerRecord<>("filler", value)));
             for (var acknowledgement : sent) acknowledgement.get();
         }
     }
