@@ -36,9 +36,12 @@ pub(super) async fn handle(
     let mut logs: HashMap<DirectoryId, Vec<Described>> = HashMap::new();
     let (current, futures) = (broker.logs.partitions(), broker.logs.futures());
     let current = current.into_iter().map(|log| (log.high_watermark().0 - log.end_offset().0, log, false));
-    let futures = futures.into_iter().map(|log| {
+    let futures = futures.into_iter().filter_map(|log| {
         let moving = broker.logs.get(log.topic_partition());
-        (moving.map_or(0, |moving| moving.end_offset().0 - log.end_offset().0), log, true)
+        // A copy that has just taken its replica's place is no future any more.
+        let has_moved = moving.as_ref().is_some_and(|moving| moving.directory() == log.directory());
+        (!has_moved)
+            .then(|| (moving.map_or(0, |moving| moving.end_offset().0 - log.end_offset().0), log, true))
     });
     for (lag, log, is_future) in current.chain(futures).filter(|(_, log, _)| is_asked(&asked, log)) {
         logs.entry(log.directory()).or_default().push(Described { log, lag: lag.max(0), is_future });
