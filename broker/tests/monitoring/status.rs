@@ -33,9 +33,13 @@ async fn it_shows_a_full_disk_a_dead_node_the_partitions_at_risk_and_a_lost_quor
     assert!(screen(&first).await.contains(": healthy\n"));
 
     assert!(first.run(&["hold", "balancing", "--broker", &first.address()]).await.status.success());
-    produce_until(&client, alone, 500, 0).await;
-    let has_forecast = |status: &Value| status["brokers"][0]["directories"][0]["seconds_to_full"].is_u64();
-    first.until_status("there is a time to full", has_forecast).await;
+    // A rate needs writes after the first measurement.
+    until("there is a time to full", async || {
+        produce_until(&client, alone, 100, 0).await;
+        let status = first.until_status("there is a status", |_| true).await;
+        status["brokers"][0]["directories"][0]["seconds_to_full"].is_u64()
+    })
+    .await;
     first.fill();
     produce_until(&client, alone, 100, KafkaStorageError.code()).await;
     third.stop(Signal::KILL).await;

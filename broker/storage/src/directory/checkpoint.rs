@@ -196,8 +196,10 @@ mod tests {
     fn damage_is_named_by_file_line_and_reason() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("replication-offset-checkpoint");
+        std::fs::write(&path, "").unwrap();
+        assert!(Checkpoint::Replication.read(folder.path()).unwrap().is_empty(), "as Kafka creates it");
         for (text, expected) in [
-            ("", "line 1: the version is not 0"),
+            ("1\n0\n", "line 1: the version is not 0"),
             ("0\nmany\n", "line 2: no number of entries"),
             ("0\n2\na 0 1\n", "line 2: the number of entries is another"),
             ("0\n1\na 0\n", "line 3: not a topic"),

@@ -204,7 +204,9 @@ mod tests {
         saved.save(folder.path()).unwrap();
         assert_eq!(std::fs::read_to_string(folder.path().join(names::EPOCHS)).unwrap(), "0\n2\n2 10\n5 20\n");
         assert_eq!(Epochs::load(folder.path()).unwrap().unwrap(), saved);
-        for damaged in ["", "0\n2\n2 10\n", "0\n1\nx 3\n", "1\n0\n", "0\n2\n5 1\n2 9\n", "\0\0\0"] {
+        std::fs::write(folder.path().join(names::EPOCHS), "").unwrap();
+        assert_eq!(Epochs::load(folder.path()).unwrap(), Some(Epochs::default()));
+        for damaged in ["0\n2\n2 10\n", "0\n1\nx 3\n", "1\n0\n", "0\n2\n5 1\n2 9\n", "\0\0\0"] {
             std::fs::write(folder.path().join(names::EPOCHS), damaged).unwrap();
             assert_eq!(Epochs::load(folder.path()).unwrap(), None);
         }
