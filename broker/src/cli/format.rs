@@ -257,12 +257,17 @@ fn check_stopped_controller(node: &NodeConfig) -> anyhow::Result<()> {
     if !node.is_controller {
         bail!("--force-new-quorum is only allowed where process.roles has controller");
     }
-    for address in node.controller_listeners.iter().map(|endpoint| endpoint.address()) {
-        if TcpListener::bind(&address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
-            bail!("{address} is in use: stop the controller before --force-new-quorum");
-        }
+    if let Some(address) = bound_controller_address(node) {
+        bail!("{address} is in use: stop the controller before --force-new-quorum");
     }
     Ok(())
+}
+
+/// The address of a controller listener that another process has bound.
+pub(super) fn bound_controller_address(node: &NodeConfig) -> Option<String> {
+    let mut addresses = node.controller_listeners.iter().map(|endpoint| endpoint.address());
+    addresses
+        .find(|address| TcpListener::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse))
 }
 
 /// Carries out `--force-new-quorum`, unless the metadata is not lost but Apache Kafka's or in another

@@ -3,14 +3,13 @@
 mod check;
 mod transfer;
 
-use std::io::ErrorKind;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use metadata::quorum::migration::{Owner, finish_interrupted};
 
+use super::format::bound_controller_address;
 use crate::config::{self, BrokerConfig, NodeConfig};
 use crate::migration::{MetadataDirectory, MoveError, Stopped};
 
@@ -83,10 +82,8 @@ fn stopped_controller(properties: &Path) -> anyhow::Result<Stopped> {
         );
     }
     // A Plimsoll controller does not lock a directory that holds only metadata.
-    for address in node.controller_listeners.iter().map(|endpoint| endpoint.address()) {
-        if TcpListener::bind(&address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
-            bail!(MoveError::Running(address));
-        }
+    if let Some(address) = bound_controller_address(&node) {
+        bail!(MoveError::Running(address));
     }
     Ok(Stopped::lock(MetadataDirectory::of(&config, &node))?)
 }
