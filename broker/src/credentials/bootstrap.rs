@@ -7,6 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use metadata::quorum::has_begun;
+use metadata::quorum::migration::kafkas_first_records;
 use wire::batch::{BatchBuilder, Batches, Record};
 use wire::ids::Offset;
 use wire::records::metadata::{FeatureLevelRecord, MetadataRecord, UserScramCredentialRecord};
@@ -65,7 +66,8 @@ impl RecordFile {
         File::open(metadata_dir)?.sync_all()
     }
 
-    /// The records, or none if there is no file. A controller that has run before starts without a damaged file.
+    /// The records; without the file, those of `kafka-storage format`. A controller that has run before starts
+    /// without a damaged file.
     fn read<T>(
         &self,
         metadata_dir: &Path,
@@ -77,7 +79,9 @@ impl RecordFile {
             Ok(Some(records)) => return Ok(records),
             Ok(None) => "it is damaged".to_owned(),
             // A directory that cannot be used is reported where it is opened.
-            Err(_) if !path.exists() => return Ok(Vec::new()),
+            Err(_) if !path.exists() => {
+                return Ok(kafkas_first_records(metadata_dir).filter_map(select).collect());
+            }
             Err(error) => error.to_string(),
         };
         if has_begun(&metadata_dir.join("__cluster_metadata-0")) {

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use wire::batch::Batches;
+use wire::batch::{Batch, Batches};
 use wire::ids::BrokerId;
 use wire::records::metadata::VotersRecord;
 
@@ -47,7 +47,14 @@ pub fn recorded_initial_voters(folder: &Path) -> io::Result<Option<BTreeMap<Brok
         Err(error) => return Err(error),
     };
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("{} is damaged", path.display()));
-    voters_record(bytes).and_then(voters_of).ok_or_else(damaged).map(Some)
+    let intact = |batch: Result<Batch, _>| batch.ok().filter(|batch| batch.verify_crc().is_ok());
+    let batches: Vec<_> = Batches::new(bytes.into()).map_while(intact).collect();
+    match batches.iter().find_map(VotersRecord::in_batch) {
+        Some(record) => voters_of(record).ok_or_else(damaged).map(Some),
+        // Kafka 4.4 writes the file for a static quorum too, with only metadata records.
+        None if batches.iter().any(|batch| !batch.header.attributes.is_control()) => Ok(None),
+        None => Err(damaged()),
+    }
 }
 
 /// The voters of a control record; `None` if one has no endpoint.
@@ -59,17 +66,6 @@ pub(super) fn voters_of(record: VotersRecord) -> Option<BTreeMap<BrokerId, Voter
         Some((voter.voter_id, Voter { directory, listener, host, port }))
     });
     voters.collect()
-}
-
-fn voters_record(bytes: Vec<u8>) -> Option<VotersRecord> {
-    for batch in Batches::new(bytes.into()) {
-        let batch = batch.ok()?;
-        batch.verify_crc().ok()?;
-        if let Some(voters) = VotersRecord::in_batch(&batch) {
-            return Some(voters);
-        }
-    }
-    None
 }
 
 /// Whether a member of a quorum has been started in this directory: then its own log says who the others are.

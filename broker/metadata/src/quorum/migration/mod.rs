@@ -4,6 +4,7 @@
 //! replaces its files by a snapshot of it. `docs/operating/migration.md` has the procedure.
 
 mod handover;
+mod kafka_format;
 mod kafka_log;
 mod kafka_state;
 mod own_log;
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use wire::ids::BrokerId;
 
 pub use handover::Handover;
+pub use kafka_format::kafkas_first_records;
 pub use kafka_log::superseded_files;
 pub use saved::SavedLog;
 pub use seed::Footprint;
