@@ -11,7 +11,7 @@ use crate::workload::Load;
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "ballast",
     shows: "A directory has its ballast while online, releases it while saturated, and writes it again \
-            afterwards. A broker that cannot write it refuses to start and says why.",
+            afterwards. With the shutdown policy, a broker that cannot write it refuses to start and says why.",
     tier: Tier::Default,
     play: run,
 };
@@ -19,7 +19,9 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 const BALLAST_BYTES: u64 = 8 * MIB;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout { ballast_bytes: BALLAST_BYTES, ..Layout::new(1, 1) })?;
+    // Without the key, a directory that holds logs starts saturated.
+    let layout = Layout::new(1, 1).property("log.dir.ballast.startup.failure", "shutdown");
+    let mut cluster = context.cluster(&Layout { ballast_bytes: BALLAST_BYTES, ..layout })?;
     context.step("the ballast is there", || {
         let found = disk(&cluster)?.files_of_size(BALLAST_BYTES)?;
         ensure!(found.len() == 1, "{found:?}");
