@@ -402,8 +402,8 @@ impl LogReader {
         view.visit(&self.0, near, |verified| {
             let (_, batch) = verified?;
             let leader_epoch = batch.header.leader_epoch;
-            // The latest time tells whether it is worth to inflate the batch.
-            if !batch.header.attributes.is_control() && wanted(batch.header.max_timestamp_ms) {
+            // The latest time tells whether it is worth inflating the batch. As in Kafka, markers count.
+            if wanted(batch.header.max_timestamp_ms) {
                 for record in batch.read_records(INFLATED_BYTES_MAX)? {
                     let Record { offset, timestamp_ms, .. } = record?;
                     if offset >= start_offset && wanted(timestamp_ms) {

@@ -170,3 +170,17 @@ fn a_gap_that_no_index_can_count_begins_a_segment() {
         log = reopen(log, clean);
     }
 }
+
+#[test]
+fn a_transaction_marker_is_found_by_its_time() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut log = create(&folder, LogConfig::default());
+    append(&mut log, &["a"]);
+    let marker = wire::batch::Marker { committed: true, coordinator_epoch: 0 };
+    let marker = BatchBuilder::marker(ProducerId(1), wire::ids::ProducerEpoch(0), marker, NOW_MS + 5);
+    log.append_leader(marker, EPOCH, Origin::Coordinator, NOW_MS).unwrap();
+    let reader = log.reader();
+    for found in [reader.offset_for_timestamp(NOW_MS + 1), reader.latest_record()] {
+        assert_eq!(found.unwrap().map(|it| (it.offset, it.timestamp_ms)), Some((Offset(1), NOW_MS + 5)));
+    }
+}
