@@ -16,12 +16,14 @@ pub use directory::{
 };
 pub use file::FileError;
 pub use log::{
-    AbortedTransaction, AppendError, Appended, Damage, Incoming, LogConfig, Origin, Producer, Restored,
-    SendError, Slice, TimedOffset,
+    AbortedTransaction, AppendError, Appended, Damage, History, Incoming, LocalSegment, LogConfig, Origin,
+    Producer, Restored, SendError, Slice, TimedOffset,
 };
 pub use manager::{
     CreateError, LogIdentity, LogManager, LogUsage, OldestSegment, Pace, Placement, Released, RelocateError,
     RemovalError, RestoredDirectory, SegmentUsage, StartError, Steering, Stray, StrayError, check,
     spare_files,
 };
-pub use partition::{PartitionError, PartitionLog, Piece, Queued, Records, Repair, StoredRecords, Transfer};
+pub use partition::{
+    PartitionError, PartitionLog, Piece, ProducerSnapshot, Queued, Records, Repair, StoredRecords, Transfer,
+};

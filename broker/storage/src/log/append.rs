@@ -243,7 +243,7 @@ impl Log {
         if is_empty {
             let mut view = self.shared.write();
             view.start_at(start_offset);
-            self.epochs_changed |= view.epochs.advance_start(start_offset);
+            self.epochs_changed |= view.trim_epochs();
         }
         Ok(Appended {
             first_offset,

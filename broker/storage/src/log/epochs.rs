@@ -52,6 +52,25 @@ impl Epochs {
         within.filter(|offset| self.epoch_at(*offset) != other.epoch_at(*offset)).min().unwrap_or(end_offset)
     }
 
+    pub(super) fn from_starts(starts: &[(LeaderEpoch, Offset)]) -> Self {
+        let mut epochs = Self::default();
+        for (epoch, start_offset) in starts {
+            epochs.begin(*epoch, *start_offset);
+        }
+        epochs
+    }
+
+    /// Adds those of the `earlier` epochs that precede the first one here, in a log that ends at `end_offset`.
+    pub(super) fn prepend(&mut self, earlier: &[(LeaderEpoch, Offset)], end_offset: Offset) {
+        let first = self.starts().next().unwrap_or(end_offset);
+        let earlier = earlier.iter().copied().filter(|(_, start_offset)| *start_offset < first);
+        *self = Self::from_starts(&earlier.chain(self.entries()).collect::<Vec<_>>());
+    }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = (LeaderEpoch, Offset)> {
+        self.0.iter().map(|entry| (entry.epoch, entry.start_offset))
+    }
+
     /// The first offset of each epoch.
     pub(super) fn starts(&self) -> impl Iterator<Item = Offset> {
         self.0.iter().map(|entry| entry.start_offset)

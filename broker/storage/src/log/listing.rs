@@ -10,6 +10,7 @@ use wire::ids::Offset;
 use super::compaction::finish_interrupted;
 use super::io::{self, DiskFile};
 use super::names::{self, DELETED, Kind, PARTIAL, SWAP};
+use super::offload::parse_local_start;
 use super::segment::Segment;
 use crate::FileError;
 
@@ -56,6 +57,11 @@ impl Listing {
 
     pub(super) fn has(&self, name: &str) -> bool {
         self.others.contains(name)
+    }
+
+    /// The local start offset of a log whose oldest records are in remote storage.
+    pub(super) fn local_start(&self) -> Option<Offset> {
+        self.others.iter().filter_map(|name| parse_local_start(name)).min()
     }
 
     pub(super) fn has_swap(&self) -> bool {

@@ -17,6 +17,7 @@ mod epochs;
 mod evidence;
 mod filler;
 mod fresh;
+mod history;
 mod incoming;
 mod index;
 mod index_check;
@@ -25,6 +26,7 @@ pub(crate) mod io;
 mod listing;
 mod names;
 pub mod offline;
+mod offload;
 mod open;
 pub(crate) mod partition_metadata;
 pub(crate) mod presence;
@@ -58,9 +60,11 @@ pub use compaction::{Compacted, Compaction, CompactionError};
 pub(crate) use compaction::{Relief, ReliefPolicy, Split, Step};
 pub use config::{ConfigError, LogConfig};
 pub use damage::Damage;
+pub use history::{History, LocalSegment};
 pub use incoming::{Incoming, RejectedRecords};
 pub(crate) use names::{is_log_file, with_unique_suffix};
 pub use open::{LastStop, OpenError};
+pub(crate) use producers::Producers;
 pub use producers::{Producer, ProducerError};
 pub use read::{LogReader, ReadError, SendError, Slice, TimedOffset};
 pub(crate) use repair::Patch;
@@ -80,7 +84,6 @@ use crate::FileError;
 use damage::DamageList;
 use io::DiskFile;
 use names::Kind;
-use producers::Producers;
 use roll::Tail;
 use segment::Segment;
 use view::Shared;
@@ -113,6 +116,8 @@ pub struct Log {
     saved_damage: DamageList,
     /// Whether `plimsoll.truncated` may exist.
     is_truncation_noted: bool,
+    /// Whether a `plimsoll.local-start.N` may exist.
+    may_have_local_start: bool,
     /// The errno of the write that could not be undone.
     poisoned: Option<i32>,
 }
@@ -220,6 +225,16 @@ impl Log {
         Ok(())
     }
 
+    /// As [`save_epochs`](Self::save_epochs), but on a full disk it removes the outdated file. A missing one
+    /// is rebuilt.
+    fn save_or_remove_epochs(&mut self) -> Result<(), FileError> {
+        if let Err(error) = self.save_epochs() {
+            io::unless_full(Err(error))?;
+            io::remove(&self.folder.join(names::EPOCHS))?;
+        }
+        Ok(())
+    }
+
     /// Whether more is not synced yet than `flush.messages` and `flush.ms` allow.
     #[must_use]
     pub fn is_flush_due(&self, now_ms: i64) -> bool {
@@ -280,6 +295,7 @@ impl Log {
     /// When something cannot be written; the log is whole anyway, and is recovered when it is opened.
     pub fn close(mut self) -> Result<Offset, FileError> {
         let end_offset = self.flush()?;
+        self.save_local_start()?;
         if self.is_new {
             return Ok(end_offset);
         }

@@ -19,7 +19,7 @@ use super::restore::read_offset;
 use super::segment::Segment;
 use super::tail_cache::TailCache;
 use super::view::{Offsets, Shared, View};
-use super::{Log, LogConfig, epoch_rebuild, indexer, partition_metadata};
+use super::{Log, LogConfig, epoch_rebuild, indexer, offload, partition_metadata};
 use crate::FileError;
 
 /// A log's state at the last shutdown.
@@ -145,9 +145,11 @@ impl Log {
             config: &config,
             purpose,
             last_stop,
+            remote_start: None,
         };
         opening.prepare()?;
-        let start_offset = opening.last_stop.offsets.start;
+        let start_offset = opening.remote_start.unwrap_or(opening.last_stop.offsets.start);
+        let may_have_local_start = opening.listing.local_start().is_some();
         let (is_truncation_noted, is_lacking) =
             (opening.listing.has(TRUNCATED), opening.listing.has(LACKING));
         let (segments, mut found) = opening.recover(now_ms)?;
@@ -169,9 +171,12 @@ impl Log {
             is_new: false,
             saved_damage,
             is_truncation_noted,
+            may_have_local_start,
             poisoned: None,
         };
         log.go_on_at(end_offset, now_ms)?;
+        // New records must not get offsets that the file calls offloaded.
+        log.save_local_start()?;
         log.save_damage()?;
         log.reader().damage().iter().for_each(Damage::log);
         if is_lacking {
@@ -202,6 +207,7 @@ impl Log {
     pub(super) fn recover_in_place(&mut self, now_ms: i64) -> Result<(), OpenError> {
         let last_stop = LastStop { clean: false, offsets: self.shared.read().offsets() };
         self.save_damage()?;
+        self.save_local_start()?;
         let opened = Self::open_replica(&self.folder, self.config.clone(), last_stop, now_ms)?;
         let (shared, checkpointed) = (self.shared.clone(), self.checkpointed);
         shared.replace(&opened.shared);
@@ -220,19 +226,28 @@ struct Opening<'a> {
     epochs: Epochs,
     damage: DamageList,
     gaps_until: Offset,
+    /// The log start offset, if it is before the local one. `last_stop` then has the local one.
+    remote_start: Option<Offset>,
 }
 
 impl Opening<'_> {
     /// Determines the log's segments and its start offset.
     fn prepare(&mut self) -> Result<(), OpenError> {
+        if let Some(remote) =
+            offload::remote_range(self.folder, self.listing.local_start(), self.last_stop, &self.epochs)
+        {
+            (self.remote_start, self.last_stop.offsets.start) = (Some(remote.start), remote.end);
+        }
         if self.purpose == Purpose::Replica || self.last_stop.clean {
             self.find_lost_segments()?;
         }
         self.listing.remove_leftovers(self.folder)?;
         let Some(&first) = self.listing.segments.first() else { return Ok(()) };
         self.last_stop.offsets.start = match self.purpose {
-            Purpose::Replica => evidence::confirmed_start(self.folder, self.last_stop, &self.epochs, first),
-            Purpose::Copy => self.last_stop.offsets.start.max(first),
+            Purpose::Replica if self.remote_start.is_none() => {
+                evidence::confirmed_start(self.folder, self.last_stop, &self.epochs, first)
+            }
+            _ => self.last_stop.offsets.start.max(first),
         };
         // Messages from before Kafka 0.11 have no epoch.
         if self.epochs.epoch_at(first).is_none() {
@@ -247,6 +262,8 @@ impl Opening<'_> {
         lost.extend(
             first.and_then(|first| evidence::lost_start(self.folder, self.last_stop, &self.epochs, first)),
         );
+        let start = self.last_stop.offsets.start;
+        lost.extend((self.remote_start.is_some() && first > Some(start)).then_some(start));
         for &base_offset in lost.iter().rev() {
             if let Some(offsets) = self.listing.lost_range(self.folder, base_offset)?
                 && offsets.end > self.last_stop.offsets.start
@@ -286,8 +303,9 @@ impl Opening<'_> {
         epoch_rebuild::verify(&mut self.epochs, &segments, start..found.end_offset)?;
         // A log that retention has emptied keeps the epoch of its last record: a leader tells by it whether
         // it has diverged.
-        self.epochs.truncate(end.max(start.plus(1)));
-        self.epochs.advance_start(start);
+        let log_start = self.remote_start.unwrap_or(start);
+        self.epochs.truncate(end.max(log_start.plus(1)));
+        self.epochs.advance_start(log_start);
         let active = segments.pop().ok_or_else(|| OpenError::damaged(self.folder, 0, "it has no segment"))?;
         active.transactions.track_from(found.end_offset);
         Ok(View {
@@ -296,6 +314,7 @@ impl Opening<'_> {
             older: segments,
             active,
             start_offset: start.min(end),
+            remote_start: self.remote_start.filter(|start| *start < end),
             end_offset: found.end_offset,
             high_watermark: high_watermark.max(start).min(end),
             recovery_point: recovery_point.min(end),

@@ -115,8 +115,7 @@ impl Log {
         let at = view.older.partition_point(|segment| segment.base_offset < base_offset);
         view.older.splice(at..at + usize::from(replaces), [new.clone()]);
         patch.runs.splice(&mut view.epochs);
-        let start_offset = view.start_offset;
-        view.epochs.advance_start(start_offset);
+        view.trim_epochs();
         drop(view);
         self.epochs_changed = true;
         indexed?;

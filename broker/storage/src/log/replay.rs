@@ -31,11 +31,15 @@ pub(super) struct State {
 impl State {
     /// Reads the snapshot at `offset`; `None` if it is missing or damaged.
     pub(super) fn load(folder: &Path, offset: Offset) -> Result<Option<Self>, FileError> {
-        let Some(producers) = Producers::load(folder, offset)? else { return Ok(None) };
+        Ok(Producers::load(folder, offset)?.map(|producers| Self::of(producers, offset)))
+    }
+
+    /// The state of the snapshot at `offset` that has these producers.
+    pub(super) fn of(producers: Producers, offset: Offset) -> Self {
         let mut transactions = Transactions::default();
         let open = producers.iter().filter_map(|(_, producer)| producer.transaction_start);
         open.for_each(|first_offset| transactions.begin(first_offset));
-        Ok(Some(Self { producers, transactions, snapshot: Some(offset) }))
+        Self { producers, transactions, snapshot: Some(offset) }
     }
 
     /// Takes in the next batch; returns the transaction that it aborts.

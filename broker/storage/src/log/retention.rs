@@ -5,7 +5,6 @@ mod usage;
 
 use wire::ids::Offset;
 
-use super::names::EPOCHS;
 use super::segment::Segment;
 use super::{Log, io};
 use crate::FileError;
@@ -24,9 +23,10 @@ impl Log {
     /// before it cannot be read any more, and whole segments go with the next [`reclaim`](Self::reclaim).
     pub fn set_start_offset(&mut self, offset: Offset) -> Offset {
         let mut view = self.shared.write();
-        let start_offset = offset.min(view.high_watermark).max(view.start_offset);
-        view.start_offset = start_offset;
-        self.epochs_changed |= view.epochs.advance_start(start_offset);
+        let start_offset = offset.min(view.high_watermark).max(view.log_start());
+        view.start_at(start_offset);
+        view.set_remote_start(start_offset);
+        self.epochs_changed |= view.trim_epochs();
         start_offset
     }
 
@@ -34,12 +34,17 @@ impl Log {
     /// a crash.
     pub(crate) fn save_start_offset(&mut self, offset: Offset) -> Result<Offset, FileError> {
         let start_offset = self.set_start_offset(offset);
-        if let Err(error) = self.save_epochs() {
-            io::unless_full(Err(error))?;
-            // The old file would contradict the new start. A missing one is rebuilt.
-            io::remove(&self.folder.join(EPOCHS))?;
-        }
+        self.save_or_remove_epochs()?;
+        self.save_local_start()?;
         Ok(start_offset)
+    }
+
+    /// Records that the segments before `offset` go. If they were offloaded, the log's start stays.
+    fn save_first_kept(&mut self, offset: Offset) -> Result<(), FileError> {
+        let view = self.shared.read();
+        let start_offset = if offset > view.start_offset { offset } else { view.log_start() };
+        drop(view);
+        self.save_start_offset(start_offset).map(drop)
     }
 
     /// Moves the log's start past the segments that no setting keeps, committed or not. For a log in a full
@@ -80,12 +85,12 @@ impl Log {
         if deletable_segments > 0 {
             // Recorded first, so that recovery can tell these segments from lost ones.
             let first_kept = older.iter().chain([&active]).nth(deletable_segments);
-            self.save_start_offset(first_kept.map_or(end_offset, |segment| segment.base_offset))?;
+            self.save_first_kept(first_kept.map_or(end_offset, |segment| segment.base_offset))?;
         }
         if deletable_segments > older.len() {
             if delete_first {
                 self.drop_segments(end_offset, now_ms)?;
-                self.shared.write().epochs.advance_start(end_offset);
+                self.shared.write().trim_epochs();
                 self.epochs_changed = true;
                 if let Err(error) = self.save_producers(end_offset).and_then(|()| self.save_epochs()) {
                     // It is tried again at the next roll. Only a crash before it costs producers their
@@ -133,6 +138,10 @@ impl Log {
         let Some(retention_ms) = self.config.retention_ms.filter(|_| self.config.delete) else {
             return Ok(false);
         };
+        // Remote records precede this segment, and they may be younger.
+        if self.shared.read().offloaded_end().is_some() {
+            return Ok(false);
+        }
         let is_old = |time_ms: i64| now_ms.saturating_sub(time_ms) > retention_ms;
         match segment.latest_ms() {
             // Its file was removed while it was not open. Its records are older than those that follow.
@@ -166,9 +175,8 @@ impl Log {
             }
             let oldest = view.older.remove(0);
             let first_offset = view.older.first().unwrap_or(&view.active).base_offset;
-            view.start_offset = view.start_offset.max(first_offset);
-            let start_offset = view.start_offset;
-            self.epochs_changed |= view.epochs.advance_start(start_offset);
+            view.start_at(first_offset);
+            self.epochs_changed |= view.trim_epochs();
             oldest
         };
         self.discard(&oldest, now_ms).inspect_err(|_| {

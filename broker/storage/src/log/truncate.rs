@@ -70,23 +70,38 @@ impl Log {
         view.transactions = transactions;
         self.epochs_changed |= view.end_at(end_offset);
         drop(view);
+        self.save_local_start()?;
         self.save_damage()?;
         Ok(end_offset)
     }
 
-    /// Drops all records, and all that is known of them, and continues at `offset`. Takes no space.
+    /// Drops all records, and all that is known of them, and continues at `offset`. Takes no space. If
+    /// `offset` is among the remote records, those before it stay.
     ///
     /// # Errors
     /// When a file cannot be renamed or cut. The log then takes no more writes until it is opened again.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
         self.check_writable()?;
+        let (log_start, offloaded_end) = {
+            let view = self.shared.read();
+            (view.log_start(), view.offloaded_end())
+        };
+        let keeps_remote = offloaded_end.is_some_and(|end| log_start < offset && offset <= end);
+        if let Some(end) = offloaded_end.filter(|_| !keeps_remote) {
+            self.save_start_offset(end)?;
+        }
         self.drop_segments(offset, now_ms)?;
         self.producers = Producers::default();
         let mut view = self.shared.write();
-        view.epochs = Epochs::default();
+        if keeps_remote {
+            view.epochs.truncate(offset);
+        } else {
+            view.epochs = Epochs::default();
+        }
         view.transactions = Transactions::default();
+        drop(view);
         self.epochs_changed = true;
-        Ok(())
+        self.save_local_start().inspect_err(|error| self.poison_after(error))
     }
 
     /// The former name of [`truncate_fully_and_start_at`](Self::truncate_fully_and_start_at).

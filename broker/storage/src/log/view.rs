@@ -43,7 +43,10 @@ pub(super) struct View {
     /// The segments that are no longer written, by base offset.
     pub(super) older: Vec<Arc<Segment>>,
     pub(super) active: Arc<Segment>,
+    /// The first offset that can be read from these segments.
     pub(super) start_offset: Offset,
+    /// The log start offset, if the records before `start_offset` are in remote storage.
+    pub(super) remote_start: Option<Offset>,
     pub(super) end_offset: Offset,
     pub(super) high_watermark: Offset,
     /// Everything before it survives a crash.
@@ -110,10 +113,29 @@ impl Shared {
 }
 
 impl View {
-    pub(super) const fn offsets(&self) -> Offsets {
+    /// The log start offset, as clients see it.
+    pub(super) fn log_start(&self) -> Offset {
+        self.remote_start.map_or(self.start_offset, |start| start.min(self.start_offset))
+    }
+
+    /// The end of the records that are only in remote storage, if there are any.
+    pub(super) fn offloaded_end(&self) -> Option<Offset> {
+        (self.log_start() < self.start_offset).then_some(self.start_offset)
+    }
+
+    pub(super) fn set_remote_start(&mut self, offset: Offset) {
+        self.remote_start = (offset < self.start_offset).then_some(offset);
+    }
+
+    /// Forgets the epochs before the log's start. True when anything changed.
+    pub(super) fn trim_epochs(&mut self) -> bool {
+        self.epochs.advance_start(self.log_start())
+    }
+
+    pub(super) fn offsets(&self) -> Offsets {
         Offsets {
             recovery_point: self.recovery_point,
-            start: self.start_offset,
+            start: self.log_start(),
             high_watermark: self.high_watermark,
             first_dirty: self.first_dirty,
         }
@@ -155,9 +177,11 @@ impl View {
         }
     }
 
-    /// Starts at `offset`, if that is within the log and not before its start.
+    /// Starts at `offset`, if that is within the log and after its local start. Remote records go too.
     pub(super) fn start_at(&mut self, offset: Offset) {
-        self.start_offset = self.start_offset.max(offset.min(self.end_offset));
+        if offset.min(self.end_offset) > self.start_offset {
+            (self.start_offset, self.remote_start) = (offset.min(self.end_offset), None);
+        }
         self.high_watermark = self.high_watermark.max(self.start_offset);
     }
 
@@ -197,6 +221,7 @@ impl View {
         self.tail_cache.clear();
         self.high_watermark = self.high_watermark.min(end_offset);
         self.start_offset = self.start_offset.min(end_offset);
+        self.set_remote_start(self.log_start());
         self.recovery_point = self.recovery_point.min(end_offset);
         self.first_dirty = self.first_dirty.min(end_offset);
         self.epochs.truncate(end_offset)

@@ -288,7 +288,7 @@ impl Relocation {
         let name = self.log.topic_partition();
         let config =
             self.log.place().log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
-        let (topic_id, start_offset) = (self.log.topic_id(), self.log.start_offset());
+        let (topic_id, start_offset) = (self.log.topic_id(), self.log.local_start_offset());
         let create = || {
             let config = config.clone();
             let log = match self.begun {
@@ -359,6 +359,8 @@ impl Relocation {
     /// log; after a crash the longer one serves.
     fn complete(&self, source: &Partition, copy: &Partition) -> Result<Arc<Partition>, MoveError> {
         let config = source.log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
+        let history = source.reader().history();
+        copy.with(copy.log().as_mut(), Access::Append, |log| log.inherit_remote(&history))?;
         let recovery_point = copy.flush()?;
         drop(copy.close());
         let folder = self.final_folder();

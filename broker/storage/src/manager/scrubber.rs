@@ -112,7 +112,7 @@ impl Scrubber {
     fn scrub(&self, log: &PartitionLog, debt: &mut Debt) -> Option<()> {
         let place = log.place();
         let config = place.log().as_ref()?.config().clone();
-        let (mut offset, end_offset) = (log.start_offset(), log.end_offset());
+        let (mut offset, end_offset) = (log.local_start_offset(), log.end_offset());
         while offset < end_offset && self.pace(debt, SEGMENT_BYTES).is_continue() {
             place.admit(Access::Append).ok()?;
             let scrubbed = place.reader().scrub(offset, &config, |bytes| {

@@ -13,6 +13,7 @@ mod reserve;
 mod stall;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod transfer;
 
 use std::sync::Arc;
@@ -30,6 +31,7 @@ pub(crate) use place::Partition;
 pub use queued::Queued;
 pub use records::{Records, StoredRecords};
 pub use repair::Repair;
+pub use tiering::ProducerSnapshot;
 pub use transfer::{Piece, Transfer};
 
 use crate::clock::now_ms;

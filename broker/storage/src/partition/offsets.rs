@@ -5,10 +5,10 @@ use wire::ids::{LeaderEpoch, Offset};
 use super::PartitionLog;
 
 impl PartitionLog {
-    /// The first offset that can be read.
+    /// The log start offset. With tiered storage it can be before the [local one](Self::local_start_offset).
     #[must_use]
     pub fn start_offset(&self) -> Offset {
-        self.at().reader.start_offset()
+        self.at().reader.log_start_offset()
     }
 
     /// The offset that the next record gets.

@@ -21,7 +21,7 @@ use crate::log::replay::State;
 use crate::log::restore::read_offset;
 use crate::log::seek::names_batch_in;
 use crate::log::walk::{Bounds, Entry, Fault, Hole, Walk};
-use crate::log::{AbortedTransaction, LastStop, partition_metadata, transaction_index};
+use crate::log::{AbortedTransaction, LastStop, offload, partition_metadata, transaction_index};
 
 const LEGACY_BYTES_MAX: usize = 16 << 20;
 
@@ -69,6 +69,8 @@ pub struct CheckReport {
 struct PartitionCheck<'a> {
     folder: &'a Path,
     last_stop: LastStop,
+    /// Whether older records are in remote storage. `last_stop` then has the local start offset.
+    is_offloaded: bool,
     listing: &'a Listing,
     evidence: EndEvidence,
     known: DamageList,
@@ -82,7 +84,7 @@ struct PartitionCheck<'a> {
 
 pub(crate) fn check_partition(
     folder: &Path,
-    last_stop: LastStop,
+    mut last_stop: LastStop,
     report: &mut CheckReport,
 ) -> Result<(), FileError> {
     report.partitions += 1;
@@ -91,7 +93,13 @@ pub(crate) fn check_partition(
         report.notes.push(Finding::new(folder.into(), "not checked: the next start completes a compaction"));
         return Ok(());
     }
+    let remote =
+        offload::remote_range(folder, listing.local_start(), last_stop, &epochs.clone().unwrap_or_default());
+    if let Some(remote) = &remote {
+        last_stop.offsets.start = remote.end;
+    }
     let mut check = PartitionCheck {
+        is_offloaded: remote.is_some(),
         evidence: EndEvidence::read(folder, last_stop, &listing.snapshots, known.end_offset())?,
         gaps_until: read_offset(folder, HOLES)?.unwrap_or_default().max(last_stop.offsets.first_dirty),
         epochs: epochs.clone().unwrap_or_default(),
@@ -122,6 +130,7 @@ impl PartitionCheck<'_> {
         let start = self.last_stop.offsets.start;
         let lost = match self.listing.segments.first() {
             None => self.evidence.lost_end(start, false).map(|end| start..end),
+            Some(&first) if self.is_offloaded => (start < first).then_some(start..first),
             Some(&first) => {
                 if start > first && self.epochs.starts().next().is_some_and(|confirmed| confirmed < start) {
                     let reason =

@@ -146,7 +146,7 @@ pub(super) struct Ended {
 
 /// The producers of a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Producers(HashMap<ProducerId, Producer>);
+pub(crate) struct Producers(HashMap<ProducerId, Producer>);
 
 impl Producers {
     pub(super) fn iter(&self) -> impl Iterator<Item = (ProducerId, &Producer)> {

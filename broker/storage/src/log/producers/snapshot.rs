@@ -31,7 +31,7 @@ impl Producers {
         Ok(io::read(&Kind::Snapshot.path(folder, offset))?.and_then(|content| Self::decode(&content)))
     }
 
-    fn encode(&self) -> Vec<u8> {
+    pub(in crate::log) fn encode(&self) -> Vec<u8> {
         let mut entries = Vec::with_capacity(4 + self.0.len() * 43);
         entries.put_i32(self.0.len() as i32);
         for (id, producer) in &self.0 {
@@ -52,7 +52,7 @@ impl Producers {
         content
     }
 
-    pub(in crate::log) fn decode(content: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(content: &[u8]) -> Option<Self> {
         let (mut prefix, mut entries) = content.split_at_checked(PREFIX_BYTES)?;
         if prefix.get_i16() != VERSION || prefix.get_u32() != crc_fast::crc32_iscsi(entries) {
             return None;

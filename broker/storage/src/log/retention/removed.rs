@@ -69,11 +69,25 @@ impl Log {
             (leading, removed)
         };
         let bytes = removed.iter().map(|segment| segment.unlinked_bytes()).sum::<Result<_, _>>()?;
+        self.keep_remote_records(missing)?;
         self.drop_first(leading, missing, now_ms)?;
         removed.iter().skip(leading).try_for_each(|segment| segment.release())?;
         let lost = if removed.len() > leading { self.reopen_without(missing, now_ms)? } else { Vec::new() };
         self.save_damage()?;
         Ok(Released { bytes, start_offset: self.shared.read().start_offset, lost })
+    }
+
+    /// Moves only the local start past the leading `missing` segments, if older records are in remote storage.
+    fn keep_remote_records(&mut self, missing: &Missing) -> Result<(), FileError> {
+        let view = self.shared.read();
+        let first_kept = view.segments().find(|segment| !missing.contains(segment));
+        let first_kept = first_kept.map_or(view.end_offset, |segment| segment.base_offset);
+        if view.offloaded_end().is_none_or(|end| end >= first_kept) {
+            return Ok(());
+        }
+        drop(view);
+        io::create_folder(&self.folder)?;
+        self.move_local_start(first_kept)
     }
 
     /// Opens the log again without the `missing` segments. Returns the offsets that are now damaged.
@@ -125,7 +139,7 @@ impl Log {
     /// Moves the log's start, also past the high watermark, which does not advance while files are missing.
     fn start_at(&mut self, offset: Offset) -> Result<(), FileError> {
         self.shared.write().start_at(offset);
-        match self.save_start_offset(offset) {
+        match self.save_first_kept(offset) {
             // The log's directory was removed too. A restore writes the epochs.
             Err(error) if io::is_not_found(&error) => Ok(()),
             saved => saved.map(drop),

@@ -6,6 +6,7 @@ mod concurrency;
 mod damage;
 mod faults;
 mod model;
+mod offload;
 mod records;
 mod relief;
 mod repair;

@@ -1,0 +1,100 @@
+//! The facts about a log that decide what tiered storage copies, and which remote records are valid.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::{LogReader, ReadError, aborted};
+
+/// The offsets of a log and the leader epochs that wrote them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct History {
+    /// The log start offset.
+    pub start: Offset,
+    /// The first offset on the local disk.
+    pub local_start: Offset,
+    /// The log end offset.
+    pub end: Offset,
+    /// Each epoch with its first offset, in rising order.
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+impl History {
+    /// The epoch of the record at `offset`; [`LeaderEpoch::NONE`] if it is unknown.
+    #[must_use]
+    pub fn epoch_at(&self, offset: Offset) -> LeaderEpoch {
+        let after = self.epochs.partition_point(|(_, start)| *start <= offset);
+        let entry = after.checked_sub(1).and_then(|index| self.epochs.get(index));
+        entry.map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
+    }
+
+    /// Whether the log has the record before `end`, and `epoch` wrote it. A log of which this is true has
+    /// the same records up to `end` as any other such log.
+    #[must_use]
+    pub fn ends_with(&self, end: Offset, epoch: LeaderEpoch) -> bool {
+        end <= self.end && self.epoch_at(end.plus(-1)) == epoch
+    }
+}
+
+/// A segment on the local disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalSegment {
+    /// From its base offset to that of the next segment.
+    pub offsets: Range<Offset>,
+    /// The size of its records.
+    pub size_bytes: u64,
+}
+
+impl LogReader {
+    /// The log start offset, which is before [`start_offset`](Self::start_offset) if records are only in
+    /// remote storage.
+    pub(crate) fn log_start_offset(&self) -> Offset {
+        self.0.read().log_start()
+    }
+
+    pub(crate) fn history(&self) -> History {
+        let view = self.0.read();
+        History {
+            start: view.log_start(),
+            local_start: view.start_offset,
+            end: view.end_offset,
+            epochs: view.epochs.entries().collect(),
+        }
+    }
+
+    /// The segments from the local start on, the active one last.
+    pub(crate) fn local_segments(&self) -> Vec<LocalSegment> {
+        let view = self.0.read();
+        let ends = view.segments().skip(1).map(|segment| segment.base_offset).chain([view.end_offset]);
+        let mut segments: Vec<_> = view
+            .segments()
+            .zip(ends)
+            .map(|(segment, end)| LocalSegment {
+                offsets: segment.base_offset..end,
+                size_bytes: segment.size_bytes(),
+            })
+            .collect();
+        let offloaded = segments.partition_point(|segment| segment.offsets.end <= view.start_offset);
+        segments.drain(..offloaded.min(view.older.len()));
+        segments
+    }
+
+    /// The end of the segments, from the one that holds `from` on, whose records are all before `time_ms`.
+    pub(crate) fn older_until(&self, from: Offset, time_ms: i64) -> Result<Offset, ReadError> {
+        let mut end = from;
+        for view in self.0.views_from(from) {
+            let is_old = |latest_ms| latest_ms < time_ms;
+            if !is_old(view.segment.latest_ms()?) || view.segment.has_young_untimed(is_old)? {
+                break;
+            }
+            end = view.bounds.offsets.end;
+        }
+        Ok(end)
+    }
+
+    /// The content of a producer snapshot for `offset`.
+    pub(crate) fn producer_snapshot(&self, offset: Offset) -> Result<Bytes, ReadError> {
+        Ok(aborted::state_at(&self.0, offset)?.producers.encode().into())
+    }
+}

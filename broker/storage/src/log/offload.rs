@@ -1,0 +1,151 @@
+//! Logs whose oldest records are only in remote storage.
+//!
+//! Such a log has two starts. The log start offset is kept as for any log, in its checkpoint and as the first
+//! leader epoch. The local start offset is in the name of an empty file, which takes no block to write.
+//! Without that file, the missing segments count as damage, never as deleted.
+
+use std::ops::Range;
+use std::path::Path;
+
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::epochs::Epochs;
+use super::history::History;
+use super::io::{self, DiskFile};
+use super::names::LOCAL_START;
+use super::producers::Producers;
+use super::replay::State;
+use super::{LastStop, Log, evidence};
+use crate::FileError;
+
+/// The offset in the name of a local start file.
+pub(super) fn parse_local_start(name: &str) -> Option<Offset> {
+    name.strip_prefix(LOCAL_START)?.parse().ok().map(Offset)
+}
+
+/// The offsets that are only in remote storage, given the `local_start` that a file names.
+pub(super) fn remote_range(
+    folder: &Path,
+    local_start: Option<Offset>,
+    last_stop: LastStop,
+    epochs: &Epochs,
+) -> Option<Range<Offset>> {
+    let local_start = local_start?;
+    Some(evidence::confirmed_start(folder, last_stop, epochs, Offset(0))..local_start)
+        .filter(|it| !it.is_empty())
+}
+
+fn write_local_start(folder: &Path, offset: Option<Offset>) -> Result<(), FileError> {
+    let wanted = offset.map(|offset| format!("{LOCAL_START}{offset}"));
+    let mut present = io::list(folder)?;
+    present.retain(|name| parse_local_start(name).is_some());
+    if present == wanted.as_slice() {
+        return Ok(());
+    }
+    if let Some(wanted) = &wanted {
+        match present.pop() {
+            Some(old) => io::rename(&folder.join(old), &folder.join(wanted))?,
+            None => drop(DiskFile::create(folder.join(wanted))?),
+        }
+    }
+    let mut others = present.iter().filter(|name| Some(*name) != wanted.as_ref());
+    others.try_for_each(|name| io::remove(&folder.join(name)))?;
+    io::sync_folder(folder)
+}
+
+impl Log {
+    /// Makes the local start file agree with the log.
+    pub(super) fn save_local_start(&mut self) -> Result<(), FileError> {
+        let wanted = self.shared.read().offloaded_end();
+        if wanted.is_some() || self.may_have_local_start {
+            self.may_have_local_start = true;
+            write_local_start(&self.folder, wanted)?;
+            self.may_have_local_start = wanted.is_some();
+        }
+        Ok(())
+    }
+
+    /// Gives up the local records before `offset`, which remote storage has. Does nothing unless the last of
+    /// them is still of `epoch`. Their segments go with the next [`reclaim`](Self::reclaim).
+    pub(crate) fn offload(&mut self, offset: Offset, epoch: LeaderEpoch) -> Result<(), FileError> {
+        self.check_writable()?;
+        let history = self.reader().history();
+        if offset <= history.local_start || !history.ends_with(offset, epoch) {
+            return Ok(());
+        }
+        // The epochs of these records cannot be rebuilt from the log afterwards.
+        self.save_or_remove_epochs()?;
+        io::unless_full(self.flush().map(drop))?;
+        self.move_local_start(offset)
+    }
+
+    /// Moves the local start up to `offset`, and leaves the log's start where it is.
+    pub(super) fn move_local_start(&mut self, offset: Offset) -> Result<(), FileError> {
+        self.may_have_local_start = true;
+        write_local_start(&self.folder, Some(offset))?;
+        let mut view = self.shared.write();
+        let log_start = view.log_start();
+        view.start_at(offset);
+        view.set_remote_start(log_start);
+        Ok(())
+    }
+
+    /// Drops all local records and continues at the end of `history`, whose records remote storage has.
+    pub(crate) fn continue_after(
+        &mut self,
+        history: &History,
+        producers: &Producers,
+        now_ms: i64,
+    ) -> Result<(), FileError> {
+        // A crash before the last rename leaves an empty log at the start, which is restored again.
+        self.truncate_fully_and_start_at(history.start, now_ms)?;
+        let mut restore = || {
+            {
+                let mut view = self.shared.write();
+                view.epochs = Epochs::from_starts(&history.epochs);
+                view.trim_epochs();
+            }
+            self.save_or_remove_epochs()?;
+            self.may_have_local_start = true;
+            write_local_start(&self.folder, Some(history.end))?;
+            self.shared.write().remote_start = Some(history.start);
+            self.drop_segments(history.end, now_ms)?;
+            self.shared.write().set_remote_start(history.start);
+            self.producers = producers.clone();
+            self.shared.write().transactions = State::of(producers.clone(), history.end).transactions;
+            io::unless_full(self.save_producers(history.end).and_then(|()| self.sync_snapshot(history.end)))?;
+            io::sync_folder(&self.folder)
+        };
+        let restored = restore();
+        restored.inspect_err(|error| self.poison_after(error))
+    }
+
+    /// Adds the `earlier` epochs that precede all of this log's own, after its checkpoint of them was lost.
+    pub(crate) fn prepend_epochs(&mut self, earlier: &[(LeaderEpoch, Offset)]) -> Result<(), FileError> {
+        {
+            let mut view = self.shared.write();
+            let end_offset = view.end_offset;
+            view.epochs.prepend(earlier, end_offset);
+            view.trim_epochs();
+        }
+        self.epochs_changed = true;
+        io::unless_full(self.save_epochs())
+    }
+
+    /// Gives the complete copy of a log the remote records of its `source`.
+    pub(crate) fn inherit_remote(&mut self, source: &History) -> Result<(), FileError> {
+        if source.start >= source.local_start {
+            self.shared.write().start_at(source.start);
+            return self.save_start_offset(source.start).map(drop);
+        }
+        {
+            let mut view = self.shared.write();
+            view.start_at(source.local_start);
+            view.set_remote_start(source.start);
+            view.epochs = Epochs::from_starts(&source.epochs);
+        }
+        self.epochs_changed = true;
+        self.save_epochs()?;
+        self.save_local_start()
+    }
+}

@@ -1,0 +1,162 @@
+//! Logs whose oldest records are only in remote storage.
+
+use rustix::io::Errno;
+
+use super::super::io::fault::{self, Fault};
+use super::super::offline::{CheckReport, check_partition};
+use super::*;
+
+/// Four segments of two records, of the epochs 1 to 4. The last one is active.
+fn written(folder: &TempDir) -> Log {
+    let mut log = create(folder, LogConfig { retention_ms: Some(1000), ..LogConfig::default() });
+    for epoch in 1..=4 {
+        log.roll(NOW_MS).unwrap();
+        for value in ["a", "b"] {
+            log.append_leader(batch(&[value]), LeaderEpoch(epoch), Origin::Client, NOW_MS).unwrap();
+        }
+    }
+    log.reader().set_high_watermark(Offset(8));
+    log.flush().unwrap();
+    log
+}
+
+fn offload(log: &mut Log, offset: i64, delete_first: bool) -> Result<(), FileError> {
+    log.offload(Offset(offset), log.reader().epoch_at(Offset(offset - 1)).unwrap())?;
+    log.reclaim(NOW_MS, delete_first)?;
+    log.remove_deleted(NOW_MS)
+}
+
+fn offloaded(folder: &TempDir, offset: i64) -> Log {
+    let mut log = written(folder);
+    offload(&mut log, offset, false).unwrap();
+    log
+}
+
+/// Opens the log as after a kill, with the checkpoints of an earlier time.
+fn recover(log: Log, offsets: Offsets) -> Log {
+    let (folder, config) = (log.folder().to_owned(), log.config().clone());
+    drop(log);
+    Log::open_replica(&folder, config, LastStop { clean: false, offsets }, NOW_MS).unwrap()
+}
+
+fn starts(log: &Log) -> (i64, i64) {
+    let history = log.reader().history();
+    (history.start.0, history.local_start.0)
+}
+
+#[test]
+fn the_start_and_the_epochs_stay_whichever_call_of_an_offload_fails() {
+    for (offset, delete_first) in [(4, false), (5, false), (8, false), (8, true)] {
+        for kind in [Fault::Full, Fault::Once(Errno::IO)] {
+            for fail_at in 0.. {
+                let folder = in_memory();
+                let mut log = written(&folder);
+                let (before, offsets) = (log.reader().history(), log.reader().offsets());
+                fault::inject(fail_at, kind);
+                let result = offload(&mut log, offset, delete_first);
+                let calls = fault::clear();
+                let log = recover(log, offsets);
+                let (after, case) = (log.reader().history(), format!("{offset}, {kind:?} at {fail_at}"));
+                assert_eq!(
+                    (after.start, after.end, &after.epochs),
+                    (before.start, before.end, &before.epochs),
+                    "{case}"
+                );
+                assert!(
+                    after.local_start.0 == offset || after.local_start.0 == 0 && result.is_err(),
+                    "{case}"
+                );
+                assert_eq!(
+                    records(&log, after.local_start.0).len() as i64,
+                    8 - after.local_start.0,
+                    "{case}"
+                );
+                assert_eq!(log.reader().damage(), [], "{case}");
+                if fail_at >= calls {
+                    break;
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn records_of_another_epoch_than_the_copied_ones_stay() {
+    let folder = in_memory();
+    let mut log = written(&folder);
+    log.offload(Offset(4), LeaderEpoch(1)).unwrap();
+    log.offload(Offset(9), LeaderEpoch(4)).unwrap();
+    assert_eq!(starts(&log), (0, 0));
+}
+
+#[test]
+fn the_start_moves_through_the_remote_records_and_then_the_local_ones() {
+    let folder = in_memory();
+    let mut log = offloaded(&folder, 4);
+    assert_eq!(log.reclaim(NOW_MS + 5000, false).unwrap().segments, 0, "remote records may be younger");
+    for (offset, expected) in [(3, (3, 4)), (1, (3, 4)), (4, (4, 4)), (7, (7, 7))] {
+        log.save_start_offset(Offset(offset)).unwrap();
+        log.reclaim(NOW_MS, false).unwrap();
+        log = reopen(log, offset != 1);
+        assert_eq!(starts(&log), expected);
+    }
+    assert!(!io::list(log.folder()).unwrap().iter().any(|name| name.starts_with(names::LOCAL_START)));
+}
+
+#[test]
+fn a_truncation_keeps_the_remote_records_before_it_and_later_appends_are_local() {
+    for (local_start, cut, expected) in [(6, 3, (0, 3)), (5, 4, (0, 4)), (4, 6, (0, 4)), (6, 0, (0, 0))] {
+        let folder = in_memory();
+        let mut log = offloaded(&folder, local_start);
+        let offsets = log.reader().offsets();
+        log.truncate_to(Offset(cut), NOW_MS).unwrap();
+        log.append_leader(batch(&["x", "y", "z", "z"]), LeaderEpoch(5), Origin::Client, NOW_MS).unwrap();
+        let log = recover(log, offsets);
+        assert_eq!((starts(&log), records(&log, cut).len()), (expected, 4));
+        assert_eq!(log.reader().epoch_at(Offset(0)), Some(LeaderEpoch(if cut == 0 { 5 } else { 1 })));
+    }
+}
+
+#[test]
+fn a_follower_has_all_remote_records_or_none_whichever_call_of_its_restart_fails() {
+    let epochs = vec![(LeaderEpoch(1), Offset(0)), (LeaderEpoch(7), Offset(50))];
+    let history = History { start: Offset(1), local_start: Offset(90), end: Offset(90), epochs };
+    for fail_at in 0.. {
+        let folder = in_memory();
+        let mut log = offloaded(&folder, 4);
+        let offsets = log.reader().offsets();
+        fault::inject(fail_at, Fault::Once(Errno::IO));
+        let result = log.continue_after(&history, &Producers::default(), NOW_MS);
+        let calls = fault::clear();
+        let after = recover(log, offsets).reader().history();
+        assert!(after.end == history.end || result.is_err(), "{fail_at}: {after:?}");
+        if after.end == history.end {
+            assert!(
+                after.start <= history.start && after.ends_with(history.end, LeaderEpoch(7)),
+                "{fail_at}: {after:?}"
+            );
+        }
+        if fail_at >= calls {
+            break;
+        }
+    }
+}
+
+#[test]
+fn a_lost_file_is_damage_and_never_moves_the_start() {
+    for lost in ["plimsoll.local-start.4", "00000000000000000004.log"] {
+        let folder = in_memory();
+        let log = offloaded(&folder, 4);
+        let (offsets, path) = (log.reader().offsets(), log.folder().to_owned());
+        let damage_count = || {
+            let mut report = CheckReport::default();
+            check_partition(&path, LastStop { clean: false, offsets }, &mut report).unwrap();
+            report.damage.len()
+        };
+        assert_eq!(damage_count(), 0);
+        std::fs::remove_file(path.join(lost)).unwrap();
+        assert_eq!(damage_count(), 1, "{lost}");
+        let log = recover(log, offsets);
+        assert_eq!((starts(&log).0, log.reader().damage().len()), (0, 1), "{lost}");
+    }
+}

@@ -1,0 +1,114 @@
+//! The operations that tiered storage needs of a log.
+
+use bytes::Bytes;
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::{LogError, PartitionError, PartitionLog};
+use crate::clock::now_ms;
+use crate::directory::Access;
+use crate::log::{History, LocalSegment, Log, LogReader, Producers};
+
+/// The state of a partition's producers at some offset.
+#[derive(Clone, Debug)]
+pub struct ProducerSnapshot(Producers);
+
+impl ProducerSnapshot {
+    /// Reads the content of a `.snapshot` file; `None` if it is damaged.
+    #[must_use]
+    pub fn decode(content: &[u8]) -> Option<Self> {
+        Producers::decode(content).map(Self)
+    }
+}
+
+impl PartitionLog {
+    /// The first offset on the local disk. Records from the [start](Self::start_offset) up to it are only in
+    /// remote storage.
+    #[must_use]
+    pub fn local_start_offset(&self) -> Offset {
+        self.at().reader.start_offset()
+    }
+
+    /// The log's offsets and leader epochs at one instant.
+    #[must_use]
+    pub fn history(&self) -> History {
+        self.at().reader.history()
+    }
+
+    /// The segments from the local start on, the active one last.
+    #[must_use]
+    pub fn local_segments(&self) -> Vec<LocalSegment> {
+        self.at().reader.local_segments()
+    }
+
+    /// The end of the segments, from the one that holds `from` on, whose records are all before `time_ms`.
+    ///
+    /// # Errors
+    /// When the log cannot be read.
+    pub async fn older_until(&self, from: Offset, time_ms: i64) -> Result<Offset, PartitionError> {
+        self.read_with(move |reader| reader.older_until(from, time_ms)).await
+    }
+
+    /// The content of a `.snapshot` file for `offset`.
+    ///
+    /// # Errors
+    /// When the log cannot be read.
+    pub async fn producer_snapshot(&self, offset: Offset) -> Result<Bytes, PartitionError> {
+        self.read_with(move |reader| reader.producer_snapshot(offset)).await
+    }
+
+    /// Deletes the local records before `offset`, of which remote storage must have a verified copy. Does
+    /// nothing unless the last of them is still of `epoch`. `at_once` overrides `file.delete.delay.ms`.
+    ///
+    /// # Errors
+    /// When the log lacks files, or its directory is offline.
+    pub async fn offload(
+        &self,
+        offset: Offset,
+        epoch: LeaderEpoch,
+        at_once: bool,
+    ) -> Result<(), PartitionError> {
+        if !self.is_configured() {
+            return Ok(());
+        }
+        // Appends do not wait for this part of the sync.
+        self.on_read_thread(LogReader::sync).await?;
+        // A saturated directory reclaims on its own, without a new segment.
+        let reclaims = !self.is_saturated();
+        let offload = move |log: &mut Log| {
+            log.offload(offset, epoch)?;
+            if reclaims {
+                log.reclaim(now_ms(), false)?;
+            }
+            if at_once {
+                log.remove_deleted(now_ms())?;
+            }
+            Ok::<_, LogError>(())
+        };
+        self.write(Access::Administer, offload).await?;
+        self.at().directory.outdate_checkpoints();
+        Ok(())
+    }
+
+    /// Drops all local records and continues at the end of `history`, whose records are in remote storage.
+    ///
+    /// # Errors
+    /// When its directory is offline.
+    pub async fn continue_after(
+        &self,
+        history: History,
+        producers: ProducerSnapshot,
+    ) -> Result<(), PartitionError> {
+        self.write(Access::Administer, move |log| log.continue_after(&history, &producers.0, now_ms()))
+            .await?;
+        self.at().directory.outdate_checkpoints();
+        Ok(())
+    }
+
+    /// Adds the `earlier` epochs that precede all that the log knows, after its checkpoint of them was lost.
+    ///
+    /// # Errors
+    /// When its directory is offline.
+    pub async fn prepend_epochs(&self, earlier: Vec<(LeaderEpoch, Offset)>) -> Result<(), PartitionError> {
+        self.write(Access::Administer, move |log| log.prepend_epochs(&earlier)).await
+    }
+}
