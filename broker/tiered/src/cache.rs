@@ -1,0 +1,151 @@
+//! The remote blocks in memory, and those on their way there. It bounds the memory of all remote reads.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
+
+use crate::RemoteError;
+use crate::layout::UploadId;
+
+const BYTES_MAX: u64 = 48 << 20;
+/// Reads are larger than needed, or run ahead, only while less than this waits for its readers.
+const AHEAD_BYTES_MAX: u64 = BYTES_MAX / 2;
+/// Small downloads count as this much, which bounds their number.
+const WEIGHT_BYTES_MIN: u64 = 256 << 10;
+/// Blocks whose reader has not come back for this long make room for others.
+pub(crate) const RESERVED_FOR: Duration = Duration::from_secs(2);
+const KEPT_FOR: Duration = Duration::from_secs(30);
+
+pub(crate) type Download = Shared<BoxFuture<'static, Result<Bytes, RemoteError>>>;
+
+/// Consecutive blocks of one part.
+#[derive(Clone, Debug)]
+pub(crate) struct Run {
+    pub(crate) blocks: Range<usize>,
+    pub(crate) download: Download,
+}
+
+#[derive(Debug)]
+struct Entry {
+    segment: UploadId,
+    run: Run,
+    weight_bytes: u64,
+    used_at: Instant,
+    /// Whether a reader has reached its end.
+    is_read: bool,
+}
+
+impl Entry {
+    fn is_needed(&self) -> bool {
+        self.run.download.peek().is_none() || !self.is_read && self.used_at.elapsed() < RESERVED_FOR
+    }
+
+    fn has(&self, segment: UploadId, block: usize) -> bool {
+        self.segment == segment && self.run.blocks.contains(&block)
+    }
+}
+
+/// The reason for a download.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    /// A reader waits for it.
+    Now,
+    /// A reader will probably want it.
+    Ahead,
+}
+
+/// The least recently used entry first.
+#[derive(Debug, Default)]
+pub(crate) struct BlockCache(Mutex<Vec<Entry>>);
+
+impl BlockCache {
+    /// The run with a block. If there is none and it fits, `download` starts one of `blocks`, of `bytes`.
+    pub(crate) fn get_or_download(
+        &self,
+        segment: UploadId,
+        (blocks, bytes): (Range<usize>, u64),
+        need: Need,
+        download: impl FnOnce() -> BoxFuture<'static, Result<Bytes, RemoteError>>,
+    ) -> Option<Run> {
+        let mut entries = self.0.lock();
+        entries.retain(|entry| !matches!(entry.run.download.peek(), Some(Err(_))));
+        if let Some(index) = entries.iter().position(|entry| entry.has(segment, blocks.start)) {
+            let entry = Entry { used_at: Instant::now(), ..entries.remove(index) };
+            let run = entry.run.clone();
+            entries.push(entry);
+            return Some(run);
+        }
+        let weight_bytes = bytes.max(WEIGHT_BYTES_MIN);
+        let needed_bytes: u64 = entries.iter().filter(|it| it.is_needed()).map(|it| it.weight_bytes).sum();
+        let limit = if need == Need::Now { BYTES_MAX } else { AHEAD_BYTES_MAX };
+        // A block that is larger than the cache is read alone.
+        if needed_bytes + weight_bytes > limit && (need == Need::Ahead || needed_bytes > 0) {
+            return None;
+        }
+        let mut total_bytes = weight_bytes + entries.iter().map(|entry| entry.weight_bytes).sum::<u64>();
+        entries.retain(|entry| {
+            let is_kept = total_bytes <= BYTES_MAX || entry.is_needed();
+            total_bytes -= if is_kept { 0 } else { entry.weight_bytes };
+            is_kept
+        });
+        let run = Run { blocks, download: download().shared() };
+        tokio::spawn(run.download.clone());
+        entries.push(Entry {
+            segment,
+            run: run.clone(),
+            weight_bytes,
+            used_at: Instant::now(),
+            is_read: false,
+        });
+        Some(run)
+    }
+
+    /// Notes that a reader has reached the end of the run with this block.
+    pub(crate) fn mark_read(&self, segment: UploadId, block: usize) {
+        self.0
+            .lock()
+            .iter_mut()
+            .filter(|entry| entry.has(segment, block))
+            .for_each(|entry| entry.is_read = true);
+    }
+
+    /// Frees the blocks that nobody has used for a while.
+    pub(crate) fn trim(&self) {
+        self.0.lock().retain(|entry| entry.is_needed() || entry.used_at.elapsed() < KEPT_FOR);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn start(cache: &BlockCache, block: usize, need: Need) -> Option<Run> {
+        cache.get_or_download(UploadId::default(), (block..block + 1, 4 << 20), need, || {
+            std::future::pending().boxed()
+        })
+    }
+
+    #[tokio::test]
+    async fn downloads_are_bounded_and_reading_ahead_leaves_room_for_waiting_readers() {
+        let cache = BlockCache::default();
+        assert_eq!((0..20).filter_map(|block| start(&cache, block, Need::Ahead)).count(), 6);
+        assert_eq!((20..40).filter_map(|block| start(&cache, block, Need::Now)).count(), 6);
+        assert!(start(&cache, 3, Need::Now).is_some());
+    }
+
+    #[tokio::test]
+    async fn blocks_that_were_read_make_room() {
+        let (cache, id) = (BlockCache::default(), UploadId::default());
+        for block in 0..100 {
+            let download = || std::future::ready(Ok(Bytes::new())).boxed();
+            let run = cache.get_or_download(id, (block..block + 1, 4 << 20), Need::Now, download).unwrap();
+            run.download.await.unwrap();
+            cache.mark_read(id, block);
+        }
+        assert_eq!(cache.0.lock().len(), 12);
+    }
+}

@@ -1,0 +1,254 @@
+//! The remote segments of one partition, and the parts of them that belong to a given log. No I/O.
+//!
+//! Segments may overlap, and may come from leaders whose records were truncated later. A remote record is
+//! valid for a log if the same leader epoch wrote that offset in both.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::Range;
+
+use storage::History;
+use wire::ids::{LeaderEpoch, Offset};
+
+use crate::layout::{Segment, UploadId};
+
+#[derive(Debug, Default)]
+pub(crate) struct Catalog {
+    segments: BTreeSet<Segment>,
+    /// No segment has more offsets than this, which bounds a search.
+    longest: i64,
+    size_bytes: u64,
+    /// The epochs from the manifests of segments that may be valid in part.
+    epochs: HashMap<UploadId, Vec<(LeaderEpoch, Offset)>>,
+    /// Segments that lack an object. They do not count as copies.
+    broken: HashSet<UploadId>,
+    /// The offset in the `start` object.
+    pub(crate) recorded_start: Option<Offset>,
+}
+
+/// Valid offsets of a segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Span {
+    pub(crate) segment: Segment,
+    pub(crate) offsets: Range<Offset>,
+}
+
+impl Span {
+    /// The segment's size, in proportion to the offsets.
+    pub(crate) fn size_bytes(&self) -> u64 {
+        let count = |base: Offset, end: Offset| u128::from(end.0.abs_diff(base.0));
+        let (own, all) =
+            (count(self.offsets.start, self.offsets.end), count(self.segment.base, self.segment.end));
+        (u128::from(self.segment.size_bytes) * own).checked_div(all).unwrap_or(0) as u64
+    }
+}
+
+impl Catalog {
+    pub(crate) fn insert(&mut self, segment: Segment) {
+        if self.segments.insert(segment) {
+            self.longest = self.longest.max(segment.end.0 - segment.base.0);
+            self.size_bytes = self.size_bytes.saturating_add(segment.size_bytes);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, segment: &Segment) {
+        if self.segments.remove(segment) {
+            self.size_bytes = self.size_bytes.saturating_sub(segment.size_bytes);
+            self.epochs.remove(&segment.id);
+            self.broken.remove(&segment.id);
+        }
+    }
+
+    pub(crate) fn set_epochs(&mut self, segment: &Segment, epochs: Vec<(LeaderEpoch, Offset)>) {
+        self.epochs.insert(segment.id, epochs);
+    }
+
+    pub(crate) fn mark_broken(&mut self, segment: &Segment) {
+        self.broken.insert(segment.id);
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.segments.len()
+    }
+
+    pub(crate) const fn size_bytes(&self) -> u64 {
+        self.size_bytes
+    }
+
+    /// The segments that end at `end` or later, by their ends.
+    pub(crate) fn ending_from(&self, end: Offset) -> impl DoubleEndedIterator<Item = &Segment> {
+        self.segments.range(Segment { end, base: Offset(i64::MIN), ..Segment::default() }..)
+    }
+
+    /// The segments that have `offset`, whether or not it is valid.
+    pub(crate) fn holding(&self, offset: Offset) -> impl Iterator<Item = &Segment> {
+        let near = self.ending_from(offset.plus(1)).take_while(move |it| it.end <= offset.plus(self.longest));
+        near.filter(move |segment| segment.base <= offset)
+    }
+
+    /// The segments whose names do not tell how much of them is valid, and whose epochs are not known yet.
+    pub(crate) fn doubtful(&self, history: &History) -> Vec<Segment> {
+        let is_doubtful = |segment: &&Segment| {
+            segment.base < history.end
+                && !history.ends_with(segment.end, segment.last_epoch)
+                && !self.epochs.contains_key(&segment.id)
+        };
+        self.ending_from(history.start.plus(1)).filter(is_doubtful).copied().collect()
+    }
+
+    fn valid_end(&self, segment: &Segment, history: &History) -> Offset {
+        if history.ends_with(segment.end, segment.last_epoch) {
+            return segment.end;
+        }
+        let (base, end) = (segment.base.max(history.start), segment.end.min(history.end));
+        let Some(epochs) = self.epochs.get(&segment.id).filter(|epochs| !epochs.is_empty()) else {
+            return segment.base;
+        };
+        let theirs = History { epochs: epochs.clone(), ..History::default() };
+        let changes = history.epochs.iter().chain(epochs).map(|(_, start)| *start).chain([base]);
+        let differing =
+            changes.filter(|at| (base..end).contains(at) && theirs.epoch_at(*at) != history.epoch_at(*at));
+        differing.min().unwrap_or(end)
+    }
+
+    /// The valid copies of `offset`: the intact ones first, and of those the one that reaches furthest.
+    pub(crate) fn copies(&self, offset: Offset, history: &History) -> Vec<Span> {
+        let span =
+            |segment: &Segment| Span { segment: *segment, offsets: offset..self.valid_end(segment, history) };
+        let mut copies: Vec<_> = self.holding(offset).map(span).filter(|it| !it.offsets.is_empty()).collect();
+        copies.sort_by_key(|span| (self.is_broken(&span.segment), std::cmp::Reverse(span.offsets.end)));
+        copies
+    }
+
+    pub(crate) fn is_broken(&self, segment: &Segment) -> bool {
+        self.broken.contains(&segment.id)
+    }
+
+    /// The intact copies from `from` on, without overlaps. Offsets that have no copy are skipped.
+    pub(crate) fn spans<'a>(&'a self, mut from: Offset, history: &'a History) -> impl Iterator<Item = Span> {
+        std::iter::from_fn(move || {
+            loop {
+                let best = self.copies(from, history).into_iter().next();
+                if let Some(span) = best.filter(|span| !self.is_broken(&span.segment)) {
+                    from = span.offsets.end;
+                    return Some(span);
+                }
+                from = self.next_base(from)?;
+            }
+        })
+    }
+
+    fn next_base(&self, after: Offset) -> Option<Offset> {
+        let mut later = self.ending_from(after.plus(1)).filter(|segment| segment.base > after).peekable();
+        let limit = later.peek()?.end.plus(self.longest);
+        later.take_while(|segment| segment.end <= limit).map(|segment| segment.base).min()
+    }
+
+    /// The intact copies from `from` on, up to the first offset that has none.
+    pub(crate) fn contiguous<'a>(
+        &'a self,
+        mut from: Offset,
+        history: &'a History,
+    ) -> impl Iterator<Item = Span> {
+        self.spans(from, history)
+            .take_while(move |span| std::mem::replace(&mut from, span.offsets.end) == span.offsets.start)
+    }
+
+    /// The first offset from `from` on that has no intact copy.
+    pub(crate) fn copied_end(&self, from: Offset, history: &History) -> Offset {
+        self.contiguous(from, history).last().map_or(from, |span| span.offsets.end)
+    }
+
+    /// Whether a segment ends among the log's local records, so that a new follower can continue after it.
+    pub(crate) fn has_restart_point(&self, history: &History) -> bool {
+        self.ending_from(history.local_start)
+            .any(|segment| history.ends_with(segment.end, segment.last_epoch) && !self.is_broken(segment))
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// A segment of 10 bytes a record, whose latest time is its end.
+    pub(crate) fn segment(base: i64, end: i64, last_epoch: i32) -> Segment {
+        let (id, size_bytes) = (UploadId::new(LeaderEpoch(last_epoch)), 10 * base.abs_diff(end));
+        Segment {
+            end: Offset(end),
+            base: Offset(base),
+            last_epoch: LeaderEpoch(last_epoch),
+            latest_ms: end,
+            size_bytes,
+            id,
+        }
+    }
+
+    pub(crate) fn catalog(segments: &[Segment]) -> Catalog {
+        let mut catalog = Catalog::default();
+        segments.iter().for_each(|segment| catalog.insert(*segment));
+        catalog
+    }
+
+    fn epochs(entries: &[(i32, i64)]) -> Vec<(LeaderEpoch, Offset)> {
+        entries.iter().map(|(epoch, start)| (LeaderEpoch(*epoch), Offset(*start))).collect()
+    }
+
+    pub(crate) fn history(local_start: i64, end: i64, entries: &[(i32, i64)]) -> History {
+        History {
+            start: Offset(0),
+            local_start: Offset(local_start),
+            end: Offset(end),
+            epochs: epochs(entries),
+        }
+    }
+
+    fn spans(catalog: &Catalog, history: &History) -> Vec<(i64, i64)> {
+        catalog.spans(Offset(0), history).map(|span| (span.offsets.start.0, span.offsets.end.0)).collect()
+    }
+
+    #[test]
+    fn overlapping_copies_count_once_and_a_gap_ends_the_copied_range() {
+        let catalog =
+            catalog(&[segment(0, 10, 1), segment(0, 15, 1), segment(10, 20, 1), segment(30, 40, 1)]);
+        let history = history(0, 50, &[(1, 0)]);
+        assert_eq!(spans(&catalog, &history), [(0, 15), (15, 20), (30, 40)]);
+        assert_eq!(catalog.spans(Offset(0), &history).map(|span| span.size_bytes()).sum::<u64>(), 300);
+        assert_eq!([0, 25, 30].map(|from| catalog.copied_end(Offset(from), &history).0), [20, 25, 40]);
+    }
+
+    #[test]
+    fn a_segment_of_a_truncated_leader_is_valid_up_to_the_divergence() {
+        let (old, new) = (segment(0, 150, 1), segment(120, 200, 2));
+        let (mut catalog, history) = (catalog(&[old, new]), history(100, 200, &[(1, 0), (2, 120)]));
+        assert_eq!((catalog.doubtful(&history), spans(&catalog, &history)), (vec![old], vec![(120, 200)]));
+        catalog.set_epochs(&old, epochs(&[(1, 0)]));
+        assert_eq!(
+            (catalog.doubtful(&history), spans(&catalog, &history)),
+            (vec![], vec![(0, 120), (120, 200)])
+        );
+        assert_eq!(
+            catalog.copies(Offset(130), &history).iter().map(|it| it.segment).collect::<Vec<_>>(),
+            [new]
+        );
+    }
+
+    #[test]
+    fn a_segment_is_valid_only_up_to_the_end_of_a_lagging_log() {
+        let whole = segment(0, 100, 1);
+        let (mut catalog, history) = (catalog(&[whole]), history(60, 60, &[(1, 0)]));
+        catalog.set_epochs(&whole, epochs(&[(1, 0)]));
+        assert_eq!(spans(&catalog, &history), [(0, 60)]);
+        assert!(!catalog.has_restart_point(&history));
+        catalog.insert(segment(60, 60, 1));
+        assert!(catalog.has_restart_point(&history));
+    }
+
+    #[test]
+    fn a_broken_segment_is_no_copy_but_is_still_tried_last() {
+        let (broken, short) = (segment(0, 20, 1), segment(0, 10, 1));
+        let (mut catalog, history) = (catalog(&[broken, short]), history(0, 50, &[(1, 0)]));
+        catalog.mark_broken(&broken);
+        assert_eq!(catalog.copied_end(Offset(0), &history), Offset(10));
+        let tried: Vec<_> = catalog.copies(Offset(5), &history).iter().map(|span| span.segment).collect();
+        assert_eq!(tried, [short, broken]);
+    }
+}

@@ -1,0 +1,137 @@
+//! Deletes remote objects. Only the leader does, and only with evidence that their records are deleted or have
+//! another copy. It leaves alone what was uploaded in a later leader epoch than its own.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use wire::ids::Offset;
+
+use super::RemoteLog;
+use super::maintain::Progress;
+use crate::catalog::Catalog;
+use crate::layout::{Intent, Segment};
+use crate::manifest::{self, Start};
+use crate::{Mode, RemoteError, Situation};
+
+/// The interval at which the leader looks for uploads that its followers abandoned.
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
+const DELETIONS_AT_ONCE: usize = 8;
+
+impl RemoteLog {
+    /// Deletes the segments before the log's start.
+    pub(super) async fn delete_expired(&self, situation: &Situation) -> Result<(), RemoteError> {
+        let start = self.log.start_offset();
+        let expired: Vec<_> =
+            self.catalog.read().ending_from(Offset(0)).take_while(|it| it.end <= start).copied().collect();
+        if !situation.is_leader {
+            expired.iter().for_each(|segment| self.catalog.write().remove(segment));
+            return Ok(());
+        }
+        if !expired.is_empty() && self.catalog.read().recorded_start < Some(start) {
+            // Recorded first, so that other replicas can tell these segments from lost ones. A store that is
+            // full must still be able to delete.
+            let recorded = self.record_start(start).await;
+            self.delete_segments(expired, situation).await?;
+            return if recorded.is_ok() { recorded } else { self.record_start(start).await };
+        }
+        self.delete_segments(expired, situation).await
+    }
+
+    pub(super) async fn record_start(&self, start: Offset) -> Result<(), RemoteError> {
+        let content = manifest::encode(&Start { log_start_offset: start.0 });
+        self.tier.store.put_verified(&self.paths.start(), vec![content]).await?;
+        self.catalog.write().recorded_start = Some(start);
+        Ok(())
+    }
+
+    async fn delete_segments(
+        &self,
+        mut segments: Vec<Segment>,
+        situation: &Situation,
+    ) -> Result<(), RemoteError> {
+        segments.retain(|segment| segment.id.epoch <= situation.leader_epoch);
+        let deletions = futures::stream::iter(segments).map(|segment| self.delete_segment(segment));
+        deletions.buffered(DELETIONS_AT_ONCE).try_collect().await
+    }
+
+    /// The manifest goes last, so an interrupted deletion is found and repeated.
+    async fn delete_segment(&self, segment: Segment) -> Result<(), RemoteError> {
+        self.tier.store.delete_all(&self.paths.data(segment.id)).await?;
+        self.tier.store.delete(&self.paths.manifest(&segment)).await?;
+        self.catalog.write().remove(&segment);
+        Ok(())
+    }
+
+    /// Deletes an upload that has no manifest.
+    pub(super) async fn discard(&self, intent: &Intent) -> Result<(), RemoteError> {
+        self.tier.store.delete_all(&self.paths.data(intent.id)).await?;
+        self.tier.store.delete(&self.paths.intent(intent)).await
+    }
+
+    async fn intents(&self, situation: &Situation) -> Result<Vec<Intent>, RemoteError> {
+        let mut intents =
+            self.tier.store.list(&self.paths.intents(), None, |name, _| Intent::parse(name)).await?;
+        intents.retain(|intent| intent.id.epoch <= situation.leader_epoch);
+        Ok(intents)
+    }
+
+    /// Deletes the unfinished uploads whose records are deleted or have another copy. Age is no evidence: a
+    /// slow upload may still finish, and a replica may then rely on it.
+    pub(super) async fn delete_abandoned(
+        &self,
+        situation: &Situation,
+        progress: &mut Progress,
+    ) -> Result<(), RemoteError> {
+        if !situation.is_leader || progress.cleaned_at.is_some_and(|at| at.elapsed() < CLEANUP_INTERVAL) {
+            return Ok(());
+        }
+        let intents = self.intents(situation).await?;
+        if let Some(first) = intents.iter().map(|intent| intent.base).min() {
+            self.list_from(first).await?;
+        }
+        let (history, mut is_clean) = (self.log.history(), true);
+        for intent in intents {
+            let (is_finished, is_replaced) = {
+                let catalog = self.catalog.read();
+                let is_finished = catalog.ending_from(intent.base).any(|segment| segment.id == intent.id);
+                (is_finished, catalog.copied_end(intent.base.max(history.start), &history) >= intent.end)
+            };
+            match (is_finished, is_replaced) {
+                (true, _) => self.tier.store.delete(&self.paths.intent(&intent)).await?,
+                (false, true) => self.discard(&intent).await?,
+                (false, false) => is_clean = false,
+            }
+        }
+        progress.cleaned_at = is_clean.then(Instant::now);
+        Ok(())
+    }
+
+    /// Deletes all remote records, as `remote.log.delete.on.disable` asks.
+    pub(super) async fn disable(
+        &self,
+        situation: &Situation,
+        progress: &mut Progress,
+    ) -> Result<(), RemoteError> {
+        self.expire(Mode::Delete).await;
+        if self.log.start_offset() < self.log.local_start_offset() {
+            return Ok(());
+        }
+        if situation.is_leader && !progress.is_emptied {
+            let listed =
+                self.tier.store.list(&self.paths.manifests(), None, |name, _| Segment::parse(name)).await?;
+            if !listed.is_empty() {
+                // Other replicas may still expect the segments.
+                self.record_start(self.log.start_offset()).await?;
+            }
+            self.delete_segments(listed, situation).await?;
+            for intent in self.intents(situation).await? {
+                self.discard(&intent).await?;
+            }
+            progress.is_emptied = true;
+        }
+        self.is_listed.store(false, Ordering::Release);
+        *self.catalog.write() = Catalog::default();
+        Ok(())
+    }
+}

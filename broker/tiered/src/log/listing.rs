@@ -1,0 +1,134 @@
+//! Fills the catalog from the store, and completes the local log's start and epochs from it.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use storage::History;
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::RemoteLog;
+use crate::RemoteError;
+use crate::layout::Segment;
+use crate::manifest::{self, Start};
+
+impl RemoteLog {
+    /// Lists the partition's segments, unless that was done once already.
+    pub(super) async fn ensure_listed(&self) -> Result<(), RemoteError> {
+        if self.is_listed() { Ok(()) } else { self.list_all(Duration::MAX).await }
+    }
+
+    /// Lists all segments, unless the last such listing is younger than `age_max`.
+    pub(super) async fn list_all(&self, age_max: Duration) -> Result<(), RemoteError> {
+        let mut listed_at = self.listed_at.lock().await;
+        if self.is_listed() && listed_at.is_some_and(|at| at.elapsed() < age_max) {
+            return Ok(());
+        }
+        let began = Instant::now();
+        // A segment that this replica uploads during the listing must not count as vanished.
+        let mut vanished: BTreeSet<Segment> = self.catalog.read().ending_from(Offset(0)).copied().collect();
+        let listed =
+            self.tier.store.list(&self.paths.manifests(), None, |name, _| Segment::parse(name)).await?;
+        let recorded_start = self.read_start().await?;
+        let history = self.log.history();
+        if listed.is_empty() && recorded_start.is_none() && history.start < history.local_start {
+            self.is_listed.store(false, Ordering::Release);
+            return Err(RemoteError::WrongStore(history.local_start));
+        }
+        {
+            let mut catalog = self.catalog.write();
+            for segment in &listed {
+                vanished.remove(segment);
+                catalog.insert(*segment);
+            }
+            vanished.iter().for_each(|segment| catalog.remove(segment));
+            catalog.recorded_start = recorded_start;
+        }
+        self.restore_epochs().await?;
+        self.resolve_doubtful().await?;
+        self.check_remote_records().await?;
+        *listed_at = Some(Instant::now());
+        if !self.is_listed.swap(true, Ordering::AcqRel) && !listed.is_empty() {
+            let (partition, segments) = (self.log.topic_partition(), listed.len());
+            tracing::info!(%partition, segments, took = ?began.elapsed(), "listed the remote segments");
+        }
+        Ok(())
+    }
+
+    /// Adds the segments that end at `end` or later.
+    pub(super) async fn list_from(&self, end: Offset) -> Result<(), RemoteError> {
+        let (directory, after) = (self.paths.manifests(), self.paths.before_manifests(end));
+        let listed = self.tier.store.list(&directory, Some(&after), |name, _| Segment::parse(name)).await?;
+        listed.into_iter().for_each(|segment| self.catalog.write().insert(segment));
+        self.resolve_doubtful().await
+    }
+
+    /// A damaged `start` object explains no missing segment.
+    async fn read_start(&self) -> Result<Option<Offset>, RemoteError> {
+        match self.tier.store.get(&self.paths.start(), None).await {
+            Ok(content) => Ok(manifest::decode::<Start>(&content).ok().map(|it| Offset(it.log_start_offset))),
+            Err(RemoteError::Missing(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Reads the epochs of the segments that may be valid in part.
+    async fn resolve_doubtful(&self) -> Result<(), RemoteError> {
+        let doubtful = self.catalog.read().doubtful(&self.log.history());
+        for segment in doubtful {
+            match self.manifest(&segment).await {
+                Ok(manifest) => self.catalog.write().set_epochs(&segment, manifest.epochs()),
+                // It stays doubtful, which is not valid.
+                Err(error) if error.is_loss() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the epochs of the remote records from a manifest, if `leader-epoch-checkpoint` has lost them.
+    async fn restore_epochs(&self) -> Result<(), RemoteError> {
+        let history = self.log.history();
+        let known_from = history.epochs.first().map_or(history.end, |(_, start)| *start);
+        if history.start >= history.local_start.min(known_from) {
+            return Ok(());
+        }
+        let mut candidates: Vec<_> = self.catalog.read().holding(known_from.plus(-1)).copied().collect();
+        // A later leader's copy replaces an earlier one's.
+        candidates.sort_by_key(|segment| std::cmp::Reverse(segment.id.epoch));
+        for segment in candidates {
+            let epochs = match self.manifest(&segment).await {
+                Err(error) if error.is_loss() => continue,
+                manifest => manifest?.epochs(),
+            };
+            let theirs = History { epochs, ..History::default() };
+            let own = history.epoch_at(known_from);
+            if own == LeaderEpoch::NONE || theirs.epoch_at(known_from.plus(-1)) <= own {
+                return Ok(self.log.prepend_epochs(theirs.epochs).await?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Skips the leading records that the store has recorded as deleted, which a replica may not know after a
+    /// crash. Any other offset without a copy is a loss.
+    async fn check_remote_records(&self) -> Result<(), RemoteError> {
+        let history = self.log.history();
+        let (start, copied_end) = {
+            let catalog = self.catalog.read();
+            let first = catalog.spans(history.start, &history).next();
+            let first = first.map_or(history.local_start, |span| span.offsets.start.min(history.local_start));
+            let start = catalog.recorded_start.map_or(history.start, |it| it.min(first).max(history.start));
+            (start, catalog.copied_end(start, &history))
+        };
+        if start > history.start {
+            self.log.set_start_offset(start).await?;
+        }
+        if copied_end < history.local_start {
+            self.note_loss(copied_end, &RemoteError::Gap(copied_end));
+        } else {
+            self.loss.lock().take_if(|(_, error)| matches!(error, RemoteError::Gap(_)));
+        }
+        Ok(())
+    }
+}

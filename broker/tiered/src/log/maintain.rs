@@ -1,0 +1,226 @@
+//! The periodic work on a replica: retention, copying, and the deletion of local copies.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::{Pace, RemoteLog, now_ms};
+use crate::layout::{SNAPSHOT, Segment, part_name};
+use crate::plan::Local;
+use crate::{Mode, Policy, RemoteError, Situation};
+
+/// A replica waits this long for each one that should copy before it ...
+const TURN: Duration = Duration::from_secs(3);
+/// ... and for the time that the copy takes at this rate.
+const EXPECTED_BYTES_PER_SECOND: u64 = 20 << 20;
+
+/// The state that maintenance keeps between rounds.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// The epoch in which this replica, as the leader, has listed all segments.
+    listed_in: Option<LeaderEpoch>,
+    /// The offset that another replica is expected to copy, and since when.
+    awaited: Option<(Offset, Instant)>,
+    /// The last time that no abandoned upload was left.
+    pub(super) cleaned_at: Option<Instant>,
+    /// Whether the remote records were deleted since tiering was disabled.
+    pub(super) is_emptied: bool,
+}
+
+impl Progress {
+    fn is_my_turn(&mut self, from: Offset, bytes: u64, rank: u32) -> bool {
+        let since = self
+            .awaited
+            .filter(|(awaited, _)| *awaited == from)
+            .map_or_else(Instant::now, |(_, since)| since);
+        self.awaited = Some((from, since));
+        since.elapsed() >= (TURN + Duration::from_secs(bytes / EXPECTED_BYTES_PER_SECOND)) * rank
+    }
+}
+
+impl RemoteLog {
+    /// Moves the log's start past the remote records that retention no longer keeps. It makes no request, so
+    /// retention goes on while the store is down.
+    pub async fn expire(&self, mode: Mode) {
+        let local = self.local();
+        let Some(config) = self.log.config().filter(|_| local.history.start < local.history.local_start)
+        else {
+            return;
+        };
+        let start = match mode {
+            Mode::Delete => local.history.local_start,
+            _ if config.delete && self.is_listed() => {
+                let before_ms = config.retention_ms.map(|retention_ms| now_ms().saturating_sub(retention_ms));
+                local.retained_start(&self.catalog.read(), before_ms, config.retention_bytes)
+            }
+            _ => return,
+        };
+        // An error shows in the directory's state.
+        if start > local.history.start && self.log.set_start_offset(start).await.is_ok() {
+            tracing::info!(partition = %self.log.topic_partition(), %start, "deleting remote records before the new log start offset");
+        }
+    }
+
+    /// Does all the work that is due. Returns whether it succeeded; [`status`](Self::status) has the cause.
+    pub async fn maintain(&self, policy: &Policy, situation: &Situation, pace: Pace<'_>) -> bool {
+        let mut progress = self.progress.lock().await;
+        let result = match policy.mode {
+            Mode::Delete => self.disable(situation, &mut progress).await,
+            _ => self.round(policy, situation, pace, &mut progress).await,
+        };
+        // The store and the log directory report their own failures.
+        let own = result.clone().err().filter(|error| match error {
+            RemoteError::Local(error) => matches!(**error, storage::PartitionError::Read(_)),
+            error => !matches!(error, RemoteError::Unavailable(_) | RemoteError::Truncated),
+        });
+        if let (None, Some(error)) = (std::mem::replace(&mut *self.failure.lock(), own.clone()), own) {
+            tracing::error!(partition = %self.log.topic_partition(), %error, "cannot move records to remote storage");
+        }
+        result.is_ok()
+    }
+
+    async fn round(
+        &self,
+        policy: &Policy,
+        situation: &Situation,
+        pace: Pace<'_>,
+        progress: &mut Progress,
+    ) -> Result<(), RemoteError> {
+        progress.is_emptied = false;
+        if situation.is_leader && progress.listed_in != Some(situation.leader_epoch) {
+            self.list_all(Duration::ZERO).await?;
+            (progress.listed_in, progress.cleaned_at) = (Some(situation.leader_epoch), None);
+        }
+        self.ensure_listed().await?;
+        self.expire(policy.mode).await;
+        // Deletion comes first, because a full store takes no upload.
+        self.delete_expired(situation).await?;
+        if policy.mode != Mode::Off {
+            self.copy_and_offload(policy, situation, pace, progress).await?;
+        }
+        self.delete_abandoned(situation, progress).await
+    }
+
+    async fn copy_and_offload(
+        &self,
+        policy: &Policy,
+        situation: &Situation,
+        pace: Pace<'_>,
+        progress: &mut Progress,
+    ) -> Result<(), RemoteError> {
+        let local = self.local();
+        let expired_end = self.older_until(local.history.local_start, policy.local_retention_ms).await?;
+        let unwanted_end = local.unwanted_end(policy, situation, expired_end);
+        let due_end = unwanted_end.max(self.lag_end(&local, policy, situation).await?);
+        let copied_end = self.copied_end_of(&local);
+        if copied_end < due_end {
+            self.list_from(copied_end).await?;
+        }
+        loop {
+            self.offload(unwanted_end, situation).await?;
+            let next = self.next_copy(due_end, situation, progress).filter(|_| policy.mode == Mode::Copy);
+            let Some(offsets) = next else { return Ok(()) };
+            if self.catalog.read().recorded_start.is_none() {
+                self.record_start(self.log.start_offset()).await?;
+            }
+            // This round may be cancelled during the upload.
+            let cleaned_at = progress.cleaned_at.take();
+            self.upload(offsets, situation.leader_epoch, pace).await?;
+            progress.cleaned_at = cleaned_at;
+            self.expire(policy.mode).await;
+        }
+    }
+
+    fn copied_end_of(&self, local: &Local) -> Offset {
+        self.catalog.read().copied_end(local.history.local_start, &local.history)
+    }
+
+    async fn older_until(&self, from: Offset, age_ms: Option<i64>) -> Result<Offset, RemoteError> {
+        let Some(age_ms) = age_ms else { return Ok(from) };
+        Ok(self.log.older_until(from, now_ms().saturating_sub(age_ms)).await?)
+    }
+
+    /// The end of the closed segments that the leader copies ahead of local retention.
+    async fn lag_end(
+        &self,
+        local: &Local,
+        policy: &Policy,
+        situation: &Situation,
+    ) -> Result<Offset, RemoteError> {
+        let by_age = match policy.copy_lag_ms {
+            _ if !situation.is_leader || policy.mode != Mode::Copy => return Ok(local.history.local_start),
+            Some(0) => local.closed_end(),
+            lag_ms => self.older_until(self.copied_end_of(local), lag_ms).await?,
+        };
+        Ok(by_age.max(local.followed_by(policy.copy_lag_bytes)).min(local.closed_end()))
+    }
+
+    fn next_copy(
+        &self,
+        due_end: Offset,
+        situation: &Situation,
+        progress: &mut Progress,
+    ) -> Option<Range<Offset>> {
+        let (local, catalog) = (self.local(), self.catalog.read());
+        let history = &local.history;
+        if situation.is_leader && history.start < history.local_start && !catalog.has_restart_point(history) {
+            let first_end = local.segments.first()?.offsets.end;
+            return Some(history.local_start..first_end.min(local.stable).max(history.local_start));
+        }
+        let copied_end = catalog.copied_end(history.local_start, history);
+        let offsets = local.next_copy(copied_end, due_end, situation.is_saturated)?;
+        // The leader may no longer have the records of a broken segment.
+        let is_repair = catalog.holding(copied_end).any(|segment| catalog.is_broken(segment));
+        let may_copy = situation.is_leader || situation.is_saturated || is_repair;
+        if !may_copy || !progress.is_my_turn(copied_end, local.bytes_among(offsets.clone()), situation.rank) {
+            return None;
+        }
+        // Whoever has copied one segment goes on with the next.
+        progress.awaited = progress.awaited.map(|(_, since)| (offsets.end, since));
+        Some(offsets)
+    }
+
+    /// Deletes the local records before `unwanted_end` whose copies the store confirms.
+    async fn offload(&self, unwanted_end: Offset, situation: &Situation) -> Result<(), RemoteError> {
+        let local = self.local();
+        let history = &local.history;
+        let end_with = |copied_end| local.offload_end(copied_end, unwanted_end, situation.is_saturated);
+        let Some(wanted_end) = end_with(self.copied_end_of(&local)) else { return Ok(()) };
+        let spans: Vec<_> = {
+            let catalog = self.catalog.read();
+            catalog
+                .contiguous(history.local_start, history)
+                .take_while(|it| it.offsets.start < wanted_end)
+                .collect()
+        };
+        let (mut confirmed_end, mut confirmed) = (history.local_start, Ok(()));
+        for span in spans {
+            confirmed = self.confirm(&span.segment).await;
+            if let Err(error) = &confirmed {
+                if error.is_loss() {
+                    // The next round copies its records again.
+                    self.catalog.write().mark_broken(&span.segment);
+                }
+                break;
+            }
+            confirmed_end = span.offsets.end;
+        }
+        if let Some(end) = end_with(confirmed_end) {
+            self.log.offload(end, history.epoch_at(end.plus(-1)), situation.is_urgent()).await?;
+            tracing::info!(partition = %self.log.topic_partition(), local_start = %end, "deleted local records that are in remote storage");
+        }
+        confirmed
+    }
+
+    /// Checks that the store has a segment's manifest, and all its other objects in their sizes.
+    async fn confirm(&self, segment: &Segment) -> Result<(), RemoteError> {
+        let (manifest, directory) = (self.download_manifest(segment).await?, self.paths.data(segment.id));
+        let present =
+            self.tier.store.list(&directory, None, |name, bytes| Some((name.to_owned(), bytes))).await?;
+        let parts = manifest.parts().map(|(part, bytes)| (part_name(part), bytes));
+        let mut expected = parts.chain([(SNAPSHOT.to_owned(), manifest.snapshot_bytes)]);
+        let absent = expected.find(|object| !present.contains(object));
+        absent.map_or(Ok(()), |(name, _)| Err(RemoteError::Missing(format!("{directory}/{name}"))))
+    }
+}

@@ -1,0 +1,139 @@
+//! The remote part of one replica's log.
+
+mod cleanup;
+mod listing;
+mod maintain;
+mod pending;
+mod read;
+mod restart;
+mod search;
+mod upload;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Instant, SystemTime};
+
+use parking_lot::{Mutex, RwLock};
+use storage::PartitionLog;
+use wire::ids::Offset;
+
+pub use read::RemoteRecords;
+pub use restart::Restart;
+pub use upload::Pace;
+
+use crate::catalog::Catalog;
+use crate::layout::{Paths, Segment};
+use crate::manifest::{self, Manifest};
+use crate::plan::Local;
+use crate::{RemoteError, Tier};
+
+/// A replica's view of its partition's remote segments.
+#[derive(Debug)]
+pub struct RemoteLog {
+    tier: Arc<Tier>,
+    log: PartitionLog,
+    paths: Paths,
+    catalog: RwLock<Catalog>,
+    /// Whether the catalog has had a complete listing.
+    is_listed: AtomicBool,
+    /// The end of the last complete listing. Locked during a listing.
+    listed_at: tokio::sync::Mutex<Option<Instant>>,
+    /// Locked during maintenance.
+    progress: tokio::sync::Mutex<maintain::Progress>,
+    pending: pending::PendingReads,
+    /// The error of the last maintenance.
+    failure: Mutex<Option<RemoteError>>,
+    /// An offset that has no intact copy.
+    loss: Mutex<Option<(Offset, RemoteError)>>,
+}
+
+/// The state of a replica's remote part.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RemoteStatus {
+    /// The remote segments.
+    pub segments: usize,
+    /// Their size.
+    pub size_bytes: u64,
+    /// The size of the closed local segments that have no copy.
+    pub lag_bytes: u64,
+    /// Whether the oldest local segment is closed and has a copy.
+    pub can_offload: bool,
+    /// A fault that is not the whole store's.
+    pub problem: Option<String>,
+}
+
+impl RemoteLog {
+    pub(crate) fn new(tier: Arc<Tier>, log: PartitionLog) -> Self {
+        Self {
+            tier,
+            paths: Paths::new(log.topic_id(), log.topic_partition().partition),
+            log,
+            catalog: RwLock::default(),
+            is_listed: AtomicBool::new(false),
+            listed_at: tokio::sync::Mutex::default(),
+            progress: tokio::sync::Mutex::default(),
+            pending: pending::PendingReads::default(),
+            failure: Mutex::default(),
+            loss: Mutex::default(),
+        }
+    }
+
+    /// The first offset that has no remote copy, as far as this replica knows; `None` before its first listing.
+    #[must_use]
+    pub fn copied_end(&self) -> Option<Offset> {
+        let history = self.log.history();
+        self.is_listed().then(|| self.catalog.read().copied_end(history.local_start, &history))
+    }
+
+    /// The current state. It makes no request.
+    #[must_use]
+    pub fn status(&self) -> RemoteStatus {
+        let (local, catalog) = (self.local(), self.catalog.read());
+        let copied_end = catalog.copied_end(local.history.local_start, &local.history);
+        let loss = self.loss.lock().clone().filter(|(offset, _)| *offset >= local.history.start);
+        let problem = loss.map(|(_, error)| error).or_else(|| self.failure.lock().clone());
+        RemoteStatus {
+            segments: catalog.count(),
+            size_bytes: catalog.size_bytes(),
+            lag_bytes: local.bytes_among(copied_end.min(local.closed_end())..local.closed_end()),
+            can_offload: local.offload_end(copied_end, local.closed_end(), false).is_some(),
+            problem: problem.map(|error| error.to_string()),
+        }
+    }
+
+    fn is_listed(&self) -> bool {
+        self.is_listed.load(Ordering::Acquire)
+    }
+
+    fn local(&self) -> Local {
+        // Read first, so that it is not beyond the others.
+        let stable = self.log.last_stable_offset();
+        Local { segments: self.log.local_segments(), history: self.log.history(), stable }
+    }
+
+    /// Reports that the record at `offset` cannot be read from the store.
+    fn note_loss(&self, offset: Offset, error: &RemoteError) {
+        if self.loss.lock().replace((offset, error.clone())).is_none_or(|(known, _)| known != offset) {
+            tracing::error!(partition = %self.log.topic_partition(), %offset, %error, "remote records are unreadable");
+        }
+    }
+
+    async fn manifest(&self, segment: &Segment) -> Result<Arc<Manifest>, RemoteError> {
+        self.tier.manifests.get_or_insert_async(&segment.id, self.download_manifest(segment)).await
+    }
+
+    async fn download_manifest(&self, segment: &Segment) -> Result<Arc<Manifest>, RemoteError> {
+        let path = self.paths.manifest(segment);
+        let content = self.tier.store.get(&path, None).await?;
+        match manifest::decode::<Manifest>(&content) {
+            Ok(manifest) if manifest.segment == segment.to_string() => Ok(Arc::new(manifest)),
+            Ok(_) => Err(RemoteError::damaged(path, "it describes another segment")),
+            Err(reason) => Err(RemoteError::damaged(path, reason)),
+        }
+    }
+}
+
+fn now_ms() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64)
+}

@@ -1,0 +1,227 @@
+//! Reads records from remote segments.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use storage::AbortedTransaction;
+use wire::batch::Batches;
+use wire::ids::Offset;
+
+use super::RemoteLog;
+use crate::RemoteError;
+use crate::cache::{Need, Run};
+use crate::catalog::Span;
+use crate::layout::Segment;
+use crate::manifest::{Block, Manifest};
+
+/// A read that finds no intact copy lists the segments again, at most this often.
+const RELIST_AFTER: Duration = Duration::from_secs(5);
+/// The pause of a read that waits for room in the cache.
+const ROOM_CHECK: Duration = Duration::from_millis(5);
+/// The parts that are downloaded ahead of a reader.
+const PARTS_AHEAD: usize = 2;
+
+/// Verified batches from remote storage.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RemoteRecords {
+    /// Whole batches. There are none only if compaction has left none before the local start.
+    pub batches: Bytes,
+    /// The aborted transactions among them.
+    pub aborted: Vec<AbortedTransaction>,
+    /// The offset at which the next read continues.
+    pub next_offset: Offset,
+}
+
+/// The batches of `stored` that have offsets from `offsets.start` on and end within `offsets`: at least one, and
+/// otherwise at most `max_bytes`. Also returns the offset after them.
+pub(super) fn select(stored: &Bytes, offsets: &Range<Offset>, max_bytes: usize) -> (Bytes, Option<Offset>) {
+    let (mut selected, mut next_offset) = (0..0, None);
+    for header in Batches::new(stored.clone()).map_while(Result::ok).map(|batch| batch.header) {
+        let end = selected.end + header.size_bytes();
+        if header.next_offset() <= offsets.start {
+            selected = end..end;
+        } else if header.next_offset() > offsets.end
+            || next_offset.is_some() && end - selected.start > max_bytes
+        {
+            break;
+        } else {
+            (selected.end, next_offset) = (end, Some(header.next_offset()));
+        }
+    }
+    (stored.slice(selected), next_offset)
+}
+
+impl RemoteLog {
+    /// Reads from the batch that holds `from`: at least that one, and otherwise at most `max_bytes`.
+    ///
+    /// # Errors
+    /// When the store fails, or has no intact copy of `from`.
+    pub async fn read(&self, mut from: Offset, max_bytes: usize) -> Result<RemoteRecords, RemoteError> {
+        loop {
+            let records = self.with_copy(from, |span| self.read_span(span, max_bytes)).await?;
+            if !records.batches.is_empty() || records.next_offset >= self.log.local_start_offset() {
+                return Ok(records);
+            }
+            from = records.next_offset;
+        }
+    }
+
+    /// Applies `read` to the copies of `offset` until one is intact.
+    pub(super) async fn with_copy<T, F>(
+        &self,
+        offset: Offset,
+        read: impl Fn(Span) -> F,
+    ) -> Result<T, RemoteError>
+    where
+        F: Future<Output = Result<T, RemoteError>>,
+    {
+        self.ensure_listed().await?;
+        let mut result = self.try_copies(offset, &read).await;
+        if result.as_ref().is_err_and(RemoteError::is_loss) {
+            // Another replica may have uploaded or deleted segments.
+            self.list_all(RELIST_AFTER).await?;
+            self.list_from(offset).await?;
+            result = self.try_copies(offset, &read).await;
+        }
+        match &result {
+            Err(_) if offset < self.log.start_offset() => return Err(RemoteError::Deleted(offset)),
+            Err(error) if error.is_loss() => self.note_loss(offset, error),
+            Err(_) => {}
+            Ok(_) => drop(self.loss.lock().take_if(|(lost, _)| *lost == offset)),
+        }
+        result
+    }
+
+    async fn try_copies<T, F>(&self, offset: Offset, read: &impl Fn(Span) -> F) -> Result<T, RemoteError>
+    where
+        F: Future<Output = Result<T, RemoteError>>,
+    {
+        let copies = self.catalog.read().copies(offset, &self.log.history());
+        let mut loss = RemoteError::Gap(offset);
+        for span in copies {
+            match read(span).await {
+                Err(error) if error.is_loss() => loss = error,
+                result => return result,
+            }
+        }
+        Err(loss)
+    }
+
+    async fn read_span(&self, span: Span, max_bytes: usize) -> Result<RemoteRecords, RemoteError> {
+        let Span { segment, offsets } = span;
+        let manifest = self.manifest(&segment).await?;
+        let first = manifest.block_at(offsets.start);
+        let (stored, run_end) = self.read_blocks(&segment, &manifest, first, true).await?;
+        let (batches, next_offset) = select(&stored, &offsets, max_bytes);
+        let next_offset = next_offset.unwrap_or(offsets.end);
+        if manifest.block_at(next_offset) >= run_end || next_offset == offsets.end {
+            self.tier.blocks.mark_read(segment.id, first);
+        }
+        Ok(RemoteRecords {
+            batches,
+            aborted: manifest.aborted_among(offsets.start..next_offset),
+            next_offset,
+        })
+    }
+
+    /// The block `first` and those after it that are in memory with it, and the index of the next one.
+    pub(super) async fn read_blocks(
+        &self,
+        segment: &Segment,
+        manifest: &Arc<Manifest>,
+        first: usize,
+        reads_ahead: bool,
+    ) -> Result<(Bytes, usize), RemoteError> {
+        let Some(block) = manifest.blocks.get(first) else { return Ok((Bytes::new(), first)) };
+        let run = loop {
+            let rest = reads_ahead
+                .then(|| self.download(segment, manifest, manifest.rest_of_part(first), Need::Ahead));
+            match rest.flatten().or_else(|| self.download(segment, manifest, first..first + 1, Need::Now)) {
+                Some(run) => break run,
+                None => tokio::time::sleep(ROOM_CHECK).await,
+            }
+        };
+        if reads_ahead {
+            self.read_ahead(segment, manifest, run.blocks.end);
+        }
+        let stored = match run.download.await {
+            // The damage may be in another block of the run.
+            Err(error) if error.is_loss() && run.blocks.len() > 1 => {
+                return Box::pin(self.read_blocks(segment, manifest, first, false)).await;
+            }
+            stored => stored?,
+        };
+        let begin = manifest.blocks.get(run.blocks.start).map_or(0, |block| block.position);
+        let skipped = (block.position.saturating_sub(begin) as usize).min(stored.len());
+        Ok((stored.slice(skipped..), run.blocks.end))
+    }
+
+    /// Starts the downloads of the parts from block `next` on, also in the next segment.
+    fn read_ahead(&self, segment: &Segment, manifest: &Arc<Manifest>, mut next: usize) {
+        let (mut segment, mut manifest) = (*segment, Arc::clone(manifest));
+        for _ in 0..PARTS_AHEAD {
+            if next >= manifest.blocks.len() {
+                let Some(following) = self.following(&segment) else { return };
+                (segment, manifest) = following;
+                next = 0;
+            }
+            match self.download(&segment, &manifest, manifest.rest_of_part(next), Need::Ahead) {
+                Some(run) => next = run.blocks.end,
+                None => return,
+            }
+        }
+    }
+
+    /// The next segment that is only remote, if its manifest is in memory.
+    fn following(&self, segment: &Segment) -> Option<(Segment, Arc<Manifest>)> {
+        let history = self.log.history();
+        let next = self.catalog.read().copies(segment.end, &history).into_iter().next()?.segment;
+        Some((next, self.tier.manifests.get(&next.id)?))
+            .filter(|_| next.base == segment.end && next.base < history.local_start)
+    }
+
+    fn download(
+        &self,
+        segment: &Segment,
+        manifest: &Manifest,
+        indexes: Range<usize>,
+        need: Need,
+    ) -> Option<Run> {
+        let blocks = manifest.blocks.get(indexes.clone())?;
+        let (first, last) = (blocks.first()?, blocks.last()?);
+        let range = first.range().start..last.range().end;
+        self.tier.blocks.get_or_download(
+            segment.id,
+            (indexes, range.end.saturating_sub(range.start)),
+            need,
+            || {
+                let (tier, path, blocks) =
+                    (Arc::clone(&self.tier), self.paths.part(segment.id, first.part), blocks.to_vec());
+                async move {
+                    let stored = tier.store.get(&path, Some(range)).await?;
+                    verify(&stored, &blocks).map_err(|block| {
+                        RemoteError::damaged(
+                            path,
+                            format!("the block at byte {} fails its checksum", block.position),
+                        )
+                    })?;
+                    Ok(stored)
+                }
+                .boxed()
+            },
+        )
+    }
+}
+
+/// Returns the first block that `stored` does not have intact.
+fn verify(mut stored: &[u8], blocks: &[Block]) -> Result<(), Block> {
+    for block in blocks {
+        let bytes = stored.split_off(..block.bytes as usize);
+        bytes.filter(|bytes| crc_fast::crc32_iscsi(bytes) == block.crc32c).ok_or(*block)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,57 @@
+//! Finds the state with which a follower continues when its leader has offloaded the records that it lacks.
+
+use storage::{History, ProducerSnapshot};
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::RemoteLog;
+use crate::RemoteError;
+use crate::layout::Segment;
+
+/// The arguments of [`PartitionLog::continue_after`](storage::PartitionLog::continue_after).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Restart {
+    /// The offsets and epochs of the remote records.
+    pub history: History,
+    /// The producers after them.
+    pub producers: ProducerSnapshot,
+}
+
+impl RemoteLog {
+    /// The state at the end of the first segment that reaches the leader's `local_start` and that belongs to
+    /// the leader's log, which begins at `start`. `leader_has` tells whether an epoch reaches an offset there.
+    ///
+    /// # Errors
+    /// When the store fails, or has no such segment intact.
+    pub async fn find_restart<F: Future<Output = bool>>(
+        &self,
+        start: Offset,
+        local_start: Offset,
+        leader_has: impl Fn(LeaderEpoch, Offset) -> F,
+    ) -> Result<Restart, RemoteError> {
+        self.list_from(local_start).await?;
+        let candidates: Vec<_> = self.catalog.read().ending_from(local_start).copied().collect();
+        let mut loss = RemoteError::Gap(local_start.plus(-1));
+        for segment in candidates {
+            if segment.last_epoch == LeaderEpoch::NONE || leader_has(segment.last_epoch, segment.end).await {
+                match self.restart_after(&segment, start).await {
+                    Err(error) if error.is_loss() => loss = error,
+                    restart => return restart,
+                }
+            }
+        }
+        Err(loss)
+    }
+
+    async fn restart_after(&self, segment: &Segment, start: Offset) -> Result<Restart, RemoteError> {
+        let (epochs, path) = (self.manifest(segment).await?.epochs(), self.paths.snapshot(segment.id));
+        let producers = ProducerSnapshot::decode(&self.tier.store.get(&path, None).await?);
+        let producers = producers.ok_or_else(|| RemoteError::damaged(path, "its checksum does not match"))?;
+        // The catalog must reach back to the start, for retention and for reads.
+        self.is_listed.store(false, std::sync::atomic::Ordering::Release);
+        Ok(Restart {
+            history: History { start, local_start: segment.end, end: segment.end, epochs },
+            producers,
+        })
+    }
+}

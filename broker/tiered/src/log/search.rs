@@ -1,0 +1,115 @@
+//! Finds remote records by their time. Names and manifests rule out most segments and blocks unread.
+
+use std::cmp::Reverse;
+
+use storage::TimedOffset;
+use wire::batch::{Batches, Record};
+use wire::ids::Offset;
+
+use super::RemoteLog;
+use crate::RemoteError;
+use crate::catalog::Span;
+
+/// The most that is inflated to find one record.
+const INFLATED_BYTES_MAX: usize = 128 << 20;
+
+impl RemoteLog {
+    /// The first record from `timestamp_ms` on, among those before `end`, which is at most the local start.
+    ///
+    /// # Errors
+    /// When the store fails, or lacks records that may be the result.
+    pub async fn offset_for_timestamp(
+        &self,
+        timestamp_ms: i64,
+        end: Offset,
+    ) -> Result<Option<TimedOffset>, RemoteError> {
+        self.ensure_listed().await?;
+        let mut from = self.log.start_offset();
+        loop {
+            from = {
+                let (history, catalog) = (self.log.history(), self.catalog.read());
+                let older =
+                    catalog.contiguous(from, &history).take_while(|it| it.segment.latest_ms < timestamp_ms);
+                older.last().map_or(from, |span| span.offsets.end)
+            };
+            if from >= end {
+                return Ok(None);
+            }
+            match self.with_copy(from, |span| self.search(span, timestamp_ms)).await {
+                Ok((Some(found), _)) => return Ok(Some(found)),
+                Ok((None, searched_end)) => from = searched_end,
+                Err(RemoteError::Deleted(_)) => from = self.log.start_offset(),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// The first record with the latest time among those before `end`, if that time is at least `least_ms`.
+    ///
+    /// # Errors
+    /// As [`offset_for_timestamp`](Self::offset_for_timestamp).
+    pub async fn max_timestamp(
+        &self,
+        least_ms: i64,
+        end: Offset,
+    ) -> Result<Option<TimedOffset>, RemoteError> {
+        self.ensure_listed().await?;
+        let mut spans: Vec<_> = {
+            let (history, catalog) = (self.log.history(), self.catalog.read());
+            let spans = catalog.spans(history.start, &history).take_while(|span| span.offsets.start < end);
+            spans.filter(|span| span.segment.latest_ms >= least_ms).collect()
+        };
+        spans.sort_by_key(|span| Reverse(span.segment.latest_ms));
+        let mut latest = None;
+        for Span { segment, offsets } in spans {
+            if latest >= Some(segment.latest_ms) {
+                break;
+            }
+            let manifest = self.manifest(&segment).await?;
+            let blocks = manifest.blocks.iter().take(manifest.block_at(offsets.end.plus(-1)) + 1);
+            latest =
+                latest.max(blocks.skip(manifest.block_at(offsets.start)).map(|it| it.max_timestamp).max());
+        }
+        match latest.filter(|latest| *latest >= least_ms.max(0)) {
+            Some(latest) => self.offset_for_timestamp(latest, end).await,
+            None => Ok(None),
+        }
+    }
+
+    /// The first record of a span from `timestamp_ms` on, and the span's end.
+    async fn search(
+        &self,
+        span: Span,
+        timestamp_ms: i64,
+    ) -> Result<(Option<TimedOffset>, Offset), RemoteError> {
+        let Span { segment, offsets } = span;
+        let manifest = self.manifest(&segment).await?;
+        let indexes = manifest.block_at(offsets.start)..=manifest.block_at(offsets.end.plus(-1));
+        for index in indexes {
+            let Some(block) = manifest.blocks.get(index).filter(|it| it.max_timestamp >= timestamp_ms) else {
+                continue;
+            };
+            let (mut stored, _) = self.read_blocks(&segment, &manifest, index, false).await?;
+            self.tier.blocks.mark_read(segment.id, index);
+            stored.truncate(block.bytes as usize);
+            let damaged = |error| RemoteError::damaged(self.paths.part(segment.id, block.part), error);
+            for batch in Batches::new(stored).map_while(Result::ok) {
+                if batch.header.max_timestamp_ms < timestamp_ms {
+                    continue;
+                }
+                for record in batch.read_records(INFLATED_BYTES_MAX).map_err(damaged)? {
+                    let Record { offset, timestamp_ms: found_ms, .. } = record.map_err(damaged)?;
+                    if offsets.contains(&offset) && found_ms >= timestamp_ms {
+                        let found = TimedOffset {
+                            timestamp_ms: found_ms,
+                            offset,
+                            leader_epoch: batch.header.leader_epoch,
+                        };
+                        return Ok((Some(found), offsets.end));
+                    }
+                }
+            }
+        }
+        Ok((None, offsets.end))
+    }
+}

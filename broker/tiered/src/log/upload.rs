@@ -1,0 +1,205 @@
+//! Copies a range of the local log to the store as one segment.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use storage::PartitionError;
+use storage::log::ReadError;
+use tokio_util::task::AbortOnDropHandle;
+use wire::batch::{BatchHeader, Batches, NO_TIMESTAMP};
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::{RemoteLog, now_ms};
+use crate::RemoteError;
+use crate::layout::{Intent, Segment, UploadId};
+use crate::manifest::{self, Block, Manifest};
+
+const BLOCK_BYTES: usize = 1 << 20;
+/// A part ends with the block that takes it past this size. Each part is one object: an interrupted multipart
+/// upload could not be listed, and would stay in the bucket.
+const PART_BYTES: usize = 7 << 19;
+/// The parts of one segment that are uploaded at the same time.
+const PARTS_AT_ONCE: usize = 4;
+/// A segment ends early after so many aborted transactions, which bounds its manifest.
+const ABORTED_MAX: usize = 10_000;
+
+/// Limits the rate of uploads. It is given a size, and completes when that much may be sent.
+pub type Pace<'a> = &'a (dyn Fn(usize) -> BoxFuture<'static, ()> + Sync);
+
+/// A segment while it is uploaded.
+#[derive(Debug, Default)]
+struct Draft {
+    /// The next offset to copy.
+    next: Offset,
+    parts: u32,
+    blocks: Vec<Block>,
+    aborted: BTreeSet<(i64, i64, i64)>,
+    has_untimed: bool,
+}
+
+impl Draft {
+    fn is_done(&self, end: Offset) -> bool {
+        self.next >= end || self.aborted.len() >= ABORTED_MAX
+    }
+
+    /// Adds the batches at `position` of the current part. Returns whether any is transactional.
+    fn add_block(&mut self, batches: &Bytes, position: usize) -> Result<bool, RemoteError> {
+        let (mut max_timestamp, mut is_transactional) = (NO_TIMESTAMP, false);
+        for batch in Batches::new(batches.clone()) {
+            // The log sends its newest batches unverified.
+            let batch = batch.and_then(|batch| batch.verify_crc().map(|()| batch));
+            let header = batch
+                .map_err(|error| RemoteError::damaged(format!("for offset {}", self.next), error))?
+                .header;
+            self.next = header.next_offset();
+            self.has_untimed |= header.max_timestamp_ms == NO_TIMESTAMP;
+            max_timestamp = max_timestamp.max(header.max_timestamp_ms);
+            is_transactional |= header.attributes.is_transactional();
+        }
+        let (position, bytes, crc32c) =
+            (position as u32, batches.len() as u32, crc_fast::crc32_iscsi(batches));
+        self.blocks.push(Block {
+            end: self.next.0,
+            max_timestamp,
+            part: self.parts,
+            position,
+            bytes,
+            crc32c,
+        });
+        Ok(is_transactional)
+    }
+
+    fn latest_ms(&self) -> i64 {
+        let latest = self.blocks.iter().map(|block| block.max_timestamp).max().unwrap_or(NO_TIMESTAMP);
+        if self.has_untimed { latest.max(now_ms()) } else { latest }
+    }
+}
+
+impl RemoteLog {
+    /// Copies decided records from the start of `offsets`, usually all of them, and adds the segment to the
+    /// catalog. The manifest is written only after every other object was read back.
+    pub(super) async fn upload(
+        &self,
+        offsets: Range<Offset>,
+        epoch: LeaderEpoch,
+        pace: Pace<'_>,
+    ) -> Result<(), RemoteError> {
+        let (store, history) = (&self.tier.store, self.log.history());
+        let intent = Intent { end: offsets.end, base: offsets.start, id: UploadId::new(epoch) };
+        store.put(&self.paths.intent(&intent), Vec::new()).await?;
+        let uploaded = self.upload_data(&intent, pace).await.and_then(|(draft, snapshot_bytes)| {
+            let is_unchanged =
+                self.log.history().ends_with(intent.end, history.epoch_at(intent.end.plus(-1)));
+            if is_unchanged { Ok((draft, snapshot_bytes)) } else { Err(RemoteError::Truncated) }
+        });
+        let (draft, snapshot_bytes) = match uploaded {
+            Ok(uploaded) => uploaded,
+            Err(error) => {
+                // No manifest can follow. If this fails too, the intent has the leader try again.
+                let _ = self.discard(&intent).await;
+                return Err(error);
+            }
+        };
+        let segment = Segment {
+            end: draft.next,
+            base: intent.base,
+            last_epoch: history.epoch_at(draft.next.plus(-1)),
+            latest_ms: draft.latest_ms(),
+            size_bytes: draft.blocks.iter().map(|block| u64::from(block.bytes)).sum(),
+            id: intent.id,
+        };
+        let (name, epochs) = (self.log.topic_partition(), history.epochs.iter());
+        let manifest = Manifest {
+            segment: segment.to_string(),
+            topic: name.topic.to_string(),
+            partition: name.partition,
+            epochs: epochs
+                .filter(|(_, start)| *start < segment.end)
+                .map(|(epoch, start)| (epoch.0, start.0))
+                .collect(),
+            blocks: draft.blocks,
+            aborted: draft.aborted.into_iter().collect(),
+            snapshot_bytes,
+        };
+        store.put_verified(&self.paths.manifest(&segment), vec![manifest::encode(&manifest)]).await?;
+        self.catalog.write().insert(segment);
+        tracing::debug!(partition = %name, %segment, "copied a segment to remote storage");
+        store.delete(&self.paths.intent(&intent)).await
+    }
+
+    /// Uploads the parts and the producer snapshot. Returns the segment and the snapshot's size.
+    async fn upload_data(&self, intent: &Intent, pace: Pace<'_>) -> Result<(Draft, u64), RemoteError> {
+        let mut draft = Draft { next: intent.base, ..Draft::default() };
+        let mut uploading = VecDeque::new();
+        let finish = async |upload: AbortOnDropHandle<Result<(), RemoteError>>| {
+            upload.await.unwrap_or_else(|error| Err(RemoteError::Unavailable(error.to_string())))
+        };
+        while !draft.is_done(intent.end) {
+            let permit = Arc::clone(&self.tier.uploads).acquire_owned().await;
+            let pieces = self.read_part(&mut draft, intent.end).await?;
+            if pieces.is_empty() {
+                break;
+            }
+            pace(pieces.iter().map(Bytes::len).sum()).await;
+            let (tier, path) = (Arc::clone(&self.tier), self.paths.part(intent.id, draft.parts));
+            uploading.push_back(AbortOnDropHandle::new(tokio::spawn(async move {
+                let _permit = permit;
+                tier.store.put_verified(&path, pieces).await
+            })));
+            draft.parts += 1;
+            if uploading.len() >= PARTS_AT_ONCE
+                && let Some(oldest) = uploading.pop_front()
+            {
+                finish(oldest).await?;
+            }
+        }
+        for upload in uploading {
+            finish(upload).await?;
+        }
+        let snapshot = self.log.producer_snapshot(draft.next).await?;
+        let snapshot_bytes = snapshot.len() as u64;
+        self.tier.store.put_verified(&self.paths.snapshot(intent.id), vec![snapshot]).await?;
+        Ok((draft, snapshot_bytes))
+    }
+
+    async fn read_part(&self, draft: &mut Draft, end: Offset) -> Result<Vec<Bytes>, RemoteError> {
+        let (mut pieces, mut position) = (Vec::new(), 0);
+        while position < PART_BYTES && !draft.is_done(end) {
+            let from = draft.next;
+            let batches = self.read_block(from, end).await?;
+            if batches.is_empty() {
+                draft.next = end;
+                break;
+            }
+            if draft.add_block(&batches, position)? {
+                let aborted = self.log.aborted_transactions(from, draft.next).await?;
+                draft
+                    .aborted
+                    .extend(aborted.iter().map(|it| (it.producer_id.0, it.first_offset.0, it.last_offset.0)));
+            }
+            position += batches.len();
+            pieces.push(batches);
+        }
+        Ok(pieces)
+    }
+
+    /// The next batches; none if compaction has left none before `end`.
+    async fn read_block(&self, from: Offset, end: Offset) -> Result<Bytes, RemoteError> {
+        let read = async |max_bytes, upto| match self.log.read(from, max_bytes, upto, true).await {
+            Err(PartitionError::Read(ReadError::OutOfRange { .. })) => Err(RemoteError::Truncated),
+            read => Ok(read?.into_bytes()),
+        };
+        let batches = read(BLOCK_BYTES, end).await?;
+        if !batches.is_empty() {
+            return Ok(batches);
+        }
+        // A read also finds nothing while its file is truncated or split. Only a later batch proves a gap.
+        match BatchHeader::parse(&read(0, self.log.end_offset()).await?) {
+            Ok(next) if next.base_offset >= end => Ok(batches),
+            _ => Err(RemoteError::Truncated),
+        }
+    }
+}

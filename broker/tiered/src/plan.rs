@@ -1,0 +1,181 @@
+//! Decides which records to copy, to offload and to expire. No I/O.
+
+use std::ops::Range;
+
+use storage::{History, LocalSegment};
+use wire::ids::Offset;
+
+use crate::catalog::Catalog;
+use crate::policy::{Policy, Situation};
+
+/// The local part of a log at one instant.
+#[derive(Clone, Debug)]
+pub(crate) struct Local {
+    pub(crate) history: History,
+    /// The active one last.
+    pub(crate) segments: Vec<LocalSegment>,
+    /// The last stable offset.
+    pub(crate) stable: Offset,
+}
+
+impl Local {
+    fn closed(&self) -> &[LocalSegment] {
+        self.segments.split_last().map_or(&[], |(_, closed)| closed)
+    }
+
+    /// The base offset of the active segment.
+    pub(crate) fn closed_end(&self) -> Offset {
+        self.closed().last().map_or(self.history.local_start, |segment| segment.offsets.end)
+    }
+
+    /// The size of the segments that have records among `offsets`.
+    pub(crate) fn bytes_among(&self, offsets: Range<Offset>) -> u64 {
+        let among = |it: &&LocalSegment| it.offsets.end > offsets.start && it.offsets.start < offsets.end;
+        self.segments.iter().filter(among).map(|segment| segment.size_bytes).sum()
+    }
+
+    /// The end of the closed segments that at least `kept_bytes` follow.
+    pub(crate) fn followed_by(&self, kept_bytes: Option<u64>) -> Offset {
+        let mut following: u64 = self.segments.iter().map(|segment| segment.size_bytes).sum();
+        let leading = self.closed().iter().take_while(|segment| {
+            following -= segment.size_bytes;
+            kept_bytes.is_some_and(|kept| following >= kept)
+        });
+        leading.last().map_or(self.history.local_start, |segment| segment.offsets.end)
+    }
+
+    /// The offset before which no record should stay on the disk. `expired_end` is that of `local.retention.ms`.
+    pub(crate) fn unwanted_end(&self, policy: &Policy, situation: &Situation, expired_end: Offset) -> Offset {
+        let by_retention = expired_end.max(self.followed_by(policy.local_retention_bytes));
+        match situation {
+            Situation { is_saturated: true, .. } => self.history.end,
+            Situation { is_short_of_space: true, .. } => by_retention.max(self.closed_end()),
+            _ => by_retention,
+        }
+    }
+
+    /// The next range to copy after `copied_end`, if copies are due up to `due_end`. A part of a segment is
+    /// copied only from the active one, or if the directory is saturated.
+    pub(crate) fn next_copy(
+        &self,
+        copied_end: Offset,
+        due_end: Offset,
+        is_saturated: bool,
+    ) -> Option<Range<Offset>> {
+        let segment = self.segments.iter().find(|segment| segment.offsets.end > copied_end)?;
+        let end = segment.offsets.end.min(due_end).min(self.stable);
+        let is_whole = end == segment.offsets.end || end == due_end;
+        Some(copied_end..end).filter(|range| !range.is_empty() && (is_whole || is_saturated))
+    }
+
+    /// The new local start. Only a saturated directory rewrites a segment to free a part of it.
+    pub(crate) fn offload_end(
+        &self,
+        copied_end: Offset,
+        unwanted_end: Offset,
+        is_saturated: bool,
+    ) -> Option<Offset> {
+        let limit = copied_end.min(unwanted_end);
+        let boundary = || self.segments.iter().map(|segment| segment.offsets.end).rfind(|end| *end <= limit);
+        (if is_saturated { Some(limit) } else { boundary() }).filter(|end| *end > self.history.local_start)
+    }
+
+    /// The log start offset that retention allows. Only remote records are expired here; a log without any
+    /// applies retention itself.
+    pub(crate) fn retained_start(
+        &self,
+        catalog: &Catalog,
+        before_ms: Option<i64>,
+        kept_bytes: Option<u64>,
+    ) -> Offset {
+        let History { start, local_start, .. } = self.history;
+        let spans = || catalog.spans(start, &self.history);
+        let mut excess_bytes = kept_bytes.map_or(0, |kept| {
+            // No record counts twice, and incomplete or invalid uploads do not count.
+            let add = |(bytes, _): (u64, Offset), span: crate::catalog::Span| {
+                (bytes.saturating_add(span.size_bytes()), span.offsets.end)
+            };
+            let (remote_bytes, end) = spans().fold((0, start), add);
+            let only_local = self.segments.iter().filter(|segment| segment.offsets.start >= end);
+            remote_bytes
+                .saturating_add(only_local.map(|segment| segment.size_bytes).sum())
+                .saturating_sub(kept)
+        });
+        let expired = spans().take_while(|span| {
+            let is_excess = excess_bytes > 0 && span.size_bytes() <= excess_bytes;
+            excess_bytes = excess_bytes.saturating_sub(span.size_bytes());
+            span.offsets.start <= local_start
+                && (is_excess || before_ms.is_some_and(|ms| span.segment.latest_ms < ms))
+        });
+        expired.last().map_or(start, |span| span.offsets.end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::tests::{catalog, history, segment};
+
+    /// Local segments of 10 bytes a record between these offsets.
+    fn local(offsets: &[i64], stable: i64) -> Local {
+        let segment = |pair: &[i64]| LocalSegment {
+            offsets: Offset(pair[0])..Offset(pair[1]),
+            size_bytes: 10 * pair[0].abs_diff(pair[1]),
+        };
+        let history = history(offsets[0], offsets[offsets.len() - 1], &[(1, 0)]);
+        Local { history, segments: offsets.windows(2).map(segment).collect(), stable: Offset(stable) }
+    }
+
+    #[test]
+    fn only_a_saturated_replica_copies_a_segment_with_undecided_records() {
+        let local = local(&[0, 10, 20, 25], 17);
+        let next = |copied, due, is_saturated| {
+            local
+                .next_copy(Offset(copied), Offset(due), is_saturated)
+                .map(|range| (range.start.0, range.end.0))
+        };
+        assert_eq!(
+            [next(0, 20, false), next(4, 20, false), next(0, 0, false)],
+            [Some((0, 10)), Some((4, 10)), None]
+        );
+        assert_eq!(
+            [next(10, 20, false), next(10, 25, true), next(17, 25, true)],
+            [None, Some((10, 17)), None]
+        );
+    }
+
+    #[test]
+    fn pressure_overrides_local_retention_but_never_the_copied_end() {
+        let (local, policy) =
+            (local(&[0, 10, 20, 25], 25), Policy { local_retention_bytes: Some(100), ..Policy::default() });
+        let end = |situation: Situation, copied| {
+            let unwanted = local.unwanted_end(&policy, &situation, Offset(0));
+            local.offload_end(Offset(copied), unwanted, situation.is_saturated).map(|offset| offset.0)
+        };
+        let roomy = Situation::default();
+        let (short, saturated) =
+            (Situation { is_short_of_space: true, ..roomy }, Situation { is_saturated: true, ..roomy });
+        assert_eq!([end(roomy, 25), end(short, 25), end(saturated, 25)], [Some(10), Some(20), Some(25)]);
+        assert_eq!(
+            [end(roomy, 7), end(short, 17), end(saturated, 17), end(saturated, 0)],
+            [None, Some(10), Some(17), None]
+        );
+    }
+
+    #[test]
+    fn duplicate_and_invalid_copies_do_not_count_towards_retention_bytes() {
+        let (local, mut copies) =
+            (local(&[20, 30, 35], 35), vec![segment(0, 10, 1), segment(10, 20, 1), segment(20, 30, 1)]);
+        copies.extend([segment(0, 10, 1), segment(10, 20, 1), segment(0, 30, 7)]);
+        let start = |kept| local.retained_start(&catalog(&copies), None, Some(kept)).0;
+        assert_eq!([350, 251, 250, 150].map(start), [0, 0, 10, 20]);
+    }
+
+    #[test]
+    fn a_young_segment_keeps_the_old_ones_after_it() {
+        let young = crate::layout::Segment { latest_ms: 500, ..segment(10, 20, 1) };
+        let catalog = catalog(&[segment(0, 10, 1), young, segment(20, 30, 1)]);
+        let start = |before_ms| local(&[30, 35], 35).retained_start(&catalog, Some(before_ms), None).0;
+        assert_eq!([10, 100, 501].map(start), [0, 10, 30]);
+    }
+}

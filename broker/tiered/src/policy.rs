@@ -1,0 +1,55 @@
+//! A topic's settings for tiered storage, and the circumstances of one of its replicas.
+
+use wire::ids::LeaderEpoch;
+
+/// The use that a topic makes of remote storage (KIP-950).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Mode {
+    /// Not enabled. Remote records from earlier stay readable.
+    #[default]
+    Off,
+    /// Segments are copied.
+    Copy,
+    /// Enabled with `remote.log.copy.disable`: nothing more is copied.
+    ReadOnly,
+    /// Disabled with `remote.log.delete.on.disable`: the remote records are deleted.
+    Delete,
+}
+
+/// A topic's settings. `None` is no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// The use of remote storage.
+    pub mode: Mode,
+    /// `local.retention.ms`.
+    pub local_retention_ms: Option<i64>,
+    /// `local.retention.bytes`.
+    pub local_retention_bytes: Option<u64>,
+    /// `remote.copy.lag.ms`: a closed segment is copied at this age ...
+    pub copy_lag_ms: Option<i64>,
+    /// `remote.copy.lag.bytes`: ... or when so many bytes follow it.
+    pub copy_lag_bytes: Option<u64>,
+}
+
+/// The circumstances of a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Situation {
+    /// The partition's leader epoch.
+    pub leader_epoch: LeaderEpoch,
+    /// Whether this replica leads.
+    pub is_leader: bool,
+    /// The number of replicas that should copy before this one does: 0 for the leader.
+    pub rank: u32,
+    /// Whether its directory is past the high watermark.
+    pub is_short_of_space: bool,
+    /// Whether its directory is saturated.
+    pub is_saturated: bool,
+}
+
+impl Situation {
+    /// Whether local copies go regardless of local retention.
+    #[must_use]
+    pub const fn is_urgent(&self) -> bool {
+        self.is_short_of_space || self.is_saturated
+    }
+}

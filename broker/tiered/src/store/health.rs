@@ -1,0 +1,132 @@
+//! The outcome of a store's requests: counts, and the cause of a current failure.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+/// A kind of request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    /// Reads an object.
+    Get,
+    /// Writes an object.
+    Put,
+    /// Lists objects.
+    List,
+    /// Deletes objects.
+    Delete,
+}
+
+impl Operation {
+    /// Every kind.
+    pub const ALL: [Self; 4] = [Self::Get, Self::Put, Self::List, Self::Delete];
+
+    /// Its name in metrics and logs.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Get => "get",
+            Self::Put => "put",
+            Self::List => "list",
+            Self::Delete => "delete",
+        }
+    }
+}
+
+/// The requests of one kind since start-up.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct OperationCounts {
+    /// All that have ended.
+    pub requests: u64,
+    /// Those that failed or timed out.
+    pub errors: u64,
+    /// The bytes of the objects that were read or written.
+    pub bytes: u64,
+    /// The sum of their durations.
+    pub time: Duration,
+    /// The cause, if the latest one failed.
+    pub failure: Option<String>,
+}
+
+/// Each kind is tracked apart, because credentials may allow only some.
+#[derive(Debug, Default)]
+pub(crate) struct Health(Mutex<[OperationCounts; 4]>);
+
+impl Health {
+    pub(super) fn record(&self, operation: Operation, time: Duration, failure: Option<&str>) {
+        let mut all = self.0.lock();
+        let was_failing = all.iter().any(|counts| counts.failure.is_some());
+        if let Some(counts) = all.get_mut(operation as usize) {
+            counts.requests += 1;
+            counts.errors += u64::from(failure.is_some());
+            counts.time += time;
+            counts.failure = failure.map(str::to_owned);
+        }
+        match failure {
+            Some(error) if !was_failing => tracing::error!(
+                operation = operation.name(), %error,
+                "remote storage is failing; segments stay on the local disks until it works again"
+            ),
+            None if was_failing && all.iter().all(|counts| counts.failure.is_none()) => {
+                tracing::info!("remote storage works again");
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn add_bytes(&self, operation: Operation, bytes: usize) {
+        if let Some(counts) = self.0.lock().get_mut(operation as usize) {
+            counts.bytes += bytes as u64;
+        }
+    }
+
+    pub(crate) fn counts(&self, operation: Operation) -> OperationCounts {
+        self.0.lock().get(operation as usize).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.0.lock().iter().find_map(|counts| counts.failure.clone())
+    }
+}
+
+/// Explains a failed request. The clients report most causes only as the text of the response.
+pub(super) fn explain(error: &object_store::Error) -> Failure {
+    let mut text = error.to_string();
+    let causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
+    if let Some(cause) = causes.last().map(ToString::to_string).filter(|cause| !text.contains(cause)) {
+        text = format!("{text}: {cause}");
+    }
+    let has = |codes: &[&str]| codes.iter().any(|code| text.contains(code));
+    let summary = match error {
+        _ if has(&["NoSuchBucket", "ContainerNotFound"]) => "the bucket does not exist",
+        object_store::Error::NotFound { .. } => return Failure::NotFound,
+        _ if has(&[
+            "InvalidAccessKeyId",
+            "SignatureDoesNotMatch",
+            "AuthenticationFailed",
+            "401 Unauthorized",
+        ]) =>
+        {
+            "the credentials are wrong"
+        }
+        _ if has(&["403 Forbidden"]) => "access is denied",
+        _ => "a request failed",
+    };
+    // The rest of an XML response can repeat the request's headers.
+    let text = text.split("</Message>").next().unwrap_or_default();
+    Failure::Other(format!("{summary} ({})", Vec::from_iter(text.split_whitespace()).join(" ")))
+}
+
+/// The reason why a request has no result.
+#[derive(Debug)]
+pub(super) enum Failure {
+    NotFound,
+    Other(String),
+}
+
+impl From<object_store::Error> for Failure {
+    fn from(error: object_store::Error) -> Self {
+        explain(&error)
+    }
+}

@@ -1,0 +1,229 @@
+//! Requests to the object store. They run on threads of their own and have a timeout, so a store that is slow
+//! or hangs delays only its callers.
+
+mod config;
+mod health;
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _};
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectStore, ObjectStoreExt as _, PutPayload};
+use tokio::runtime::{Handle, Runtime};
+use tokio_util::task::AbortOnDropHandle;
+
+pub use config::{StoreConfig, StoreConfigError};
+use health::{Failure, Health};
+pub use health::{Operation, OperationCounts};
+
+use crate::RemoteError;
+
+/// The most threads that a hung directory can occupy.
+const BLOCKING_THREADS_MAX: usize = 32;
+const WORKER_THREADS_MAX: usize = 4;
+
+/// One cluster's objects. Paths are relative to its directory.
+#[derive(Debug)]
+pub(crate) struct Store {
+    pub(crate) url: String,
+    pub(crate) health: Health,
+    objects: Arc<dyn ObjectStore>,
+    root: Path,
+    /// The configured directory, and the cluster's within it, if the store is a directory.
+    directories: Option<(PathBuf, PathBuf)>,
+    pub(crate) timeout: Duration,
+    handle: Handle,
+    runtime: Option<Runtime>,
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        // A thread that hangs in a system call must not delay a shutdown.
+        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+impl Store {
+    pub(crate) fn open(config: &StoreConfig, within: [&str; 2]) -> Result<Self, StoreConfigError> {
+        let backend = config.backend()?;
+        let own: Path = within.into_iter().collect();
+        let workers =
+            std::thread::available_parallelism().map_or(1, |count| count.get().min(WORKER_THREADS_MAX));
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(workers)
+            .max_blocking_threads(BLOCKING_THREADS_MAX)
+            .thread_name("remote-storage")
+            .enable_all()
+            .build()
+            .map_err(|error| StoreConfigError::Client(format!("cannot start its threads: {error}")))?;
+        Ok(Self {
+            url: config.url.clone(),
+            health: Health::default(),
+            objects: backend.objects,
+            root: backend.root.parts().chain(own.parts()).collect(),
+            directories: backend.directory.map(|directory| (directory.clone(), directory.join(own.as_ref()))),
+            timeout: config.timeout,
+            handle: runtime.handle().clone(),
+            runtime: Some(runtime),
+        })
+    }
+
+    fn locate(&self, path: &str) -> Path {
+        self.root.parts().chain(Path::from(path).parts()).collect()
+    }
+
+    /// Runs a request that applies the timeout itself.
+    async fn run<T: Send + 'static>(
+        &self,
+        operation: Operation,
+        path: &str,
+        request: impl Future<Output = Result<T, Failure>> + Send + 'static,
+    ) -> Result<T, RemoteError> {
+        let (began, timeout) = (Instant::now(), self.timeout);
+        let directory = self.directories.as_ref().map(|(configured, _)| configured.clone());
+        let checked = async move {
+            // A write would create it, and a read would take its absence for lost objects.
+            if let Some(directory) = directory {
+                let found =
+                    within(timeout, async { Ok(tokio::fs::metadata(directory.join(".")).await) }).await?;
+                found.map_err(|error| Failure::Other(format!("the directory cannot be used: {error}")))?;
+            }
+            request.await
+        };
+        let joined = AbortOnDropHandle::new(self.handle.spawn(checked)).await;
+        let result = joined.unwrap_or_else(|error| Err(Failure::Other(error.to_string())));
+        let result = result.map_err(|failure| match failure {
+            Failure::NotFound if operation == Operation::Get => RemoteError::Missing(path.to_owned()),
+            Failure::NotFound => RemoteError::Unavailable(format!("{path} was not found")),
+            Failure::Other(cause) => RemoteError::Unavailable(format!("{cause}, at {}", self.url)),
+        });
+        let failure =
+            if let Err(RemoteError::Unavailable(cause)) = &result { Some(cause.as_str()) } else { None };
+        self.health.record(operation, began.elapsed(), failure);
+        result
+    }
+
+    pub(crate) async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes, RemoteError> {
+        let (objects, location) = (Arc::clone(&self.objects), self.locate(path));
+        let get = async move {
+            let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
+            Ok(objects.get_opts(&location, options).await?.bytes().await?)
+        };
+        let content = self.run(Operation::Get, path, within(self.timeout, get)).await?;
+        self.health.add_bytes(Operation::Get, content.len());
+        Ok(content)
+    }
+
+    /// Writes an object durably.
+    pub(crate) async fn put(&self, path: &str, pieces: Vec<Bytes>) -> Result<(), RemoteError> {
+        let (objects, location, payload) =
+            (Arc::clone(&self.objects), self.locate(path), PutPayload::from_iter(pieces));
+        let bytes = payload.content_length();
+        let put = async move { Ok(objects.put(&location, payload).await?) };
+        self.run(Operation::Put, path, within(self.timeout, put)).await?;
+        self.health.add_bytes(Operation::Put, bytes);
+        Ok(())
+    }
+
+    /// Writes an object, reads it back and compares.
+    pub(crate) async fn put_verified(&self, path: &str, pieces: Vec<Bytes>) -> Result<(), RemoteError> {
+        self.put(path, pieces.clone()).await?;
+        let stored = self.get(path, None).await?;
+        match pieces.iter().try_fold(&*stored, |rest, piece| rest.strip_prefix(&**piece)) {
+            Some([]) => Ok(()),
+            _ => Err(RemoteError::damaged(path, "it differs from what was just written")),
+        }
+    }
+
+    /// Applies `parse` to the name and size of each object in a directory, or of each that sorts `after` a path.
+    pub(crate) async fn list<T: Send + 'static>(
+        &self,
+        directory: &str,
+        after: Option<&str>,
+        parse: fn(&str, u64) -> Option<T>,
+    ) -> Result<Vec<T>, RemoteError> {
+        let (objects, prefix, timeout) = (Arc::clone(&self.objects), self.locate(directory), self.timeout);
+        let after = after.map(|after| self.locate(after));
+        let list = async move {
+            let listing = match &after {
+                Some(after) => objects.list_with_offset(Some(&prefix), after),
+                None => objects.list(Some(&prefix)),
+            };
+            let mut found = Vec::new();
+            drain(timeout, listing, |object| {
+                found.extend(object.location.filename().and_then(|name| parse(name, object.size)));
+            })
+            .await?;
+            Ok(found)
+        };
+        self.run(Operation::List, directory, list).await
+    }
+
+    /// The names of the directories in a directory.
+    pub(crate) async fn list_directories(&self, directory: &str) -> Result<Vec<String>, RemoteError> {
+        let (objects, prefix) = (Arc::clone(&self.objects), self.locate(directory));
+        let list = async move { Ok(objects.list_with_delimiter(Some(&prefix)).await?.common_prefixes) };
+        let found = self.run(Operation::List, directory, within(self.timeout, list)).await?;
+        Ok(found.iter().filter_map(Path::filename).map(str::to_owned).collect())
+    }
+
+    /// Deletes an object, if it exists.
+    pub(crate) async fn delete(&self, path: &str) -> Result<(), RemoteError> {
+        let (objects, location) = (Arc::clone(&self.objects), self.locate(path));
+        let delete = async move {
+            match objects.delete(&location).await.map_err(Failure::from) {
+                Err(Failure::NotFound) => Ok(()),
+                deleted => deleted,
+            }
+        };
+        self.run(Operation::Delete, path, within(self.timeout, delete)).await
+    }
+
+    /// Deletes a directory with everything in it.
+    pub(crate) async fn delete_all(&self, directory: &str) -> Result<(), RemoteError> {
+        let (objects, prefix, timeout) = (Arc::clone(&self.objects), self.locate(directory), self.timeout);
+        let local = self.directories.as_ref().map(|(_, own)| own.join(directory));
+        let delete = async move {
+            let Some(local) = local else {
+                let locations = objects.list(Some(&prefix)).map(|object| object.map(|it| it.location));
+                return drain(timeout, objects.delete_stream(locations.boxed()), drop).await;
+            };
+            // The client would leave the directories, and the temporary files of interrupted writes.
+            match within(timeout, async { Ok(tokio::fs::remove_dir_all(&local).await) }).await? {
+                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                    Err(Failure::Other(format!("cannot remove {}: {error}", local.display())))
+                }
+                _ => Ok(()),
+            }
+        };
+        self.run(Operation::Delete, directory, delete).await
+    }
+}
+
+async fn within<T>(
+    timeout: Duration,
+    request: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let timed_out = |_| Err(Failure::Other(format!("a request timed out after {} ms", timeout.as_millis())));
+    tokio::time::timeout(timeout, request).await.unwrap_or_else(timed_out)
+}
+
+/// Takes each item of a long operation within the timeout. An object that vanishes meanwhile is skipped.
+async fn drain<T>(
+    timeout: Duration,
+    mut items: impl Stream<Item = object_store::Result<T>> + Unpin,
+    mut take: impl FnMut(T),
+) -> Result<(), Failure> {
+    while let Some(item) = within(timeout, async { Ok(items.next().await) }).await? {
+        match item.map_err(Failure::from) {
+            Ok(item) => take(item),
+            Err(Failure::NotFound) => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,135 @@
+//! A broker's connection to remote storage, and the limits that all its partitions share.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+use storage::PartitionLog;
+use tokio::sync::Semaphore;
+use wire::ids::{BrokerId, TopicId, uuid_from_str};
+
+use crate::cache::BlockCache;
+use crate::layout::{TOPICS, UploadId, VERSION, topic_path};
+use crate::manifest::Manifest;
+use crate::store::Store;
+use crate::{Operation, OperationCounts, RemoteError, RemoteLog, StoreConfig, StoreConfigError};
+
+const MANIFEST_BYTES_MAX: u64 = 16 << 20;
+const MANIFESTS_EXPECTED: usize = 256;
+
+/// The remote storage of one cluster, as one broker uses it.
+#[derive(Debug)]
+pub struct Tier {
+    pub(crate) store: Store,
+    pub(crate) blocks: BlockCache,
+    pub(crate) manifests: Cache<UploadId, Arc<Manifest>, ManifestWeight, std::hash::RandomState>,
+    /// One permit for each part that is being uploaded.
+    pub(crate) uploads: Arc<Semaphore>,
+    /// The number of those permits, free or taken.
+    upload_permits: Mutex<usize>,
+    /// One permit for each read that waits for the store.
+    pub(crate) reads: Arc<Semaphore>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ManifestWeight;
+
+impl Weighter<UploadId, Arc<Manifest>> for ManifestWeight {
+    fn weight(&self, _id: &UploadId, manifest: &Arc<Manifest>) -> u64 {
+        manifest.weight_bytes()
+    }
+}
+
+impl Tier {
+    /// Prepares to use a store, without a request to it. At most `reads_max` fetches wait for it.
+    ///
+    /// # Errors
+    /// When the configuration is not valid.
+    pub fn open(
+        config: &StoreConfig,
+        cluster_id: &str,
+        reads_max: usize,
+    ) -> Result<Arc<Self>, StoreConfigError> {
+        Ok(Arc::new(Self {
+            store: Store::open(config, [cluster_id, VERSION])?,
+            blocks: BlockCache::default(),
+            manifests: Cache::with(
+                MANIFESTS_EXPECTED,
+                MANIFEST_BYTES_MAX,
+                ManifestWeight,
+                Default::default(),
+                Default::default(),
+            ),
+            uploads: Arc::new(Semaphore::new(1)),
+            upload_permits: Mutex::new(1),
+            reads: Arc::new(Semaphore::new(reads_max)),
+        }))
+    }
+
+    /// Sets the number of parts that are uploaded at a time. A lower one takes effect over repeated calls, as
+    /// uploads end.
+    pub fn limit_uploads(&self, count: usize) {
+        let mut permits = self.upload_permits.lock();
+        self.uploads.add_permits(count.saturating_sub(*permits));
+        *permits = count.max(*permits);
+        *permits -= self.uploads.forget_permits(*permits - count);
+    }
+
+    /// The remote part of a replica's log.
+    #[must_use]
+    pub fn log(self: &Arc<Self>, log: PartitionLog) -> Arc<RemoteLog> {
+        Arc::new(RemoteLog::new(Arc::clone(self), log))
+    }
+
+    /// The store's URL.
+    #[must_use]
+    pub fn url(&self) -> &str {
+        &self.store.url
+    }
+
+    /// The cause, if the latest request of some kind failed.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.store.health.failure()
+    }
+
+    /// The requests of one kind so far.
+    #[must_use]
+    pub fn counts(&self, operation: Operation) -> OperationCounts {
+        self.store.health.counts(operation)
+    }
+
+    /// Writes, reads and deletes a small object, so that [`failure`](Self::failure) is current.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn probe(&self, broker: BrokerId) -> Result<(), RemoteError> {
+        let path = format!("probes/{broker}");
+        self.store.put_verified(&path, vec![Bytes::from_static(b"probe\n")]).await?;
+        self.store.delete(&path).await
+    }
+
+    /// The topics that have objects in the store.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn topics(&self) -> Result<Vec<TopicId>, RemoteError> {
+        let names = self.store.list_directories(TOPICS).await?;
+        Ok(names.iter().filter_map(|name| uuid_from_str(name).ok()).map(TopicId).collect())
+    }
+
+    /// Deletes all objects of a topic whose deletion is committed.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn delete_topic(&self, topic_id: TopicId) -> Result<(), RemoteError> {
+        self.store.delete_all(&topic_path(topic_id)).await
+    }
+
+    /// Frees cached records that nobody reads any more.
+    pub fn trim_cache(&self) {
+        self.blocks.trim();
+    }
+}
