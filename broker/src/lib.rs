@@ -18,6 +18,7 @@ pub mod quotas;
 pub mod replica;
 pub mod share;
 mod telemetry;
+mod tiering;
 
 /// The former location of [`api::broker::Broker`].
 #[deprecated(note = "moved to `api::broker`")]

@@ -11,6 +11,7 @@ const LAYERS: &[&str] = &[
     "metrics",
     "api",
     "pressure",
+    "tiering",
     "share",
     "telemetry",
     "coordinators",

@@ -149,7 +149,13 @@ fn the_api_reference_is_current() {
 
 async fn scrape() -> String {
     let address = format!("127.{}.{}.1:19404", rand::random_range(1..255), rand::random_range(0..255));
-    let cluster = cluster::Cluster::start_with(1, |_| vec![("metrics.listener", address.clone())]).await;
+    let store = tempfile::tempdir().unwrap();
+    let settings = vec![
+        ("metrics.listener", address.clone()),
+        ("remote.log.storage.system.enable", "true".to_owned()),
+        ("remote.log.storage.url", store.path().display().to_string()),
+    ];
+    let cluster = cluster::Cluster::start_with(1, |_| settings.clone()).await;
     let mut stream = tokio::net::TcpStream::connect(&address).await.unwrap();
     stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
     let mut response = String::new();

@@ -7,6 +7,7 @@ use super::groups::{GROUPS, GroupsConfig};
 use super::key::Kind;
 use super::pressure::{PRESSURE, PressureConfig};
 use super::table::keys;
+use super::tiering::{TIERING, TieringConfig};
 use super::topic::GZIP_LEVELS;
 use Kind::{Between, Boolean, Int, List, Long, OneOf, Ratio, SomeOf, Text};
 
@@ -24,6 +25,8 @@ keys! {
         groups: GroupsConfig = GROUPS,
         /// Behaviour of a directory that is filling.
         pressure: PressureConfig = PRESSURE,
+        /// Tiered storage.
+        tiering: TieringConfig = TIERING,
     ]
 
     /// Roles of this node: broker, controller, or both.

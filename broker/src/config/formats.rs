@@ -20,7 +20,6 @@ pub(super) fn check(key: &str, value: &str) -> Result<(), String> {
                 .any(|it| it.eq_ignore_ascii_case(value)),
             "one of bidirectional, upgrade, downgrade, disabled is expected",
         ),
-        "remote.storage.enable" => (value.eq_ignore_ascii_case("false"), "tiered storage is not implemented"),
         "max.connections.per.ip.overrides" => {
             (items(value).all(|item| host_limit(item).is_some()), "a list of host:count is expected")
         }

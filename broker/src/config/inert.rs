@@ -47,19 +47,12 @@ inert! {
     "Plimsoll loads no Java plugins." {
         "metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter";
     }
-    "Tiered storage is not implemented." {
+    "A new follower always starts at its leader's local start offset." {
         "follower.fetch.last.tiered.offset.enable", Boolean, "false";
-        "log.local.retention.bytes", Long(-2), "-2";
-        "log.local.retention.ms", Long(-2), "-2";
-        "log.remote.copy.lag.bytes", Long(-1), "-1";
-        "log.remote.copy.lag.ms", Long(-1), "0";
-        "remote.fetch.max.wait.ms", Int(1), "500";
-        "remote.list.offsets.request.timeout.ms", Long(1), "30000";
+    }
+    "Tiered storage has fixed limits for its threads and caches." {
         "remote.log.index.file.cache.total.size.bytes", Long(1), "1073741824";
-        "remote.log.manager.copier.thread.pool.size", Int(1), "10";
-        "remote.log.manager.copy.max.bytes.per.second", Long(1), "9223372036854775807";
         "remote.log.manager.expiration.thread.pool.size", Int(1), "10";
-        "remote.log.manager.fetch.max.bytes.per.second", Long(1), "9223372036854775807";
         "remote.log.manager.follower.thread.pool.size", Int(1), "2";
         "remote.log.reader.threads", Int(1), "10";
     }

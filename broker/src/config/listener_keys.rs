@@ -144,5 +144,5 @@ pub fn is_sensitive(name: &str) -> bool {
         "ssl.truststore.certificates",
     ];
     let name = name.to_ascii_lowercase();
-    ENDINGS.iter().any(|ending| name.ends_with(ending))
+    name.starts_with(super::tiering::OPTION_PREFIX) || ENDINGS.iter().any(|ending| name.ends_with(ending))
 }

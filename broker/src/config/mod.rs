@@ -28,7 +28,9 @@ mod review;
 mod security;
 mod support;
 mod table;
+mod tiering;
 mod topic;
+mod topic_tiering;
 mod unimplemented;
 
 pub use broker::{BROKER, BrokerConfig};
@@ -52,5 +54,8 @@ pub use node::{Endpoint, NodeConfig, Voter};
 pub use pressure::PressureConfig;
 pub(crate) use review::{Finding, load_reviewed, review};
 pub(crate) use security::{check_client_auth, check_enforced};
+pub use tiering::TieringConfig;
+pub(crate) use tiering::{store_config, store_error};
 pub use topic::{TOPIC, TopicKey, inherited};
+pub(crate) use topic_tiering::{TopicTiering, is_tiered};
 pub use unimplemented::{IRRELEVANT, KeyGroup, REFUSED, UNSUPPORTED};

@@ -12,7 +12,7 @@ use super::listener_keys::{is_sensitive, listener_key};
 use super::node::{NodeConfig, listener_errors};
 use super::security::{check_client_auth, check_supported};
 use super::support::{Support, is_harmless, nearest, support};
-use super::{acls, consistency, providers};
+use super::{acls, consistency, providers, tiering};
 
 /// The keys without a default, each with a value that lets the review go on.
 const REQUIRED: [(&str, &str, &str); 2] = [
@@ -152,6 +152,7 @@ impl Review<'_> {
         self.refuse_all(config.pressure.check().err());
         self.refuse_all(check_client_auth(properties, config).err());
         self.refuse_all(consistency::errors(config));
+        self.refuse_all(tiering::check_store(config, properties).err());
         self.check_listener_keys(properties, config);
         let errors = listener_errors(config);
         // What follows from a missing or refused value would only mislead.

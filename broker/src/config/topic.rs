@@ -69,9 +69,9 @@ keys! {
     "index.interval.bytes", Int(0), defaults::INDEX_INTERVAL_BYTES.text, &[("log.index.interval.bytes", 1)];
     /// Replicas throttled as leaders: comma-separated partition:broker, or *.
     "leader.replication.throttled.replicas", List, "", &[];
-    /// No effect, because tiered storage is not implemented.
+    /// Local size of a partition above which copied segments are deleted from the disk; -1 for no limit, -2 for retention.bytes.
     "local.retention.bytes", Long(-2), "-2", &[("log.local.retention.bytes", 1)];
-    /// No effect, because tiered storage is not implemented.
+    /// Age at which copied segments are deleted from the disk; -1 for no limit, -2 for retention.ms.
     "local.retention.ms", Long(-2), "-2", &[("log.local.retention.ms", 1)];
     /// Records older than this are compacted, whatever the ratio.
     "max.compaction.lag.ms", Long(1), defaults::MAX_COMPACTION_LAG_MS.text, &[("log.cleaner.max.compaction.lag.ms", 1)];
@@ -93,15 +93,15 @@ keys! {
     "min.insync.replicas", Int(1), defaults::MIN_INSYNC_REPLICAS.text, &[("min.insync.replicas", 1)];
     /// Whether disk space for a new segment is reserved in advance, if it is available.
     "preallocate", Boolean, defaults::PREALLOCATE.text, &[("log.preallocate", 1)];
-    /// No effect, because tiered storage is not implemented.
+    /// A closed segment is copied once this many bytes follow it, or at remote.copy.lag.ms; -1 for local.retention.bytes.
     "remote.copy.lag.bytes", Long(-1), "-1", &[("log.remote.copy.lag.bytes", 1)];
-    /// No effect, because tiered storage is not implemented.
+    /// Age at which a closed segment is copied; -1 for local.retention.ms.
     "remote.copy.lag.ms", Long(-1), "0", &[("log.remote.copy.lag.ms", 1)];
-    /// No effect, because tiered storage is not implemented.
+    /// Whether copying is stopped. Remote records stay readable.
     "remote.log.copy.disable", Boolean, "false", &[];
-    /// No effect, because tiered storage is not implemented.
+    /// Whether turning off remote.storage.enable is allowed, which deletes the remote records.
     "remote.log.delete.on.disable", Boolean, "false", &[];
-    /// Whether the topic uses tiered storage, which is not implemented.
+    /// Whether the topic's segments are copied to remote storage.
     "remote.storage.enable", Boolean, "false", &[];
     /// Partition size above which the oldest segments are deleted; -1 for no limit.
     "retention.bytes", Long(i64::MIN), defaults::RETENTION_BYTES.text, &[("log.retention.bytes", 1)];

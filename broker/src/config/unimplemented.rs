@@ -76,23 +76,19 @@ pub static IRRELEVANT: &[KeyGroup<&str>] = &[
     KeyGroup { reason: "ACLs do not depend on a token's scope.", keys: &[
         "sasl.oauthbearer.scope.claim.name",
     ] },
-    KeyGroup { reason: "These apply only with tiered storage.", keys: &[
-        "follower.fetch.last.tiered.offset.enable", "log.local.retention.bytes", "log.local.retention.ms",
-        "log.remote.copy.lag.bytes", "log.remote.copy.lag.ms", "remote.fetch.max.wait.ms",
-        "remote.list.offsets.request.timeout.ms", "remote.log.index.file.cache.total.size.bytes",
-        "remote.log.index.file.cache.ttl.ms", "remote.log.manager.copier.thread.pool.size",
-        "remote.log.manager.copy.max.bytes.per.second", "remote.log.manager.copy.quota.window.num",
+    KeyGroup { reason: "Tiered storage is built in, keeps its metadata in the store, and sizes its own threads, \
+        caches and retries.", keys: &[
+        "follower.fetch.last.tiered.offset.enable", "remote.log.index.file.cache.total.size.bytes",
+        "remote.log.index.file.cache.ttl.ms", "remote.log.manager.copy.quota.window.num",
         "remote.log.manager.copy.quota.window.size.seconds", "remote.log.manager.expiration.thread.pool.size",
-        "remote.log.manager.fetch.max.bytes.per.second", "remote.log.manager.fetch.quota.window.num",
-        "remote.log.manager.fetch.quota.window.size.seconds", "remote.log.manager.follower.thread.pool.size",
-        "remote.log.manager.task.interval.ms", "remote.log.manager.task.retry.backoff.max.ms",
+        "remote.log.manager.fetch.quota.window.num", "remote.log.manager.fetch.quota.window.size.seconds",
+        "remote.log.manager.follower.thread.pool.size", "remote.log.manager.task.retry.backoff.max.ms",
         "remote.log.manager.task.retry.backoff.ms", "remote.log.manager.task.retry.jitter",
         "remote.log.manager.thread.pool.size", "remote.log.metadata.custom.metadata.max.bytes",
         "remote.log.metadata.manager.class.name", "remote.log.metadata.manager.class.path",
         "remote.log.metadata.manager.impl.prefix", "remote.log.metadata.manager.listener.name",
-        "remote.log.reader.max.pending.tasks", "remote.log.reader.threads",
-        "remote.log.storage.manager.class.name", "remote.log.storage.manager.class.path",
-        "remote.log.storage.manager.impl.prefix",
+        "remote.log.reader.threads", "remote.log.storage.manager.class.name",
+        "remote.log.storage.manager.class.path", "remote.log.storage.manager.impl.prefix",
     ] },
     KeyGroup { reason: "These apply only with ZooKeeper.", keys: &[
         "alter.config.policy.kraft.compatibility.enable", "broker.id.generation.enable",
@@ -183,10 +179,6 @@ pub static UNSUPPORTED: &[KeyGroup<(&str, &str)>] = &[
 /// Keys that stop start-up, unless they are empty or have the value given here.
 #[rustfmt::skip]
 pub static REFUSED: &[KeyGroup<(&str, &str)>] = &[
-    KeyGroup { reason: "Tiered storage is not implemented: records that are only in remote storage could \
-        not be read, and local retention would not apply.", keys: &[
-        ("remote.log.storage.system.enable", "false"),
-    ] },
     KeyGroup { reason: "Finish the migration from ZooKeeper with Kafka first.", keys: &[
         ("zookeeper.metadata.migration.enable", "false"),
     ] },

@@ -90,6 +90,7 @@ impl Collector for BrokerCollector {
         encode_io_times(&mut encoder, &self.broker.logs.io_times())?;
         super::damage::encode(&mut encoder, &self.broker.logs)?;
         super::pressure::encode(&mut encoder, &self.broker.pressure)?;
+        super::tiering::encode(&mut encoder, &self.broker)?;
         encode_holds(&mut encoder, &Holds::of(&self.broker.image()))?;
         encode_directories(&mut encoder, &self.broker.logs.directories())
     }

@@ -13,6 +13,7 @@ mod http;
 mod pressure;
 mod process;
 mod replication;
+mod tiering;
 mod topics;
 
 pub(crate) use changes::IsrChanges;

@@ -8,7 +8,7 @@ use metadata::{METADATA_VERSION, MetadataImage, SUPPORTED_FEATURES};
 use wire::records::metadata::{ConfigRecord, FeatureLevelRecord};
 
 use super::MoveError;
-use crate::config::{TopicKey, broker_key, listener_key};
+use crate::config::{TopicKey, broker_key, is_tiered, listener_key};
 
 /// Kafka refuses every change to a topic that has a key which it does not know.
 const OWN_TOPIC_KEY: &str = "disk.pressure.retention.ms";
@@ -46,6 +46,14 @@ impl Finding {
     pub(crate) fn refuse_blockers(findings: &[Self]) -> Result<(), MoveError> {
         let blockers: Vec<_> = findings.iter().filter(|it| it.blocks).map(ToString::to_string).collect();
         if blockers.is_empty() { Ok(()) } else { Err(MoveError::Blocked(blockers.join("; "))) }
+    }
+
+    /// The topics of a Plimsoll cluster whose records Kafka could not read.
+    fn of_remote_records(image: &MetadataImage) -> impl Iterator<Item = Self> {
+        let message = "it uses tiered storage, and Kafka cannot read Plimsoll's remote segments. Copy its records to \
+                       a local topic, then delete it or turn off remote.storage.enable";
+        let tiered = image.topics().filter(|topic| is_tiered(image, &topic.name));
+        tiered.map(move |topic| Self::blocker(format!("topic {}", topic.name), message))
     }
 
     /// The findings in the metadata of an Apache Kafka cluster.
@@ -89,7 +97,7 @@ fn config(resource: &ConfigResource, key: &str, value: &str) -> Option<Finding> 
         {
             Some(Finding::blocker(
                 format!("topic {name}"),
-                "it uses tiered storage, which Plimsoll cannot read",
+                "it uses tiered storage, and Plimsoll cannot read Kafka's remote segments",
             ))
         }
         ConfigResource::Topic(_) if TopicKey::find(key).is_none() => {
@@ -128,7 +136,8 @@ pub(crate) fn prepare_export(handover: &mut Handover) -> Vec<Finding> {
         );
         finding
     };
-    topics.filter(|topic| image.config(topic, OWN_TOPIC_KEY).is_some()).map(remove).collect()
+    let removed = topics.filter(|topic| image.config(topic, OWN_TOPIC_KEY).is_some()).map(remove);
+    Finding::of_remote_records(&image).chain(removed).collect()
 }
 
 /// The oldest release of Kafka that runs with this metadata.

@@ -37,6 +37,7 @@ use crate::quotas::Quotas;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
 use crate::telemetry::Telemetry;
+use crate::tiering::Tiering;
 pub use controller::InitialVotersError;
 use controller::RunningController;
 pub(crate) use controller::quorum_folder;
@@ -239,6 +240,7 @@ impl RunningBroker {
         }
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let defaults = settings::log_defaults(&config, &levels)?;
+        let tiering = Tiering::open(&config, &properties, &cluster_id)?;
         let listeners = listeners::bind_all(&node.listeners, &config, &security, &levels).await?;
         metrics.starting("loading the log directories");
         let storage = settings::storage(&config, &cluster_id, defaults.clone());
@@ -272,6 +274,7 @@ impl RunningBroker {
             &lifecycle,
             ready,
         );
+        tiering.iter().for_each(|tiering| tiering.attach(&replicas));
         let coordinators = Coordinators::start(CoordinatorConfig::new(&config, &node), &replicas, &lifecycle);
         let shares = Shares::new(
             config.clone(),
@@ -280,7 +283,8 @@ impl RunningBroker {
             Arc::clone(&coordinators),
         );
         let listener = node.inter_broker_listener.clone();
-        let pressure = Pressure::new(listener, &lifecycle, Arc::clone(&logs), Arc::clone(&replicas));
+        let pressure =
+            Pressure::new(listener, &lifecycle, Arc::clone(&logs), Arc::clone(&replicas), tiering.clone());
         let running = Self {
             coordinators: Arc::clone(&coordinators),
             shares: Arc::clone(&shares),
@@ -313,11 +317,16 @@ impl RunningBroker {
             coordinators,
             shares,
             pressure: Arc::clone(&pressure),
+            tiering: tiering.clone(),
             follower_sessions: FollowerSessions::default(),
         });
         let follow = settings_watch::follow(Arc::clone(&broker));
         running.connections.spawn(running.stop.clone().run_until_cancelled_owned(follow));
         running.connections.spawn(running.stop.clone().run_until_cancelled_owned(pressure.run()));
+        if let Some(tiering) = tiering {
+            let run = tiering.run(Arc::clone(&running.replicas), running.lifecycle.metadata());
+            running.connections.spawn(running.stop.clone().run_until_cancelled_owned(run));
+        }
         metrics.starting("waiting for the controller to unfence the broker");
         let server =
             Arc::new(Server { metrics: metrics.add_broker(&broker, &admission), admission, service: broker });

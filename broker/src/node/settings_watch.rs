@@ -38,6 +38,7 @@ pub(super) async fn follow(broker: Arc<Broker>) {
                 }
                 last_order = order;
                 broker.pressure.configure(config.pressure);
+                broker.tiering.iter().for_each(|tiering| tiering.configure(&config.tiering));
             }
             Err(error) => tracing::warn!(%error, "invalid dynamic config"),
         }

@@ -1,16 +1,17 @@
 //! Deletes the oldest segments of the topics that allow it, in a directory that is past its high watermark.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use metadata::MetadataImage;
 use metadata::image::ConfigResource;
 use storage::PartitionLog;
-use wire::ids::{Offset, TopicPartition};
+use wire::ids::{DirectoryId, Offset, TopicPartition};
 
 use super::Pressure;
 use super::report::DirectoryPressure;
+use crate::config::is_tiered;
 use crate::coordinators::internal_topics::is_internal;
 
 const KEY: &str = "disk.pressure.retention.ms";
@@ -23,9 +24,18 @@ type Oldest = BTreeMap<(i64, TopicPartition), (PartitionLog, Offset)>;
 
 impl Pressure {
     pub(super) async fn delete_early(&self) {
-        let mut directories = self.directories.subscribe();
+        let (mut directories, mut offloaded_at) = (self.directories.subscribe(), None);
         while directories.changed().await.is_ok() {
             let ids: Vec<_> = directories.borrow_and_update().iter().map(|directory| directory.id).collect();
+            let short =
+                directories.borrow().iter().filter(|it| it.excess_bytes > 0).map(|it| it.id).collect();
+            if self.offload(short) {
+                offloaded_at = Some(Instant::now());
+            }
+            // Local copies of remote segments go first, because that loses nothing.
+            if offloaded_at.is_some_and(|at| at.elapsed() < 2 * MEASUREMENT_DELAY) {
+                continue;
+            }
             // One at a time, because directories on one filesystem have the same excess.
             for id in ids {
                 let short =
@@ -37,6 +47,14 @@ impl Pressure {
                 }
             }
         }
+    }
+
+    /// Has these directories offload their copied segments. Returns whether they have any.
+    fn offload(&self, short: HashSet<DirectoryId>) -> bool {
+        let Some(tiering) = &self.tiering else { return false };
+        let can_offload = !short.is_empty() && tiering.can_offload(&self.replicas, &short);
+        tiering.set_short_of_space(short);
+        can_offload
     }
 
     /// Deletes segments, the oldest of all logs first, until the directory's excess is gone.
@@ -87,6 +105,9 @@ impl Pressure {
 fn pressure_retention_ms(image: &MetadataImage, log: &PartitionLog) -> Option<i64> {
     let topic = image.topic_by_id(log.topic_id())?;
     let retention_ms = image.config(&ConfigResource::Topic(topic.name.clone()), KEY)?.trim().parse().ok()?;
-    let is_allowed = retention_ms >= 0 && log.config()?.delete && !is_internal(topic.name.as_str());
+    // Deleting a local segment would delete all remote ones before it.
+    let is_remote = is_tiered(image, &topic.name) || log.start_offset() < log.local_start_offset();
+    let is_allowed =
+        retention_ms >= 0 && log.config()?.delete && !is_internal(topic.name.as_str()) && !is_remote;
     is_allowed.then_some(retention_ms)
 }

@@ -26,6 +26,7 @@ use wire::ids::BrokerId;
 use crate::config::PressureConfig;
 use crate::lifecycle::{Controllers, Lifecycle, Metadata};
 use crate::replica::ReplicaManager;
+use crate::tiering::Tiering;
 use report::{DirectoryPressure, PressureReport};
 use throttle::ProducerThrottle;
 
@@ -39,6 +40,7 @@ pub(crate) struct Pressure {
     controllers: Arc<Controllers>,
     logs: Arc<LogManager>,
     replicas: Arc<ReplicaManager>,
+    tiering: Option<Arc<Tiering>>,
     /// The settings in effect; unknown until the dynamic ones are.
     config: Mutex<Option<Arc<PressureConfig>>>,
     directories: watch::Sender<Vec<DirectoryPressure>>,
@@ -61,6 +63,7 @@ impl Pressure {
         lifecycle: &Lifecycle,
         logs: Arc<LogManager>,
         replicas: Arc<ReplicaManager>,
+        tiering: Option<Arc<Tiering>>,
     ) -> Arc<Self> {
         Arc::new(Self {
             node_id: replicas.node_id(),
@@ -69,6 +72,7 @@ impl Pressure {
             controllers: lifecycle.controllers(),
             logs,
             replicas,
+            tiering,
             config: Mutex::default(),
             directories: watch::Sender::default(),
             throttle: Mutex::default(),
@@ -90,7 +94,7 @@ impl Pressure {
 
     /// The latest measurements.
     pub(crate) fn report(&self) -> PressureReport {
-        PressureReport { directories: self.directories.borrow().clone() }
+        PressureReport { directories: self.directories.borrow().clone(), remote_storage: None }
     }
 
     fn config(&self) -> Option<Arc<PressureConfig>> {

@@ -12,6 +12,7 @@ use wire::ids::DirectoryId;
 pub(crate) use super::trend::Forecast;
 pub(crate) use super::watermarks::Watermarks;
 use crate::network::opaque_message;
+use crate::tiering::RemoteStorageReport;
 
 /// Requests a broker's [`PressureReport`].
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -33,6 +34,9 @@ impl Request for PressureRequest {
 pub(crate) struct PressureReport {
     /// Its online and saturated directories.
     pub(crate) directories: Vec<DirectoryPressure>,
+    /// Absent without tiered storage.
+    #[serde(default)]
+    pub(crate) remote_storage: Option<RemoteStorageReport>,
 }
 
 /// The disk pressure of one log directory.

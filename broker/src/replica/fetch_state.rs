@@ -6,14 +6,12 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{ListOffsetsRequest, TopicName};
-use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
 use wire::client::Client;
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::fetch_session::Key;
+use super::leader_offsets::LeaderOffsets;
 use super::partition::Partition;
 use super::role::Following;
 use super::throttle::Throttle;
@@ -21,8 +19,6 @@ use crate::network::Backoff;
 
 /// The interval at which a throttled partition checks its quota again.
 const RATE_CHECK: Duration = Duration::from_secs(1);
-/// A leader that has not said by then where its log begins is asked again later.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where a log begins and ends, and the epoch of its last record.
 type Position = (Offset, Offset, LeaderEpoch);
@@ -88,7 +84,12 @@ impl PartitionFetchState {
     }
 
     /// Says whether the partition can be fetched on at once.
-    pub(super) async fn take(&mut self, answer: PartitionData, leader: &Client, throttle: &Throttle) -> bool {
+    pub(super) async fn take(
+        &mut self,
+        answer: PartitionData,
+        leader: &Arc<Client>,
+        throttle: &Throttle,
+    ) -> bool {
         let Self { partition, following, .. } = &*self;
         let diverging = &answer.diverging_epoch;
         let done = match ResponseError::try_from_code(answer.error_code) {
@@ -106,7 +107,7 @@ impl PartitionFetchState {
                 self.lags = self.partition.log().end_offset() < committed;
                 copied
             }
-            Some(ResponseError::OffsetOutOfRange) => match self.leader_start(leader).await {
+            Some(ResponseError::OffsetOutOfRange) => match self.leader_offsets(leader).start().await {
                 Some(start) => {
                     let done = partition.out_of_range(*following, start).await;
                     if done.is_ok() && !self.has_moved() {
@@ -116,6 +117,10 @@ impl PartitionFetchState {
                 }
                 None => return false,
             },
+            Some(ResponseError::OffsetMovedToTieredStorage) => {
+                partition.restart_from_remote(*following, self.leader_offsets(leader));
+                return false;
+            }
             Some(ResponseError::CorruptMessage) if self.backoff.failures().is_power_of_two() => {
                 let (leader, offset) = (following.leader, partition.log().end_offset());
                 tracing::warn!(partition = %partition.name(), %leader, %offset, "replication is blocked by damaged records on the leader");
@@ -132,20 +137,11 @@ impl PartitionFetchState {
         done.is_ok()
     }
 
-    /// Where the leader's log begins: a response with an error does not say.
-    async fn leader_start(&self, leader: &Client) -> Option<Offset> {
-        const EARLIEST: i64 = -2;
-        let name = self.partition.name();
-        let partition = ListOffsetsPartition::default()
-            .with_partition_index(name.partition)
-            .with_current_leader_epoch(self.following.epoch.0)
-            .with_timestamp(EARLIEST);
-        let topic = ListOffsetsTopic::default()
-            .with_name(TopicName(StrBytes::from_string(name.topic.as_str().to_owned())))
-            .with_partitions(vec![partition]);
-        let request = ListOffsetsRequest::default().with_topics(vec![topic]);
-        let mut response = tokio::time::timeout(RESPONSE_TIMEOUT, leader.call(request)).await.ok()?.ok()?;
-        let answer = response.topics.pop()?.partitions.pop()?;
-        (answer.error_code == 0).then_some(Offset(answer.offset))
+    fn leader_offsets(&self, leader: &Arc<Client>) -> LeaderOffsets {
+        LeaderOffsets {
+            client: Arc::clone(leader),
+            partition: self.partition.name().clone(),
+            epoch: self.following.epoch,
+        }
     }
 }

@@ -28,6 +28,7 @@ use super::error::ReplicaError;
 use super::fetcher::{FetcherConfig, Fetchers};
 use super::isr_changer::{self, Proposal};
 use super::partition::Partition;
+use super::remote::{RemoteStorage, SharedRemoteStorage};
 use super::role::{Assignment, Event};
 use super::saturation::ReplicaView;
 use super::throttle::Throttles;
@@ -66,6 +67,7 @@ pub struct ReplicaManager {
     placed: mpsc::UnboundedSender<Placed>,
     fetchers: Fetchers,
     throttles: Arc<Throttles>,
+    remote: SharedRemoteStorage,
     ready: watch::Sender<bool>,
     /// Limits the logs that are repaired at the same time.
     repairs: tokio::sync::Semaphore,
@@ -108,6 +110,7 @@ impl ReplicaManager {
             reconciled: watch::Sender::new(0),
             proposals,
             placed,
+            remote: Arc::default(),
             ready,
             repairs: tokio::sync::Semaphore::new(damage::REPAIRS_MAX),
             tasks,
@@ -171,6 +174,11 @@ impl ReplicaManager {
     fn get(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {
         let partitions = self.partitions.read();
         partitions.get(topic)?.get(&partition).cloned()
+    }
+
+    /// Lets the replicas use remote storage. Only the first call counts.
+    pub(crate) fn use_remote_storage(&self, storage: Arc<RemoteStorage>) {
+        self.remote.get_or_init(|| storage);
     }
 
     /// The replication quotas.

@@ -8,6 +8,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
 use storage::{Appended, Incoming, LogConfig, Origin, PartitionError, PartitionLog};
+use tiered::Restart;
 use tokio::sync::{Notify, RwLock, mpsc};
 use tokio::time::Instant;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
@@ -16,6 +17,7 @@ use super::dirty_partitions::{Subscribers, WakePolicy};
 use super::error::ReplicaError;
 use super::isr_changer::Proposal;
 use super::purgatory::{Awaited, OffsetSnapshot, Purgatory};
+use super::remote::{RemotePart, SharedRemoteStorage};
 use super::role::{Assignment, Event, Following, Leadership, Role};
 use super::statistics::Traffic;
 use super::throttle::Throttled;
@@ -48,6 +50,7 @@ pub struct Partition {
     pub(crate) traffic: Arc<Traffic>,
     /// Whether the partition needs this replica although its directory is saturated.
     uses_reserve: AtomicBool,
+    pub(super) remote: RemotePart,
     /// Locked by the task that repairs the log.
     pub(super) repairing: Arc<tokio::sync::Mutex<()>>,
     /// Held for reading while a leader's append is on its way: another role begins only when all have
@@ -58,12 +61,13 @@ pub struct Partition {
 
 impl Partition {
     /// A replica without a role yet. It proposes a changed ISR to `proposals`, one at a time.
-    pub(crate) fn new(
+    pub(super) fn new(
         id: TopicIdPartition,
         me: BrokerId,
         log: PartitionLog,
         proposals: mpsc::UnboundedSender<Proposal>,
         traffic: Arc<Traffic>,
+        remote: SharedRemoteStorage,
     ) -> Arc<Self> {
         Arc::new(Self {
             id,
@@ -76,6 +80,7 @@ impl Partition {
             throttled: Throttled::default(),
             traffic,
             uses_reserve: AtomicBool::new(false),
+            remote: RemotePart::new(remote),
             repairing: Arc::default(),
             appends: Arc::default(),
             proposals,
@@ -466,6 +471,13 @@ impl Partition {
             self.log.truncate_fully_and_start_at(leader_start).await?;
         }
         Ok(())
+    }
+
+    /// Drops the log and continues after records that are in remote storage.
+    pub(super) async fn continue_after(&self, from: Following, restart: Restart) -> Result<(), ReplicaError> {
+        let _arriving = self.appends.read().await;
+        self.check_following(from)?;
+        Ok(self.log.continue_after(restart.history, restart.producers).await?)
     }
 
     fn check_following(&self, from: Following) -> Result<(), ReplicaError> {

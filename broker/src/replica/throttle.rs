@@ -107,7 +107,7 @@ impl Throttle {
     }
 
     /// With another rate, what has passed is forgotten.
-    fn set_rate(&self, bytes_per_s: Option<u64>) {
+    pub(crate) fn set_rate(&self, bytes_per_s: Option<u64>) {
         let mut flow = self.flow();
         if flow.bytes_per_s != bytes_per_s {
             *flow = Flow { bytes_per_s, open_at: None };

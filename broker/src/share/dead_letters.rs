@@ -90,10 +90,12 @@ impl SharePartition {
         if letters.first < log.start_offset() {
             batch.add_unreadable(log.start_offset().plus(-1));
         } else {
-            let read =
-                log.read(letters.first, READ_BYTES_MAX, self.replica.reached().high_watermark, true).await;
+            let offsets = letters.first..self.replica.reached().high_watermark;
+            let read = self.replica.read_committed(offsets, READ_BYTES_MAX, false).await;
             let read = read.map_err(|error| DeadLetterError::Retriable(error.to_string()))?;
-            batch.add_stored(read.into_bytes(), queue.copies_records);
+            let read = read
+                .ok_or_else(|| DeadLetterError::Retriable("the records are in remote storage".to_owned()))?;
+            batch.add_stored(read.batches, queue.copies_records);
         }
         let (last, batch) = batch.finish();
         if let Some(batch) = batch {

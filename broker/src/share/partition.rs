@@ -16,7 +16,7 @@ use wire::records::share_state::SharePartitionKey;
 use super::Shares;
 use super::found::Found;
 use super::settings::Begin;
-use crate::replica::{Awaited, Partition, Purgatory, ReplicaError, Watcher};
+use crate::replica::{Awaited, Partition, Purgatory, Watcher};
 
 /// Without members for so long, it is forgotten: what matters is written down.
 const IDLE_MAX: Duration = Duration::from_secs(600);
@@ -153,8 +153,9 @@ impl SharePartition {
             let reached = self.replica.reached();
             let upto = if settings.committed_only { reached.last_stable } else { reached.high_watermark };
             let Some(from) = next?.filter(|from| *from < upto) else { return Ok(None) };
-            let found = self.read(from, upto, wanted.bytes_max, settings.committed_only).await;
-            let found = found.map_err(|error| error.response_error())?;
+            let Some(found) = self.read(from, upto, wanted.bytes_max, settings.committed_only).await? else {
+                return Ok(None);
+            };
             let (offsets, size) = (found.offsets(), wanted.size());
             let (acquired, next) = self.with(|deliveries| {
                 let span = (from, found.end);
@@ -174,20 +175,19 @@ impl SharePartition {
         }
     }
 
+    /// `None` while the records are on their way from remote storage.
     async fn read(
         &self,
         from: Offset,
         upto: Offset,
         bytes_max: usize,
         committed_only: bool,
-    ) -> Result<Found, ReplicaError> {
-        let log = self.replica.log();
-        let records = log.read(from, bytes_max, upto, true).await?.into_bytes();
-        let stored = storage::StoredRecords::Read(vec![records.clone()]);
-        let aborted = if committed_only { log.aborted_among(&stored, from, upto).await? } else { Vec::new() };
-        Found::new(records, &aborted).map_err(|error| {
+    ) -> Result<Option<Found>, ResponseError> {
+        let read = self.replica.read_committed(from..upto, bytes_max, committed_only).await?;
+        let found = read.map(|read| Found::new(read.batches, &read.aborted));
+        found.transpose().map_err(|error| {
             tracing::error!(partition = %self.replica.name(), %error, "records cannot be read");
-            ReplicaError::NotLeader
+            ResponseError::NotLeaderOrFollower
         })
     }
 
@@ -285,8 +285,7 @@ async fn first_offset(replica: &Partition, begin: Begin, now: Millis) -> Result<
         Begin::Earliest => Ok(log.start_offset()),
         Begin::Since(age) => {
             let age_ms = Millis::try_from(age.as_millis()).unwrap_or(Millis::MAX);
-            let found = log.offset_for_timestamp(now.saturating_sub(age_ms)).await;
-            let found = found.map_err(|error| error.response_error())?;
+            let found = replica.offset_for_timestamp(now.saturating_sub(age_ms), None).await?;
             Ok(found.map_or(replica.reached().high_watermark, |found| found.offset))
         }
     }

@@ -139,3 +139,16 @@ async fn compaction_and_a_move_between_directories_free_the_predicted_bytes_befo
     assert_eq!(consume(&cluster, "t").await, [0, 1, 0, 1, 0, 1]);
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tiering_frees_the_predicted_bytes_and_loses_nothing() {
+    let store = tempfile::tempdir().unwrap();
+    let url = ("remote.log.storage.url", store.path().display().to_string());
+    let tiering = vec![("remote.log.storage.system.enable", "true".to_owned()), url];
+    let cluster = Cluster::start_with(1, |_| [settings(), tiering.clone()].concat()).await;
+    write(&cluster, "t", &[1], 8).await;
+    saturate(&cluster, 1, "t").await;
+    assert_eq!(follow(&cluster, disk(&cluster, 1), "lossless", "t").await, json!([]));
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..32));
+    cluster.stop().await;
+}

@@ -99,6 +99,10 @@ tests:
       - {series: 'plimsoll_request_errors_total{instance="bad", error="KAFKA_STORAGE_ERROR"}', values: 0+5x30}
       - {series: 'plimsoll_request_errors_total{instance="good", error="KAFKA_STORAGE_ERROR"}', values: 0x28 5 5}
       - {series: 'plimsoll_request_errors_total{instance="good", error="NOT_LEADER_OR_FOLLOWER"}', values: 0+5x30}
+      - {series: 'plimsoll_remote_storage_up{instance="bad"}', values: 1x10 0x20}
+      - {series: 'plimsoll_remote_storage_up{instance="good"}', values: 1x28 0 0}
+      - {series: 'plimsoll_remote_storage_failing_replicas{instance="bad"}', values: 1x30}
+      - {series: 'plimsoll_remote_storage_failing_replicas{instance="good"}', values: 0x30}
       - {series: 'plimsoll_consumer_lag_offsets{instance="1", group="bad"}', values: 20000+1000x30}
       - {series: 'plimsoll_consumer_lag_offsets{instance="1", group="catching-up"}', values: 90000-1000x30}
       - {series: 'plimsoll_consumer_lag_offsets{instance="1", group="small"}', values: 0+10x30}
@@ -114,3 +118,5 @@ tests:
           - {labels: '{alertname="PlimsollUncleanElection", instance="bad"}', value: 1}
           - {labels: '{alertname="PlimsollRequestErrors", instance="bad", error="KAFKA_STORAGE_ERROR"}', value: 1}
           - {labels: '{alertname="PlimsollConsumerLagGrowing", group="bad"}', value: 1}
+          - {labels: '{alertname="PlimsollRemoteStorageDown", instance="bad"}', value: 1}
+          - {labels: '{alertname="PlimsollRemoteRecordsUnreadable", instance="bad"}', value: 1}

@@ -160,6 +160,22 @@ groups:
           summary: "Group {{ $labels.group }} is falling behind in {{ $labels.topic }}"
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollconsumerlaggrowing
 
+      - alert: PlimsollRemoteStorageDown
+        expr: plimsoll_remote_storage_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use remote storage"
+          runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollremotestoragedown
+
+      - alert: PlimsollRemoteRecordsUnreadable
+        expr: plimsoll_remote_storage_failing_replicas > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has replicas whose remote records are failing"
+          runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollremoterecordsunreadable
+
       - alert: PlimsollCertificateExpiring
         expr: plimsoll_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -106,7 +106,8 @@ fn alter(draft: &mut Draft<'_>, alteration: &Alteration<'_>) -> Result<(), ApiEr
         return Err(invalid(format!("{key} is to be set, but has no value")));
     }
     let resource = resource(alteration.kind, alteration.name)?;
-    let removed = draft.image().configs(&resource).map(|(key, _)| key.to_owned());
+    let before = draft.image().clone();
+    let removed = before.configs(&resource).map(|(key, _)| key.to_owned());
     let removed: Vec<String> = removed.filter(|key| alteration.replaces && !keys.contains(&&**key)).collect();
     for key in &removed {
         draft.configure(&resource, key, None)?;
@@ -117,6 +118,7 @@ fn alter(draft: &mut Draft<'_>, alteration: &Alteration<'_>) -> Result<(), ApiEr
     }
     keys.extend(removed.iter().map(String::as_str));
     draft.rules.check_together(draft.image(), &resource, &keys)?;
+    draft.rules.check_change(&before, draft.image(), &resource)?;
     // Kafka reports a bad value before a missing topic.
     match &resource {
         ConfigResource::Topic(topic) if draft.image().topic(topic.as_str()).is_none() => {

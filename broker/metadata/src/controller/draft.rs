@@ -77,6 +77,19 @@ pub trait Rules: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Checks the step from one set of a resource's configs to another.
+    ///
+    /// # Errors
+    /// When the configs in `after` must not follow those in `before`.
+    fn check_change(
+        &self,
+        _before: &MetadataImage,
+        _after: &MetadataImage,
+        _resource: &ConfigResource,
+    ) -> Result<(), ApiError> {
+        Ok(())
+    }
+
     /// Whether APPEND and SUBTRACT apply to a key.
     fn is_list(&self, _resource: &ConfigResource, _key: &str) -> bool {
         true

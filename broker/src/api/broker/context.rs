@@ -17,6 +17,7 @@ use crate::quotas::Quotas;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
 use crate::telemetry::Telemetry;
+use crate::tiering::Tiering;
 
 /// One running broker. Handlers get it as an `Arc`; its parts have their own owners and locks.
 pub struct Broker {
@@ -52,6 +53,8 @@ pub struct Broker {
     pub(crate) telemetry: Telemetry,
     /// The forecasts and watermarks of the log directories.
     pub(crate) pressure: Arc<Pressure>,
+    /// Absent without `remote.log.storage.system.enable`.
+    pub(crate) tiering: Option<Arc<Tiering>>,
     /// The errors that the handlers have returned.
     pub(crate) request_errors: Arc<RequestErrors>,
     /// The consumers' fetch sessions.

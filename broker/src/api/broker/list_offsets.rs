@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use metadata::controller::duplicates;
@@ -13,6 +14,7 @@ use wire::messages::{
 };
 
 use crate::api::broker::Broker;
+use crate::config::is_tiered;
 use crate::network::RequestContext;
 
 /// The end, for the request's isolation level.
@@ -115,15 +117,24 @@ async fn find(
     let end_is_known = !consumer || partition.knows_committed();
     let at = |offset: Offset| (-1, offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE));
     let nothing = (-1, Offset(-1), LeaderEpoch::NONE);
+    let timeout = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
     let found = match asked.timestamp {
         LATEST if !end_is_known => return Err(ResponseError::OffsetNotAvailable),
         LATEST => return Ok((-1, end, log.latest_epoch().unwrap_or(LeaderEpoch::NONE))),
-        EARLIEST | EARLIEST_LOCAL => return Ok(at(log.start_offset())),
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(nothing),
-        MAX_TIMESTAMP => log.max_timestamp().await,
-        timestamp_ms => log.offset_for_timestamp(timestamp_ms).await,
+        EARLIEST => return Ok(at(log.start_offset())),
+        EARLIEST_LOCAL => return Ok(at(log.local_start_offset())),
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD if !is_tiered(&broker.image(), topic) => return Ok(nothing),
+        LATEST_TIERED => {
+            let copied_end = partition.copied_end().filter(|end| *end > log.start_offset());
+            return Ok(copied_end.map_or(nothing, |end| at(end.plus(-1))));
+        }
+        EARLIEST_PENDING_UPLOAD => {
+            let unlisted = Some(log.start_offset()).filter(|start| *start == log.local_start_offset());
+            return Ok(partition.copied_end().or(unlisted).map_or(nothing, at));
+        }
+        MAX_TIMESTAMP => partition.max_timestamp(timeout).await?,
+        timestamp_ms => partition.offset_for_timestamp(timestamp_ms, timeout).await?,
     };
-    let found = found.map_err(|error| error.response_error())?;
     match found {
         Some(found) if found.offset < end => {
             // The record with the largest timestamp may lie before the first epoch that the log still knows.

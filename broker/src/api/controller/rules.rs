@@ -6,9 +6,9 @@ use metadata::image::ConfigResource;
 use metadata::{Holds, MetadataImage};
 
 use crate::config::{
-    BrokerConfig, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey, Update, broker_key, check_dynamic,
-    check_enforced, check_group, check_group_configs, client_conditions, client_metrics_key, group_key,
-    listener_key,
+    BrokerConfig, Key, Kind, Levels, Properties, Source, TOPIC, TopicKey, TopicTiering, Update, broker_key,
+    check_dynamic, check_enforced, check_group, check_group_configs, client_conditions, client_metrics_key,
+    group_key, is_tiered, listener_key,
 };
 
 /// The keys for the shortest and the longest compaction lag, of topics and of brokers.
@@ -150,12 +150,35 @@ impl Rules for ConfigRules {
             let dynamic = check_dynamic(&Levels::of(&self.file, image, node), changed);
             checked = checked.and(dynamic.map_err(|error| error.to_string()));
         }
+        if let ConfigResource::Topic(topic) = resource
+            && is_tiered(image, topic)
+            && changed.iter().any(|key| TopicTiering::KEYS.contains(key))
+        {
+            let tiering = TopicTiering::read(&Levels::of(&self.file, image, None), image, topic);
+            checked = checked.and(tiering.check(self.config.tiering.is_enabled));
+        }
         if let ConfigResource::Group(_) = resource {
             let own =
                 image.configs(resource).map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
             checked = check_group_configs(&own, changed, &self.config).map_err(|error| error.to_string());
         }
         checked.map_err(|message| ApiError::new(self.error_for(resource, "", ""), message))
+    }
+
+    fn check_change(
+        &self,
+        before: &MetadataImage,
+        after: &MetadataImage,
+        resource: &ConfigResource,
+    ) -> Result<(), ApiError> {
+        match resource {
+            ConfigResource::Topic(topic) if is_tiered(before, topic) => {
+                TopicTiering::read(&Levels::default(), after, topic)
+                    .check_after_enabled()
+                    .map_err(|message| ApiError::new(ResponseError::InvalidConfig, message))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn is_list(&self, resource: &ConfigResource, key: &str) -> bool {

@@ -15,6 +15,7 @@ pub(super) fn description(remedy: &Remedy) -> String {
                 target.broker
             )
         }
+        Action::Tier => format!("Move the records of {topic} to remote storage, where they stay readable."),
         Action::Compact { .. } => format!("Compact {topic} now. The last record of each key stays."),
         Action::DeleteRecords(_) if remedy.risk == Risk::ConsumedRecords => {
             format!("Delete records of {topic} that all of its groups have read.")
@@ -56,6 +57,7 @@ pub(super) fn command(remedy: &Remedy, address: &str) -> String {
                 "kafka-reassign-partitions --bootstrap-server {address} --execute --additional --reassignment-json-file {plan}"
             )
         }
+        Action::Tier => configure("remote.storage.enable=true,local.retention.bytes=0"),
         Action::Compact { has_lag: false } => configure("min.cleanable.dirty.ratio=0"),
         Action::Compact { has_lag: true } => configure("min.cleanable.dirty.ratio=0,min.compaction.lag.ms=0"),
         Action::DeleteRecords(offsets) => {

@@ -121,7 +121,8 @@ impl fmt::Display for BrokerAdvice {
             }
             writeln!(
                 f,
-                "Enlarging the filesystem loses nothing. Each size below is freed by that option alone."
+                "Enlarging the filesystem loses nothing, and neither does tiered storage (remote.log.storage.url).\n\
+                 Each size below is freed by that option alone."
             )?;
             if state != "saturated" {
                 writeln!(f, "Space returns after the next retention check and file.delete.delay.ms.")?;

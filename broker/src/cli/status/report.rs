@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use metadata::pressure::Level;
 use serde::Serialize;
 
+use crate::tiering::RemoteStorageReport;
+
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Report {
     pub(super) time: String,
@@ -49,6 +51,8 @@ pub(super) struct Broker {
     pub(super) replicas: usize,
     pub(super) damaged_replicas: usize,
     pub(super) directories: Vec<Directory>,
+    /// Absent without tiered storage.
+    pub(super) remote_storage: Option<RemoteStorageReport>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -159,6 +163,9 @@ impl Report {
         problems.extend(silent.map(|voter| format!("controller {} does not respond", voter.id)));
         for broker in &self.brokers {
             problems.extend(broker.problem().map(|problem| format!("broker {} is {problem}", broker.id)));
+            let remote = broker.remote_storage.as_ref().and_then(RemoteStorageReport::problem);
+            problems
+                .extend(remote.map(|problem| format!("remote storage on broker {}: {problem}", broker.id)));
             problems.extend(broker.directories.iter().filter_map(|directory| {
                 Some(format!(
                     "{} on broker {} is {}",

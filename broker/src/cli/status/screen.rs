@@ -66,12 +66,23 @@ fn summary(report: &Report) -> Vec<String> {
         Some(pauses) if pauses.is_empty() => "nothing".to_owned(),
         Some(pauses) => pauses.join(", ").replace('@', " until "),
     };
-    vec![
+    let mut lines = vec![
         format!("cluster     {} at {}: {verdict}", report.cluster_id, report.time),
         format!("quorum      {}", quorum(&report.quorum)),
         format!("partitions  {} in {}; {risks}", partitions.total, counted(partitions.topics, "topic")),
         format!("paused      {pauses}"),
-    ]
+    ];
+    lines.extend(remote_storage(&report.brokers).map(|text| format!("remote      {text}")));
+    lines
+}
+
+/// The first problem with tiered storage, or else its size.
+fn remote_storage(brokers: &[Broker]) -> Option<String> {
+    let reports = || brokers.iter().filter_map(|broker| Some((broker.id, broker.remote_storage.as_ref()?)));
+    let (stored, lag) =
+        reports().fold((0, 0), |sums, (_, it)| (sums.0 + it.size_bytes, sums.1 + it.lag_bytes));
+    let usual = format!("{} stored, {} to copy, in {}", bytes(stored), bytes(lag), reports().next()?.1.url);
+    Some(reports().find_map(|(id, it)| Some(format!("broker {id}: {}", it.problem()?))).unwrap_or(usual))
 }
 
 fn quorum(quorum: &Quorum) -> String {

@@ -57,6 +57,8 @@ pub(crate) enum Action {
         target: Target,
         replicas: Vec<BrokerId>,
     },
+    /// Enables tiered storage.
+    Tier,
     Compact {
         has_lag: bool,
     },

@@ -16,6 +16,9 @@ pub(super) struct TopicAdvisor<'a> {
 impl<'a> TopicAdvisor<'a> {
     pub(super) fn advise(&self, advice: &mut Advice) {
         let Some(first) = self.here.first() else { return };
+        if first.can_tier {
+            advice.remedies.push(self.tier());
+        }
         if first.compacts {
             self.compact(advice, first.has_compaction_lag);
         }
@@ -41,6 +44,17 @@ impl<'a> TopicAdvisor<'a> {
         let freed_bytes = self.here.iter().map(|replica| replica.disk_bytes()).sum();
         let deletion = Remedy::new(Risk::WholeTopic, self.topic, Action::DeleteTopic, freed_bytes);
         advice.remedies.push(self.on_every_broker(deletion, |replica| Some(replica.high_watermark)));
+    }
+
+    /// A saturated directory also offloads the active segments.
+    fn tier(&self) -> Remedy {
+        let offloaded = |replica: &&ReplicaUsage| {
+            let active = replica.segments.last()?;
+            replica.cut_while(|segment| self.is_saturated || segment != active)
+        };
+        let attached = self.here.iter().filter(|replica| !replica.is_detached());
+        let freed_bytes = attached.filter_map(offloaded).map(|cut| cut.freed_bytes).sum();
+        Remedy::new(Risk::Lossless, self.topic, Action::Tier, freed_bytes)
     }
 
     fn compact(&self, advice: &mut Advice, has_lag: bool) {

@@ -21,6 +21,9 @@ pub(crate) struct ReplicaUsage {
     /// Whether `cleanup.policy` has `compact`.
     pub(crate) compacts: bool,
     pub(crate) has_compaction_lag: bool,
+    /// Whether the broker has tiered storage, and the topic could use it but does not.
+    #[serde(default)]
+    pub(crate) can_tier: bool,
     pub(crate) start_offset: i64,
     pub(crate) high_watermark: i64,
     /// The active one last. Empty if the broker is too old to report them.

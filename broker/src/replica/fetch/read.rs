@@ -1,5 +1,6 @@
 //! Reads what a fetch asks for, and waits while there is too little.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,6 +58,16 @@ fn size_bytes(responses: &Responses) -> usize {
     responses.iter().map(|(.., records)| records.size_bytes()).sum()
 }
 
+/// An error or a divergence is reported at once.
+fn is_enough(responses: &Responses, bytes_min: usize) -> bool {
+    let told = |(_, answer, _): &(Key, PartitionData, StoredRecords)| {
+        answer.error_code != 0
+            || answer.diverging_epoch.end_offset >= 0
+            || answer.preferred_read_replica.0 >= 0
+    };
+    size_bytes(responses) >= bytes_min || responses.iter().any(told)
+}
+
 impl Fetch {
     /// Answers for each partition.
     pub(crate) async fn run(&self, replicas: &ReplicaManager, wanted: &[Wanted]) -> Responses {
@@ -84,7 +95,14 @@ impl Fetch {
         wanted: &[Wanted],
     ) -> Responses {
         let responses = self.read_all(replicas, found, wanted).await;
-        if wanted.is_empty() || self.is_enough(&responses) {
+        // As in Kafka, a fetch of remote records waits for them, but not for more.
+        let remote_wait = found
+            .iter()
+            .zip(wanted)
+            .find_map(|(found, (_, asked))| found.as_ref().ok()?.remote_wait(Offset(asked.fetch_offset)));
+        let deadline = remote_wait.map_or(self.deadline, |wait| self.deadline.max(Instant::now() + wait));
+        let bytes_min = if remote_wait.is_some() { 1 } else { self.bytes_min };
+        if wanted.is_empty() || is_enough(&responses, bytes_min) {
             return responses;
         }
         let notify = Arc::new(Notify::new());
@@ -100,10 +118,10 @@ impl Fetch {
                 })
                 .collect();
             let responses = self.read_all(replicas, found, wanted).await;
-            if over || self.is_enough(&responses) {
+            if over || is_enough(&responses, bytes_min) {
                 return responses;
             }
-            over = tokio::time::timeout_at(self.deadline, notify.notified()).await.is_err();
+            over = tokio::time::timeout_at(deadline, notify.notified()).await.is_err();
             if !over && size_bytes(&responses) > 0 {
                 tokio::time::sleep_until(self.deadline.min(Instant::now() + LINGER)).await;
             }
@@ -118,14 +136,8 @@ impl Fetch {
         }
     }
 
-    /// An error or a divergence is told at once.
     pub(super) fn is_enough(&self, responses: &Responses) -> bool {
-        let told = |(_, answer, _): &(Key, PartitionData, StoredRecords)| {
-            answer.error_code != 0
-                || answer.diverging_epoch.end_offset >= 0
-                || answer.preferred_read_replica.0 >= 0
-        };
-        size_bytes(responses) >= self.bytes_min || responses.iter().any(told)
+        is_enough(responses, self.bytes_min)
     }
 
     async fn read_all(
@@ -204,34 +216,24 @@ impl Fetch {
         if from < log.start_offset() || from > reached.end {
             return Err(ResponseError::OffsetOutOfRange);
         }
+        if from_follower && from < log.local_start_offset() {
+            return Err(ResponseError::OffsetMovedToTieredStorage);
+        }
         let bytes_max = usize::try_from(asked.partition_max_bytes).unwrap_or_default();
         let bytes_max = bytes_max.min(self.bytes_max.saturating_sub(total));
         // The first batch of a response is sent whatever its size, so that a reader always gets on (KIP-74).
         if from >= upto || (bytes_max == 0 && total > 0) {
             return Ok((answer, StoredRecords::default()));
         }
-        let read = async {
-            let records = log.find(from, bytes_max, upto, total == 0).await?;
-            let aborted = match self.reader {
-                Reader::Committed => Some(log.aborted_among(&records, from, upto).await?),
-                _ => None,
+        let Some((records, aborted)) = self.find(partition, from..upto, bytes_max, total == 0).await? else {
+            // A repair must not take that for the end of the records.
+            return if self.reader == Reader::Debugging {
+                Err(ResponseError::KafkaStorageError)
+            } else {
+                Ok((answer, StoredRecords::default()))
             };
-            Ok::<_, PartitionError>((records, aborted))
         };
-        // The next fetch tries this partition again. The others in this one must not wait for its disk.
-        let Some(read) = log.unless_reads_blocked(read).await else {
-            if self.reader == Reader::Debugging {
-                return Err(ResponseError::KafkaStorageError);
-            }
-            return Ok((answer, StoredRecords::default()));
-        };
-        let (records, aborted) = read.map_err(|error| match error {
-            // A repair must be able to tell a replica that lacks the records from one that is unavailable.
-            PartitionError::Read(ReadError::Damaged(_)) if self.reader == Reader::Debugging => {
-                ResponseError::CorruptMessage
-            }
-            error => error.response_error(),
-        })?;
+        let aborted = Some(aborted).filter(|_| self.reader == Reader::Committed);
         let aborted = aborted.map(|aborted| {
             let transaction = |aborted: storage::AbortedTransaction| {
                 AbortedTransaction::default()
@@ -242,6 +244,46 @@ impl Fetch {
         });
         let placeholder = placeholder(records.size_bytes()).ok_or(ResponseError::MessageTooLarge)?;
         Ok((answer.with_records(Some(placeholder)).with_aborted_transactions(aborted), records))
+    }
+
+    /// The records and the aborted transactions among them. `None` if the disk or remote storage would keep
+    /// the fetch's other partitions waiting: the next fetch tries again.
+    async fn find(
+        &self,
+        partition: &Partition,
+        offsets: Range<Offset>,
+        bytes_max: usize,
+        at_least_one: bool,
+    ) -> Result<Option<(StoredRecords, Vec<storage::AbortedTransaction>)>, ResponseError> {
+        let (log, Range { start: mut from, end: upto }) = (partition.log(), offsets);
+        if from < log.local_start_offset() {
+            let Some(remote) = partition.poll_remote(from, bytes_max)? else { return Ok(None) };
+            if !remote.batches.is_empty() {
+                let fits = at_least_one || remote.batches.len() <= bytes_max;
+                return Ok(Some(if fits {
+                    (StoredRecords::Read(vec![remote.batches]), remote.aborted)
+                } else {
+                    Default::default()
+                }));
+            }
+            from = remote.next_offset;
+        }
+        let read = async {
+            let records = log.find(from, bytes_max, upto, at_least_one).await?;
+            let aborted = match self.reader {
+                Reader::Committed => log.aborted_among(&records, from, upto).await?,
+                _ => Vec::new(),
+            };
+            Ok::<_, PartitionError>((records, aborted))
+        };
+        let read = log.unless_reads_blocked(read).await.filter(|_| !partition.is_offloaded(from));
+        read.transpose().map_err(|error| match error {
+            // A repair must be able to tell a replica that lacks the records from one that is unavailable.
+            PartitionError::Read(ReadError::Damaged(_)) if self.reader == Reader::Debugging => {
+                ResponseError::CorruptMessage
+            }
+            error => error.response_error(),
+        })
     }
 }
 

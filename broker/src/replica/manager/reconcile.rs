@@ -198,7 +198,14 @@ impl ReplicaManager {
         let of_topic = partitions.entry(name.topic.clone()).or_default();
         let sibling = of_topic.values().find(|other| other.id().topic_id == id.topic_id);
         let traffic = sibling.map(|sibling| Arc::clone(&sibling.traffic)).unwrap_or_default();
-        let partition = Partition::new(id.clone(), self.config.node_id, log, self.proposals.clone(), traffic);
+        let partition = Partition::new(
+            id.clone(),
+            self.config.node_id,
+            log,
+            self.proposals.clone(),
+            traffic,
+            Arc::clone(&self.remote),
+        );
         of_topic.insert(name.partition, Arc::clone(&partition));
         Some(partition)
     }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use super::to_json;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
-use crate::pressure::report::{PressureRequest, PressureResponse};
+use crate::pressure::report::{PressureReport, PressureRequest, PressureResponse};
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
     _context: &RequestContext,
     _request: PressureRequest,
 ) -> PressureResponse {
-    PressureResponse(to_json(&broker.pressure.report()))
+    let remote_storage = broker.tiering.as_ref().map(|tiering| tiering.report(&broker.replicas));
+    PressureResponse(to_json(&PressureReport { remote_storage, ..broker.pressure.report() }))
 }

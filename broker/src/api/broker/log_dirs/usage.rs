@@ -14,6 +14,7 @@ use wire::ids::Offset;
 
 use super::to_json;
 use crate::api::broker::Broker;
+use crate::config::is_tiered;
 use crate::network::{RequestContext, opaque_message};
 use crate::pressure::advice::superseded::Superseded;
 use crate::pressure::advice::usage::{CompactionGain, ReplicaUsage, SegmentUsage};
@@ -124,6 +125,7 @@ async fn measure(
         deletes: config.delete,
         compacts: config.compact,
         has_compaction_lag: config.min_compaction_lag_ms > 0,
+        can_tier: broker.tiering.is_some() && !config.compact && !is_tiered(&broker.image(), &name.topic),
         start_offset: log.start_offset().0,
         high_watermark: log.high_watermark().0,
         segments: segments.collect(),
@@ -140,7 +142,7 @@ async fn estimate_compaction(
     budget_bytes: &mut u64,
 ) -> Option<CompactionGain> {
     let (mut next, end, mut superseded) =
-        (log.start_offset(), end.min(log.last_stable_offset()), Superseded::default());
+        (log.local_start_offset(), end.min(log.last_stable_offset()), Superseded::default());
     while next < end && *budget_bytes > 0 {
         let records = log.read(next, CHUNK_BYTES, end, true).await.ok()?;
         next = if records.end_offset() > next { records.end_offset() } else { end };

@@ -1,0 +1,67 @@
+//! A follower's requests for offsets in its leader's log. A fetch response with an error has none.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use wire::client::Client;
+use wire::ids::{LeaderEpoch, Offset, TopicPartition};
+
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+const EARLIEST: i64 = -2;
+const EARLIEST_LOCAL: i64 = -4;
+
+/// One partition on its leader. Each request gives `None` if it fails.
+#[derive(Debug)]
+pub(super) struct LeaderOffsets {
+    pub(super) client: Arc<Client>,
+    pub(super) partition: TopicPartition,
+    /// The epoch that the follower knows.
+    pub(super) epoch: LeaderEpoch,
+}
+
+impl LeaderOffsets {
+    pub(super) async fn start(&self) -> Option<Offset> {
+        self.list(EARLIEST).await
+    }
+
+    pub(super) async fn local_start(&self) -> Option<Offset> {
+        self.list(EARLIEST_LOCAL).await
+    }
+
+    /// The offset after the last record of `epoch`, if the log has that epoch.
+    pub(super) async fn end_of(&self, epoch: LeaderEpoch) -> Option<Offset> {
+        let partition = OffsetForLeaderPartition::default()
+            .with_partition(self.partition.partition)
+            .with_current_leader_epoch(self.epoch.0)
+            .with_leader_epoch(epoch.0);
+        let topic = OffsetForLeaderTopic::default().with_topic(self.topic()).with_partitions(vec![partition]);
+        let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
+        let mut response =
+            tokio::time::timeout(RESPONSE_TIMEOUT, self.client.call(request)).await.ok()?.ok()?;
+        let found = response.topics.pop()?.partitions.pop()?;
+        (found.error_code == 0 && found.leader_epoch == epoch.0).then_some(Offset(found.end_offset))
+    }
+
+    async fn list(&self, timestamp: i64) -> Option<Offset> {
+        let partition = ListOffsetsPartition::default()
+            .with_partition_index(self.partition.partition)
+            .with_current_leader_epoch(self.epoch.0)
+            .with_timestamp(timestamp);
+        let topic = ListOffsetsTopic::default().with_name(self.topic()).with_partitions(vec![partition]);
+        let request = ListOffsetsRequest::default().with_topics(vec![topic]);
+        let mut response =
+            tokio::time::timeout(RESPONSE_TIMEOUT, self.client.call(request)).await.ok()?.ok()?;
+        let found = response.topics.pop()?.partitions.pop()?;
+        (found.error_code == 0).then_some(Offset(found.offset))
+    }
+
+    fn topic(&self) -> TopicName {
+        TopicName(StrBytes::from_string(self.partition.topic.as_str().to_owned()))
+    }
+}

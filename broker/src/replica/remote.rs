@@ -1,0 +1,208 @@
+//! Reads of a replica whose oldest records may be only in remote storage.
+
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::ResponseError;
+use parking_lot::Mutex;
+use storage::{AbortedTransaction, PartitionError, StoredRecords, TimedOffset};
+use tiered::{RemoteError, RemoteLog, RemoteRecords, Tier};
+use tokio::time::Instant;
+use wire::ids::Offset;
+
+use super::partition::Partition;
+use super::throttle::Throttle;
+use crate::config::TieringConfig;
+
+/// The longest that a fetch waits before it checks the quota again.
+const QUOTA_CHECK: Duration = Duration::from_millis(500);
+
+/// A broker's remote storage, and the limits on reads from it.
+#[derive(Debug)]
+pub(crate) struct RemoteStorage {
+    pub(crate) tier: Arc<Tier>,
+    quota: Throttle,
+    waits: Mutex<Waits>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Waits {
+    fetch: Duration,
+    search: Duration,
+}
+
+/// Empty on a broker without tiered storage.
+pub(super) type SharedRemoteStorage = Arc<OnceLock<Arc<RemoteStorage>>>;
+
+/// A replica's use of remote storage.
+#[derive(Debug)]
+pub(super) struct RemotePart {
+    storage: SharedRemoteStorage,
+    log: OnceLock<Arc<RemoteLog>>,
+    /// Locked by the task that restarts a follower's log.
+    pub(super) restarting: Arc<tokio::sync::Mutex<()>>,
+}
+
+/// Whole batches, and the aborted transactions among them.
+#[derive(Debug)]
+pub(crate) struct CommittedRecords {
+    pub(crate) batches: Bytes,
+    pub(crate) aborted: Vec<AbortedTransaction>,
+}
+
+impl RemoteStorage {
+    pub(crate) fn new(tier: Arc<Tier>) -> Self {
+        Self { tier, quota: Throttle::default(), waits: Mutex::default() }
+    }
+
+    pub(crate) fn configure(&self, config: &TieringConfig) {
+        self.quota.set_rate(
+            (config.fetch_bytes_per_second < i64::MAX)
+                .then_some(config.fetch_bytes_per_second.unsigned_abs()),
+        );
+        *self.waits.lock() = Waits {
+            fetch: Duration::from_millis(config.fetch_max_wait_ms.unsigned_abs().into()),
+            search: Duration::from_millis(config.list_offsets_timeout_ms.unsigned_abs()),
+        };
+    }
+}
+
+impl RemotePart {
+    pub(super) fn new(storage: SharedRemoteStorage) -> Self {
+        Self { storage, log: OnceLock::new(), restarting: Arc::default() }
+    }
+}
+
+impl Partition {
+    /// The remote part of the log; `None` on a broker without tiered storage.
+    pub(crate) fn remote_log(&self) -> Option<&Arc<RemoteLog>> {
+        let storage = self.remote.storage.get()?;
+        Some(self.remote.log.get_or_init(|| storage.tier.log(self.log().clone())))
+    }
+
+    /// The same, if it was used before.
+    pub(crate) fn used_remote_log(&self) -> Option<&Arc<RemoteLog>> {
+        self.remote.log.get()
+    }
+
+    /// The first offset without a remote copy, once that is known.
+    pub(crate) fn copied_end(&self) -> Option<Offset> {
+        self.used_remote_log()?.copied_end()
+    }
+
+    /// Whether the record is only in remote storage. A local read of it may have failed or be incomplete.
+    pub(super) fn is_offloaded(&self, offset: Offset) -> bool {
+        offset < self.log().local_start_offset() && offset >= self.log().start_offset()
+    }
+
+    /// `remote.fetch.max.wait.ms`, if a fetch from this offset needs remote storage.
+    pub(super) fn remote_wait(&self, from: Offset) -> Option<Duration> {
+        Some(self.remote.storage.get().filter(|_| self.is_offloaded(from))?.waits.lock().fetch)
+    }
+
+    fn reading_remote(&self) -> Result<(&RemoteStorage, &Arc<RemoteLog>), ResponseError> {
+        let found = self.remote.storage.get().map(Arc::as_ref).zip(self.remote_log());
+        found.ok_or_else(|| {
+            tracing::error!(partition = %self.name(), "cannot read remote records: remote.log.storage.system.enable is off");
+            ResponseError::KafkaStorageError
+        })
+    }
+
+    /// The remote records from `from` on, if they are in memory and within the quota. Otherwise the requests
+    /// that wait for this partition are woken when it is worth trying again.
+    pub(super) fn poll_remote(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Result<Option<RemoteRecords>, ResponseError> {
+        let ((storage, remote), purgatory, now) =
+            (self.reading_remote()?, Arc::clone(self.purgatory()), Instant::now());
+        if let Some(until) = storage.quota.closed_until(now) {
+            if until < now + QUOTA_CHECK {
+                tokio::spawn(async move {
+                    tokio::time::sleep_until(until).await;
+                    purgatory.wake_all();
+                });
+            }
+            return Ok(None);
+        }
+        let Poll::Ready(read) = remote.poll_read(from, bytes_max, move || purgatory.wake_all()) else {
+            return Ok(None);
+        };
+        let records = read.map_err(|error| error.response_error())?;
+        storage.quota.pass(records.batches.len(), now);
+        Ok(Some(records))
+    }
+
+    /// Reads at least one batch, local or remote. `None` while it is on its way from remote storage.
+    pub(crate) async fn read_committed(
+        &self,
+        offsets: Range<Offset>,
+        bytes_max: usize,
+        with_aborted: bool,
+    ) -> Result<Option<CommittedRecords>, ResponseError> {
+        let (log, Range { start: mut from, end: upto }) = (self.log(), offsets);
+        if from < log.local_start_offset() {
+            let Some(remote) = self.poll_remote(from, bytes_max)? else { return Ok(None) };
+            if !remote.batches.is_empty() {
+                let aborted = if with_aborted { remote.aborted } else { Vec::new() };
+                return Ok(Some(CommittedRecords { batches: remote.batches, aborted }));
+            }
+            from = remote.next_offset;
+        }
+        let read = async {
+            let batches = log.read(from, bytes_max, upto, true).await?.into_bytes();
+            let stored = StoredRecords::Read(vec![batches.clone()]);
+            let aborted =
+                if with_aborted { log.aborted_among(&stored, from, upto).await? } else { Vec::new() };
+            Ok::<_, PartitionError>(CommittedRecords { batches, aborted })
+        };
+        Some(read.await)
+            .filter(|_| !self.is_offloaded(from))
+            .transpose()
+            .map_err(|error| error.response_error())
+    }
+
+    /// The first record from `timestamp_ms` on.
+    pub(crate) async fn offset_for_timestamp(
+        &self,
+        timestamp_ms: i64,
+        timeout: Option<Duration>,
+    ) -> Result<Option<TimedOffset>, ResponseError> {
+        let local =
+            self.log().offset_for_timestamp(timestamp_ms).await.map_err(|error| error.response_error())?;
+        let search =
+            |remote: Arc<RemoteLog>, end| async move { remote.offset_for_timestamp(timestamp_ms, end).await };
+        Ok(self.search_remote(timeout, search).await?.or(local))
+    }
+
+    /// The first record with the latest time.
+    pub(crate) async fn max_timestamp(
+        &self,
+        timeout: Option<Duration>,
+    ) -> Result<Option<TimedOffset>, ResponseError> {
+        let local = self.log().max_timestamp().await.map_err(|error| error.response_error())?;
+        let least_ms = local.map_or(0, |found| found.timestamp_ms);
+        let search = |remote: Arc<RemoteLog>, end| async move { remote.max_timestamp(least_ms, end).await };
+        Ok(self.search_remote(timeout, search).await?.or(local))
+    }
+
+    /// Must follow the local search, so that it covers the records that were offloaded during that one.
+    async fn search_remote<F: Future<Output = Result<Option<TimedOffset>, RemoteError>>>(
+        &self,
+        timeout: Option<Duration>,
+        search: impl FnOnce(Arc<RemoteLog>, Offset) -> F,
+    ) -> Result<Option<TimedOffset>, ResponseError> {
+        let local_start = self.log().local_start_offset();
+        if self.log().start_offset() >= local_start {
+            return Ok(None);
+        }
+        let (storage, remote) = self.reading_remote()?;
+        let timeout = timeout.unwrap_or_else(|| storage.waits.lock().search);
+        let found = tokio::time::timeout(timeout, search(Arc::clone(remote), local_start)).await;
+        found.map_err(|_| ResponseError::RequestTimedOut)?.map_err(|error| error.response_error())
+    }
+}

@@ -1,0 +1,40 @@
+//! Restarts a follower's log at its leader's local records, when the ones that it lacks are only remote.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+
+use super::leader_offsets::LeaderOffsets;
+use super::partition::Partition;
+use super::role::Following;
+
+impl Partition {
+    /// Runs in the background, so that the store cannot delay the fetcher's other partitions.
+    pub(super) fn restart_from_remote(self: &Arc<Self>, following: Following, leader: LeaderOffsets) {
+        let Ok(restarting) = Arc::clone(&self.remote.restarting).try_lock_owned() else { return };
+        let partition = Arc::clone(self);
+        tokio::spawn(async move {
+            if let Err(error) = partition.try_restart(following, &leader).await {
+                tracing::warn!(partition = %partition.name(), %error, "cannot follow a leader whose older records are in remote storage");
+            }
+            drop(restarting);
+        });
+    }
+
+    async fn try_restart(&self, following: Following, leader: &LeaderOffsets) -> anyhow::Result<()> {
+        let remote = self.remote_log().context("remote.log.storage.system.enable is off on this broker")?;
+        let start = leader.start().await.context("the leader did not report its log start offset")?;
+        let local_start =
+            leader.local_start().await.context("the leader did not report its local start offset")?;
+        // An earlier restart has ended since the fetch, or retention has deleted the remote records.
+        if self.log().end_offset() >= local_start || start >= local_start {
+            return Ok(());
+        }
+        let leader_has = |epoch, end| async move { leader.end_of(epoch).await >= Some(end) };
+        let restart = remote.find_restart(start, local_start, leader_has).await?;
+        let offset = restart.history.end;
+        self.continue_after(following, restart).await?;
+        tracing::info!(partition = %self.name(), %start, %offset, "truncated fully, and continuing after the remote records");
+        Ok(())
+    }
+}

@@ -1,0 +1,48 @@
+//! The state of a broker's tiered storage, for metrics and `plimsoll status`.
+
+use serde::{Deserialize, Serialize};
+
+use super::Tiering;
+use crate::replica::ReplicaManager;
+
+/// Sizes count the partitions that the broker leads, so they add up over a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RemoteStorageReport {
+    pub(crate) url: String,
+    /// The cause, if the store is failing.
+    pub(crate) error: Option<String>,
+    pub(crate) segments: u64,
+    pub(crate) size_bytes: u64,
+    /// The size of the closed segments that have no remote copy.
+    pub(crate) lag_bytes: u64,
+    /// The replicas with unreadable remote records, or that cannot copy for a reason of their own.
+    pub(crate) failing_replicas: u64,
+    /// The partition and the cause of one of those.
+    pub(crate) replica_error: Option<String>,
+}
+
+impl RemoteStorageReport {
+    pub(crate) fn problem(&self) -> Option<&str> {
+        self.error.as_deref().or(self.replica_error.as_deref())
+    }
+}
+
+impl Tiering {
+    pub(crate) fn report(&self, replicas: &ReplicaManager) -> RemoteStorageReport {
+        let (url, error) = (self.tier().url().to_owned(), self.tier().failure());
+        let mut report = RemoteStorageReport { url, error, ..RemoteStorageReport::default() };
+        for partition in replicas.partitions() {
+            let Some(status) = partition.used_remote_log().map(|remote| remote.status()) else { continue };
+            if partition.leading(|_| ()).is_some() {
+                report.segments += status.segments as u64;
+                report.size_bytes = report.size_bytes.saturating_add(status.size_bytes);
+                report.lag_bytes += status.lag_bytes;
+            }
+            if let Some(problem) = status.problem {
+                report.failing_replicas += 1;
+                report.replica_error.get_or_insert_with(|| format!("{}: {problem}", partition.name()));
+            }
+        }
+        report
+    }
+}

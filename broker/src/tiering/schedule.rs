@@ -1,0 +1,168 @@
+//! Starts each replica's maintenance when it is due.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use metadata::{MetadataImage, PartitionImage};
+use tiered::{Mode, Policy, RemoteLog, Situation};
+use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+use wire::ids::{BrokerId, TopicId};
+
+use super::{RETRY, Tiering};
+use crate::config::{Levels, TopicTiering};
+use crate::lifecycle::Metadata;
+use crate::replica::{Partition, ReplicaManager};
+
+const TICK: Duration = Duration::from_millis(250);
+/// The interval between the rounds of a replica whose directory is short of space.
+const URGENT_INTERVAL: Duration = Duration::from_secs(1);
+/// The replicas that use the store at the same time, apart from reads.
+const ROUNDS_MAX: usize = 64;
+
+/// A replica's latest round.
+#[derive(Debug)]
+struct Round {
+    policy: Policy,
+    situation: Situation,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    Running(AbortOnDropHandle<bool>),
+    Ended { at: Instant, has_succeeded: bool },
+}
+
+impl Round {
+    /// Whether the next round begins now. One that runs is cancelled only by new settings.
+    fn is_over(&mut self, policy: &Policy, situation: &Situation, interval: Duration) -> bool {
+        if let State::Running(task) = &mut self.state
+            && let Some(result) = task.now_or_never()
+        {
+            self.state = State::Ended { at: Instant::now(), has_succeeded: result.unwrap_or(false) };
+        }
+        let State::Ended { at, has_succeeded } = self.state else { return self.policy.mode != policy.mode };
+        let pause = match has_succeeded {
+            _ if situation.is_urgent() => URGENT_INTERVAL,
+            true => interval,
+            false => RETRY,
+        };
+        at.elapsed() >= pause.min(interval) || (self.policy, self.situation) != (*policy, *situation)
+    }
+}
+
+/// The policies of the topics that use remote storage, in one metadata image.
+#[derive(Debug, Default)]
+struct Policies {
+    image: Arc<MetadataImage>,
+    by_topic: HashMap<TopicId, Policy>,
+}
+
+impl Tiering {
+    pub(super) async fn schedule(
+        self: &Arc<Self>,
+        replicas: &ReplicaManager,
+        metadata: &watch::Receiver<Metadata>,
+    ) {
+        let (me, permits) = (replicas.node_id(), Arc::new(Semaphore::new(ROUNDS_MAX)));
+        let (mut policies, mut rounds) = (Policies::default(), HashMap::<(TopicId, i32), Round>::new());
+        loop {
+            // Read first: a replica exists only once the metadata is complete.
+            let partitions = replicas.partitions();
+            let image = Arc::clone(&metadata.borrow().image);
+            if !Arc::ptr_eq(&image, &policies.image) {
+                policies = self.policies(image, me);
+            }
+            // The rounds of replicas that are gone are cancelled with this map.
+            let mut earlier = std::mem::take(&mut rounds);
+            for partition in partitions {
+                let Some((remote, policy, situation)) = self.work_of(&partition, &policies, me) else {
+                    continue;
+                };
+                let key = (partition.id().topic_id, partition.name().partition);
+                let mut round = earlier.remove(&key);
+                round.take_if(|round| round.is_over(&policy, &situation, self.interval));
+                let start = || {
+                    let work = Arc::clone(self).maintain(remote, policy, situation, Arc::clone(&permits));
+                    Round {
+                        policy,
+                        situation,
+                        state: State::Running(AbortOnDropHandle::new(tokio::spawn(work))),
+                    }
+                };
+                rounds.insert(key, round.unwrap_or_else(start));
+            }
+            drop(earlier);
+            self.tier().trim_cache();
+            tokio::time::sleep(TICK.min(self.interval)).await;
+        }
+    }
+
+    fn policies(&self, image: Arc<MetadataImage>, me: BrokerId) -> Policies {
+        let levels = Levels::of(&self.file, &image, Some(me));
+        let tiered = image.topics().filter(|topic| TopicTiering::mode(&image, &topic.name) != Mode::Off);
+        let by_topic = tiered
+            .map(|topic| (topic.id, TopicTiering::read(&levels, &image, &topic.name).policy()))
+            .collect();
+        Policies { image, by_topic }
+    }
+
+    /// `None` for a replica that has nothing to do with remote storage.
+    fn work_of(
+        &self,
+        partition: &Partition,
+        policies: &Policies,
+        me: BrokerId,
+    ) -> Option<(Arc<RemoteLog>, Policy, Situation)> {
+        let (topic_id, log) = (partition.id().topic_id, partition.log());
+        let has_remote_records = || (log.start_offset() < log.local_start_offset()).then(Policy::default);
+        let policy = policies.by_topic.get(&topic_id).copied().or_else(has_remote_records)?;
+        let assigned = policies.image.partition(topic_id, partition.name().partition)?;
+        let situation = Situation {
+            leader_epoch: assigned.leader_epoch,
+            is_leader: partition.leading(|leader| leader.epoch()) == Some(assigned.leader_epoch),
+            rank: rank(assigned, me),
+            is_short_of_space: self.short_of_space.lock().contains(&log.directory()),
+            is_saturated: log.is_saturated(),
+        };
+        Some((Arc::clone(partition.remote_log()?), policy, situation))
+    }
+
+    async fn maintain(
+        self: Arc<Self>,
+        remote: Arc<RemoteLog>,
+        policy: Policy,
+        situation: Situation,
+        permits: Arc<Semaphore>,
+    ) -> bool {
+        // Retention goes on while a hung store keeps all permits.
+        let acquire = permits.acquire();
+        tokio::pin!(acquire);
+        let _permit = loop {
+            remote.expire(policy.mode).await;
+            if let Ok(permit) = tokio::time::timeout(RETRY, &mut acquire).await {
+                break permit;
+            }
+        };
+        let pace = |bytes| Arc::clone(&self).await_copy_quota(bytes).boxed();
+        remote.maintain(&policy, &situation, &pace).await
+    }
+
+    async fn await_copy_quota(self: Arc<Self>, bytes: usize) {
+        while let Some(until) = self.copy_quota.closed_until(Instant::now()) {
+            // The rate may change meanwhile.
+            tokio::time::sleep_until(until.min(Instant::now() + TICK)).await;
+        }
+        self.copy_quota.pass(bytes, Instant::now());
+    }
+}
+
+/// The number of replicas that copy before this one: the leader, and those listed earlier.
+fn rank(partition: &PartitionImage, me: BrokerId) -> u32 {
+    let followers = partition.replicas.iter().filter(|replica| Some(**replica) != partition.leader);
+    partition.leader.iter().chain(followers).take_while(|replica| **replica != me).count() as u32
+}

@@ -1,0 +1,48 @@
+//! Checks that the store works, and deletes the objects of deleted topics.
+
+use metadata::MetadataImage;
+use tiered::RemoteError;
+use tokio::sync::watch;
+use wire::ids::{BrokerId, TopicId};
+
+use super::{RETRY, Tiering};
+use crate::lifecycle::Metadata;
+
+impl Tiering {
+    pub(super) async fn keep_store(&self, me: BrokerId, metadata: &watch::Receiver<Metadata>) {
+        for round in 0.. {
+            // The store reports its own failures. One that is full can still delete.
+            let probed = self.tier().probe(me).await;
+            let image = metadata.borrow().image.clone();
+            let result = self.delete_topics(&image, me, round).await.and(probed);
+            tokio::time::sleep(if result.is_ok() { self.interval } else { self.interval.min(RETRY) }).await;
+        }
+    }
+
+    /// Absence from the metadata is no evidence: a topic needs a recorded deletion.
+    async fn delete_topics(
+        &self,
+        image: &MetadataImage,
+        me: BrokerId,
+        round: u128,
+    ) -> Result<(), RemoteError> {
+        for topic_id in self.tier().topics().await? {
+            if let Some(topic) = image.removals().deleted_topic(topic_id)
+                && image.topic_by_id(topic_id).is_none()
+                && deleter(image, topic_id, round) == Some(me)
+            {
+                self.tier().delete_topic(topic_id).await?;
+                tracing::info!(%topic, %topic_id, "deleted the remote records of a deleted topic");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Spreads the topics over the brokers. They take turns, in case one cannot reach the store.
+fn deleter(image: &MetadataImage, topic_id: TopicId, round: u128) -> Option<BrokerId> {
+    let active: Vec<_> =
+        image.brokers().filter(|broker| broker.is_active()).map(|broker| broker.id).collect();
+    let turn = topic_id.0.as_u128().wrapping_add(round).checked_rem(active.len() as u128)?;
+    active.get(turn as usize).copied()
+}

@@ -1,0 +1,135 @@
+//! When segments are copied, and when their local files go.
+
+use quotafs::fault::{Effect, Operation};
+
+use crate::cluster::until;
+use crate::support::*;
+use crate::tiered::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_has_lost_an_object_is_made_again_before_the_local_segment_goes() {
+    let store = Store::new();
+    let cluster = store.start(1).await;
+    write(&cluster, "t", &[1], 5).await;
+    alter(&cluster, "t", &OFFLOAD[..1]).await.unwrap();
+    store.until_segments(4).await;
+    let manifests = store.objects("/segments/");
+    std::fs::remove_file(data_of(&manifests[0]).join("000000.log")).unwrap();
+    std::fs::write(data_of(&manifests[1]).join("000000.log"), "short").unwrap();
+    std::fs::write(&manifests[2], "damaged").unwrap();
+    std::fs::remove_file(&manifests[3]).unwrap();
+    alter(&cluster, "t", &OFFLOAD).await.unwrap();
+    until_local_segments(&cluster, 1, "t", 1).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..20));
+    until_problem(&cluster, None).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_is_full_or_changes_what_is_written_takes_no_local_segment() {
+    let store = Store::new();
+    let cluster = store.start(1).await;
+    write(&cluster, "t", &[1], 3).await;
+    leave_free(&store.0, MIB / 2);
+    alter(&cluster, "t", &OFFLOAD).await.unwrap();
+    until_problem(&cluster, Some("No space left")).await;
+
+    let rule = quotafs::fault::Rule::new("fault", Effect::Corrupt(quotafs::fault::Corruption::Bit))
+        .on([Operation::Write])
+        .at("**/*.log*");
+    store.0.faults().replace(vec![rule]).unwrap();
+    leave_free(&store.0, 100 * MIB);
+    until_problem(&cluster, Some("differs from what was just written")).await;
+    assert_eq!((segments(disk(&cluster, 1).path(), "t").len(), store.objects("/segments/").len()), (3, 0));
+
+    store.repair();
+    until_local_segments(&cluster, 1, "t", 1).await;
+    store.until_segments(2).await;
+    assert_eq!(store.objects(".log").len(), 2, "the failed uploads are deleted");
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..12));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hung_upload_times_out_and_is_repeated() {
+    let store = Store::new();
+    let settings =
+        [store.settings(), vec![("remote.log.storage.request.timeout.ms", "3000".to_owned())]].concat();
+    let cluster = crate::cluster::Cluster::start_with(2, |_| settings.clone()).await;
+    write(&cluster, "t", &[1, 2], 3).await;
+    store.inject(Effect::Hang, [Operation::Write]);
+    alter(&cluster, "t", &OFFLOAD).await.unwrap();
+    until_problem(&cluster, Some("timed out")).await;
+    store.repair();
+    for id in [1, 2] {
+        until_local_segments(&cluster, id, "t", 1).await;
+    }
+    until_problem(&cluster, None).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..12));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_copy_lag_and_the_copy_quota_defer_copies() {
+    let (store, quota) = (Store::new(), "remote.log.manager.copy.max.bytes.per.second");
+    let mut cluster = store.start(1).await;
+    write(&cluster, "t", &[1], 5).await;
+    let lagging = [OFFLOAD[0], ("remote.copy.lag.ms", "3600000"), ("remote.copy.lag.bytes", "2500000")];
+    alter(&cluster, "t", &lagging).await.unwrap();
+    store.until_segments(2).await;
+
+    cluster.configure(ALL_BROKERS, quota, "1").await;
+    restart(&mut cluster, 1).await;
+    until_offset(&cluster, 1, "t", EARLIEST_PENDING_UPLOAD, 8).await;
+    alter(&cluster, "t", &[("remote.copy.lag.ms", "0")]).await.unwrap();
+    until("the second upload waits", async || {
+        (store.objects("/segments/").len(), store.objects("/uploads/").len()) == (3, 1)
+    })
+    .await;
+    append(&cluster, "t", 20..24).await;
+    assert_eq!(store.objects("/segments/").len(), 3);
+    cluster.configure(ALL_BROKERS, quota, "1000000000").await;
+    store.until_segments(5).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn under_pressure_local_copies_go_before_any_record_is_deleted() {
+    let store = Store::new();
+    let cluster = store.start(1).await;
+    write(&cluster, "expendable", &[1], 3).await;
+    write(&cluster, "tiered", &[1], 12).await;
+    for topic in ["expendable", "tiered"] {
+        alter(&cluster, topic, &[("disk.pressure.retention.ms", "0")]).await.unwrap();
+    }
+    alter(&cluster, "tiered", &OFFLOAD[..1]).await.unwrap();
+    store.until_segments(11).await;
+    assert_eq!(segments(disk(&cluster, 1).path(), "tiered").len(), 12);
+    leave_free(disk(&cluster, 1), HIGH);
+    until_local_segments(&cluster, 1, "tiered", 1).await;
+    until_problem(&cluster, None).await;
+    assert_eq!(consume(&cluster, "tiered").await, Vec::from_iter(0..48));
+    assert_eq!(consume(&cluster, "expendable").await, Vec::from_iter(0..12));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_disk_without_a_free_byte_offloads_its_active_segment_and_serves_it() {
+    let store = Store::new();
+    let mut cluster = store.start(1).await;
+    write(&cluster, "t", &[1], 0).await;
+    alter(&cluster, "t", &[("segment.bytes", "1000000000")]).await.unwrap();
+    append(&cluster, "t", 0..20).await;
+    saturate(&cluster, 1, "t").await;
+    // Even after the segment is gone, the directory stays over its quota.
+    disk(&cluster, 1).set_quota(4096).unwrap();
+    let used = used_bytes(disk(&cluster, 1));
+    alter(&cluster, "t", &OFFLOAD[..1]).await.unwrap();
+    until("the segment is freed", async || used_bytes(disk(&cluster, 1)) < used - 4 * MIB).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..20));
+    restart(&mut cluster, 1).await;
+    cluster.member(1).enlarge();
+    append(&cluster, "t", 20..21).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..21));
+    cluster.stop().await;
+}

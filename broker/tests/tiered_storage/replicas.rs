@@ -1,0 +1,122 @@
+//! Remote records when replicas diverge, move, or lose files.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use kafka_protocol::messages::{AlterReplicaLogDirsRequest, TopicName};
+
+use crate::cluster::{Cluster, fetch, until};
+use crate::support::*;
+use crate::tiered::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_an_unclean_election_only_the_new_leaders_records_are_served() {
+    let store = Store::new();
+    let mut cluster = store.start(3).await;
+    write(&cluster, "t", &[2, 3], 0).await;
+    alter(&cluster, "t", &OFFLOAD).await.unwrap();
+    append(&cluster, "t", 0..6).await;
+    until_local_segments(&cluster, 3, "t", 1).await;
+    cluster.stop_member(3).await;
+    append(&cluster, "t", 106..120).await;
+    store.until_segments(4).await;
+    cluster.stop_member(2).await;
+
+    cluster.start_member(3).await;
+    alter(&cluster, "t", &[("unclean.leader.election.enable", "true")]).await.unwrap();
+    append(&cluster, "t", 6..30).await;
+    until_local_segments(&cluster, 3, "t", 1).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..30));
+
+    cluster.start_member(2).await;
+    cluster.until_partition("the old leader is in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    cluster.stop_member(3).await;
+    cluster.until_partition("it leads again", "t", |it| it.leader_id.0 == 2).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..30));
+    assert_eq!(offset_at(&cluster, 2, "t", EARLIEST_LOCAL).await, Some(28));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_keeps_its_remote_records_when_it_moves_to_another_directory() {
+    let (store, other) = (Store::new(), tempfile::tempdir().unwrap());
+    let (first, second) = (other.path().join("first"), other.path().join("second"));
+    for path in [&first, &second] {
+        std::fs::create_dir(path).unwrap();
+        let (cluster_id, directory_id) = ("test".to_owned(), Some(wire::ids::DirectoryId::random()));
+        storage::MetaProperties { cluster_id, node_id: wire::ids::BrokerId(1), directory_id }
+            .write(path)
+            .unwrap();
+    }
+    let directories = ("log.dirs", format!("{},{}", first.display(), second.display()));
+    let mut cluster = Cluster { members: Vec::new(), controller: String::new() };
+    cluster.add_member(1, "test", [store.settings(), vec![directories]].concat()).await;
+    write(&cluster, "t", &[1], 3).await;
+    alter(&cluster, "t", &OFFLOAD).await.unwrap();
+    until_offset(&cluster, 1, "t", EARLIEST_LOCAL, 8).await;
+
+    let (source, target) = if first.join("t-0").exists() { (first, second) } else { (second, first) };
+    let topic = AlterReplicaLogDirTopic::default().with_name(TopicName("t".into())).with_partitions(vec![0]);
+    let directory =
+        AlterReplicaLogDir::default().with_path(target.display().to_string().into()).with_topics(vec![topic]);
+    cluster
+        .client(1)
+        .await
+        .call(AlterReplicaLogDirsRequest::default().with_dirs(vec![directory]))
+        .await
+        .unwrap();
+    until("the replica has moved", async || !source.join("t-0").exists()).await;
+    append(&cluster, "t", 12..16).await;
+    until_offset(&cluster, 1, "t", EARLIEST_LOCAL, 12).await;
+    restart(&mut cluster, 1).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..16));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_checkpoints_are_completed_from_the_store() {
+    let store = Store::new();
+    let mut cluster = store.start(1).await;
+    write_offloaded(&cluster, "t", &[1], 3).await;
+    restart(&mut cluster, 1).await;
+    append(&cluster, "t", 12..24).await;
+    until_local_segments(&cluster, 1, "t", 1).await;
+    delete_before(&cluster, "t", 4).await;
+    store.until_segments(4).await;
+    for lost in ["t-0/leader-epoch-checkpoint", "log-start-offset-checkpoint"] {
+        cluster.stop_member(1).await;
+        std::fs::remove_file(disk(&cluster, 1).path().join(lost)).unwrap();
+        cluster.start_member(1).await;
+        until_offset(&cluster, 1, "t", EARLIEST, 4).await;
+        assert_eq!(consume(&cluster, "t").await, Vec::from_iter(4..24), "{lost}");
+        until_problem(&cluster, None).await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_store_is_not_taken_for_deleted_records_and_gets_no_segment() {
+    let store = Store::new();
+    let mut cluster = store.start(1).await;
+    write_offloaded(&cluster, "t", &[1], 3).await;
+    cluster.stop_member(1).await;
+    let aside = store.0.path().join("aside");
+    std::fs::rename(store.path(), &aside).unwrap();
+    cluster.start_member(1).await;
+    until_problem(&cluster, Some("the directory cannot be used")).await;
+
+    std::fs::create_dir(store.path()).unwrap();
+    append(&cluster, "t", 12..20).await;
+    until_problem(&cluster, Some("has no object of this partition")).await;
+    let is_retriable = async || {
+        fetch(&cluster.client(1).await, "t", 0).await.error_code == ResponseError::KafkaStorageError.code()
+    };
+    until("a fetch gets a retriable error", is_retriable).await;
+    assert_eq!((offset_at(&cluster, 1, "t", EARLIEST).await, store.objects("/topics/").len()), (Some(0), 0));
+
+    cluster.stop_member(1).await;
+    std::fs::remove_dir_all(store.path()).unwrap();
+    std::fs::rename(&aside, store.path()).unwrap();
+    cluster.start_member(1).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..20));
+    cluster.stop().await;
+}

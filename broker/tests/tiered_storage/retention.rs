@@ -1,0 +1,103 @@
+//! The deletion of remote records.
+
+use kafka_protocol::ResponseError;
+use quotafs::fault::{Effect, Operation};
+
+use crate::cluster::{fetch, until};
+use crate::support::*;
+use crate::tiered::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retention_and_delete_records_apply_to_both_tiers_on_all_replicas() {
+    let store = Store::new();
+    let mut cluster = store.start(2).await;
+    write_offloaded(&cluster, "t", &[1, 2], 8).await;
+    alter(&cluster, "t", &[("retention.bytes", "5500000")]).await.unwrap();
+    store.until_segments(5).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(8..32));
+    assert_eq!(
+        fetch(&cluster.client(1).await, "t", 7).await.error_code,
+        ResponseError::OffsetOutOfRange.code()
+    );
+
+    delete_before(&cluster, "t", 17).await;
+    store.until_segments(3).await;
+    restart(&mut cluster, 2).await;
+    until("the follower has the start", async || {
+        fetch(&cluster.client(2).await, "t", 31).await.log_start_offset == 17
+    })
+    .await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(17..32));
+
+    alter(&cluster, "t", &[("retention.ms", "1")]).await.unwrap();
+    until_offset(&cluster, 1, "t", EARLIEST, 32).await;
+    until("the store has no records", async || store.objects("/data/").is_empty()).await;
+    store.until_segments(0).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retention_frees_the_disk_while_the_store_is_down() {
+    for retention in [("retention.ms", "1"), ("retention.bytes", "1")] {
+        let store = Store::new();
+        let cluster = store.start(1).await;
+        write_offloaded(&cluster, "t", &[1], 3).await;
+        store.inject(Effect::Hang, [Operation::Create, Operation::Unlink]);
+        append(&cluster, "t", 12..24).await;
+        until_local_segments(&cluster, 1, "t", 4).await;
+        alter(&cluster, "t", &[retention]).await.unwrap();
+        until_local_segments(&cluster, 1, "t", 1).await;
+        store.repair();
+        store.until_segments(0).await;
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_objects_of_a_deleted_topic_go_and_those_of_an_unknown_one_stay() {
+    let store = Store::new();
+    let cluster = store.start(2).await;
+    write_offloaded(&cluster, "deleted", &[1, 2], 3).await;
+    let topic = store.objects("/start")[0].ancestors().nth(2).unwrap().to_owned();
+    let unknown = topic.with_file_name("AAAAAAAAAAAAAAAAAAAABw").join("0/start");
+    std::fs::create_dir_all(unknown.parent().unwrap()).unwrap();
+    std::fs::write(&unknown, "").unwrap();
+    cluster.delete_topic("deleted", 1).await;
+    write_offloaded(&cluster, "deleted", &[1, 2], 2).await;
+    until("the topic's objects are gone", async || !topic.exists()).await;
+    assert_eq!(consume(&cluster, "deleted").await, Vec::from_iter(0..8));
+    assert!(unknown.exists());
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copying_can_stop_and_disabling_deletes_only_on_request() {
+    let store = Store::new();
+    let cluster = store.start(2).await;
+    write_offloaded(&cluster, "t", &[1, 2], 3).await;
+    let refusal = alter(&cluster, "t", &[("remote.storage.enable", "false")]).await.unwrap_err();
+    assert!(refusal.contains("remote.log.delete.on.disable=true"), "{refusal}");
+
+    alter(&cluster, "t", &[("remote.log.copy.disable", "true"), ("local.retention.bytes", "-2")])
+        .await
+        .unwrap();
+    write_offloaded(&cluster, "later", &[1], 2).await;
+    cluster.delete_topic("later", 1).await;
+    store.until_segments(2).await;
+    append(&cluster, "t", 12..20).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..20));
+    assert_eq!(store.objects("/segments/").len(), 2);
+
+    let disable = [("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")];
+    alter(&cluster, "t", &disable).await.unwrap();
+    store.until_segments(0).await;
+    assert_eq!((consume(&cluster, "t").await, store.objects("/data/").len()), (Vec::from_iter(8..20), 0));
+
+    alter(&cluster, "t", &[OFFLOAD[0], OFFLOAD[1], ("remote.log.copy.disable", "false")]).await.unwrap();
+    for id in [1, 2] {
+        until_local_segments(&cluster, id, "t", 1).await;
+    }
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(8..20));
+    until_problem(&cluster, None).await;
+    cluster.stop().await;
+}
