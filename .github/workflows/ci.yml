@@ -25,6 +25,8 @@ jobs:
         with:
           # The upgrade test builds the previous release from the history.
           fetch-depth: 0
+      # ci/lib/tools installs the S3 server with it.
+      - uses: mamba-org/setup-micromamba@v2
       - name: Install the headers for librdkafka's test suite
         if: matrix.script == 'nightly'
         run: sudo apt-get update && sudo apt-get install --yes libssl-dev libzstd-dev zlib1g-dev libcurl4-openssl-dev

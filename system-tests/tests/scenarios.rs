@@ -86,6 +86,21 @@ scenarios! {
     refused_starts: "refused-starts",
     group_coordinator_dies: "group-coordinator-dies",
     upgrade_under_load: "upgrade-under-load",
+    soak_tiering_outgrows_disk: "tiering-outgrows-disk",
+    soak_tiering_frees_cluster: "tiering-frees-cluster",
+    soak_tiering_store_hangs: "tiering-store-hangs",
+    soak_tiering_survives_kills: "tiering-survives-kills",
+    soak_tiering_object_lost: "tiering-object-lost",
+    #[ignore = "needs minio, which ci/lib/tools installs"]
+    soak_tiering_outgrows_disk_s3: "tiering-outgrows-disk-s3",
+    #[ignore = "needs minio, which ci/lib/tools installs"]
+    soak_tiering_frees_cluster_s3: "tiering-frees-cluster-s3",
+    #[ignore = "needs minio, which ci/lib/tools installs"]
+    soak_tiering_store_hangs_s3: "tiering-store-hangs-s3",
+    #[ignore = "needs minio, which ci/lib/tools installs"]
+    soak_tiering_survives_kills_s3: "tiering-survives-kills-s3",
+    #[ignore = "needs minio, which ci/lib/tools installs"]
+    soak_tiering_object_lost_s3: "tiering-object-lost-s3",
 }
 
 fn play(name: &str) -> anyhow::Result<()> {

@@ -7,6 +7,7 @@ mod link_proxy;
 mod metrics;
 mod node;
 mod properties;
+mod remote_store;
 mod run_folder;
 mod secure;
 mod wall_clock;
@@ -25,6 +26,7 @@ pub use disk::Disk;
 pub(crate) use disk::is_blocking;
 pub use layout::{Layout, MIB};
 pub use node::Node;
+pub(crate) use remote_store::{RemoteStore, StoreKind};
 pub use run_folder::RunFolder;
 
 pub use crate::backend::Usage;
@@ -212,6 +214,11 @@ impl Cluster {
     /// says none.
     pub(crate) fn states_at(broker: IpAddr) -> Vec<(PathBuf, String)> {
         metrics::scrape(broker).map(|metrics| metrics::directory_states(&metrics)).unwrap_or_default()
+    }
+
+    /// The text of a node's `/metrics`.
+    pub(crate) fn metrics_at(node: IpAddr) -> anyhow::Result<String> {
+        metrics::scrape(node).context("reading the metrics")
     }
 
     /// An operator who knows every node, and asks those last that are paused or were cut off.

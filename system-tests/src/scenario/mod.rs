@@ -5,6 +5,7 @@ mod full;
 mod orders;
 mod steps;
 mod suite;
+mod tiered;
 mod watchdog;
 
 use crate::scenarios;
@@ -13,6 +14,7 @@ pub use context::TestContext;
 pub(crate) use full::PADDING;
 pub use orders::{ORDERS, Orders};
 pub use suite::{Options, Suite};
+pub(crate) use tiered::TieredCluster;
 
 /// A scenario. It holds where `play` comes to its end.
 #[derive(Clone, Copy, Debug)]
@@ -94,6 +96,16 @@ pub const ALL: &[Scenario] = &[
     scenarios::refused_starts::SCENARIO,
     scenarios::group_coordinator_dies::SCENARIO,
     scenarios::upgrade_under_load::SCENARIO,
+    scenarios::tiering_outgrows_disk::DIRECTORY,
+    scenarios::tiering_frees_cluster::DIRECTORY,
+    scenarios::tiering_store_hangs::DIRECTORY,
+    scenarios::tiering_survives_kills::DIRECTORY,
+    scenarios::tiering_object_lost::DIRECTORY,
+    scenarios::tiering_outgrows_disk::S3,
+    scenarios::tiering_frees_cluster::S3,
+    scenarios::tiering_store_hangs::S3,
+    scenarios::tiering_survives_kills::S3,
+    scenarios::tiering_object_lost::S3,
 ];
 
 /// The scenario called `name`.
