@@ -27,6 +27,8 @@ pub(crate) enum MoveError {
     Unformatted(PathBuf),
     #[error("{} belongs to node {found}, but node.id is {configured}", path.display())]
     OtherNode { path: PathBuf, found: BrokerId, configured: BrokerId },
+    #[error("{} belongs to cluster {found}, but the metadata to cluster {expected}", path.display())]
+    OtherCluster { path: PathBuf, found: String, expected: String },
     #[error("{0} is in use: stop the node first")]
     Running(String),
     #[error("{0}")]

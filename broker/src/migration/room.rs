@@ -35,9 +35,9 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// Changes nothing. Fails if the smallest files would not fit.
+    /// Changes nothing. Fails if the smallest files would not fit, or a log directory is another node's.
     pub(crate) fn plan(directory: &MetadataDirectory, footprint: Footprint) -> Result<Self, MoveError> {
-        let path = directory.quorum.clone();
+        let (path, log_dirs) = (directory.quorum.clone(), directory.verified_log_dirs()?);
         let own = path.metadata().map_err(FileError::of("stat", &path))?;
         let overhead_bytes = 2 * (own.blocks() * 512).min(own.blksize());
         let mut room = Self { path, footprint, overhead_bytes, steps: Vec::new(), freed_bytes: 0 };
@@ -47,7 +47,7 @@ impl Room {
             return Ok(room);
         }
         let mut spare = Vec::new();
-        for log_dir in directory.log_dirs.iter().filter(|log_dir| log_dir.is_dir()) {
+        for log_dir in log_dirs {
             spare.extend(storage::spare_files(log_dir)?.into_iter().filter(|it| it.device == own.dev()));
         }
         spare.sort_by_key(|it| (it.kind, Reverse(it.bytes)));

@@ -1,7 +1,7 @@
 //! A node's metadata directory, and the locks that keep the node from starting.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use metadata::quorum::Voter;
 use metadata::quorum::migration::{Owner, SavedLog};
@@ -48,15 +48,42 @@ impl MetadataDirectory {
     }
 
     pub(crate) fn read(&self) -> Result<SavedLog, MoveError> {
-        let identity =
-            MetaProperties::read(&self.path)?.ok_or_else(|| MoveError::Unformatted(self.path.clone()))?;
-        if identity.node_id != self.node_id {
-            let (path, found) = (self.path.clone(), identity.node_id);
-            return Err(MoveError::OtherNode { path, found, configured: self.node_id });
-        }
+        let identity = self.identity()?;
         let identity =
             (identity.cluster_id.as_str(), self.node_id, identity.directory_id.unwrap_or_default());
         Ok(SavedLog::read(&self.quorum, identity, &self.static_voters)?)
+    }
+
+    /// The log directories in which a move may change files: those whose `meta.properties` names this node.
+    /// One of another node or cluster is an error, and one without a readable identity is left to start-up.
+    pub(crate) fn verified_log_dirs(&self) -> Result<Vec<&Path>, MoveError> {
+        let expected = self.identity()?.cluster_id;
+        let mut verified = Vec::new();
+        for path in &self.log_dirs {
+            let Ok(Some(identity)) = MetaProperties::read(path) else { continue };
+            if identity.cluster_id != expected {
+                let (path, found) = (path.clone(), identity.cluster_id);
+                return Err(MoveError::OtherCluster { path, found, expected });
+            }
+            self.check_node(path, &identity)?;
+            verified.push(path.as_path());
+        }
+        Ok(verified)
+    }
+
+    fn identity(&self) -> Result<MetaProperties, MoveError> {
+        let identity =
+            MetaProperties::read(&self.path)?.ok_or_else(|| MoveError::Unformatted(self.path.clone()))?;
+        self.check_node(&self.path, &identity)?;
+        Ok(identity)
+    }
+
+    fn check_node(&self, path: &Path, identity: &MetaProperties) -> Result<(), MoveError> {
+        if identity.node_id != self.node_id {
+            let (path, found) = (path.to_owned(), identity.node_id);
+            return Err(MoveError::OtherNode { path, found, configured: self.node_id });
+        }
+        Ok(())
     }
 }
 

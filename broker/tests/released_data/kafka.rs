@@ -141,6 +141,37 @@ async fn the_missing_space_is_stated_exactly() {
     server.stop(Signal::TERM).await;
 }
 
+#[test]
+fn no_space_is_taken_from_a_directory_that_is_not_the_nodes() {
+    for (identity, refusal) in [
+        (Some((CLUSTER_ID, 2)), Some("belongs to node 2")),
+        (Some(("4L6g3nShT-eMCtK--X86sw", 1)), Some("belongs to cluster 4L6g3nShT-eMCtK--X86sw")),
+        (None, None),
+    ] {
+        let node = KafkaNode::unpack("4.4.0");
+        let other = node.disk.path().join("other");
+        fs::create_dir_all(other.join("t-0")).unwrap();
+        fs::write(other.join("t-0/00000000000000000000.log.deleted"), [1; 8192]).unwrap();
+        if let Some((cluster_id, node_id)) = identity {
+            let text = format!("version=1\ncluster.id={cluster_id}\nnode.id={node_id}\n");
+            fs::write(other.join("meta.properties"), text).unwrap();
+        }
+        let config = properties(&node.data);
+        let log_dirs = format!("log.dirs={},{}\n", node.data.display(), other.display());
+        fs::write(&config, fs::read_to_string(&config).unwrap() + &log_dirs).unwrap();
+        node.leave_free(0);
+        let (own, foreign) = (files(&node.data), files(&other));
+        let output = Command::new(CURRENT).args(["migrate", "import", "-c"]).arg(config).output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.success(), refusal.is_none(), "{error}");
+        assert_eq!(files(&other), foreign);
+        if let Some(refusal) = refusal {
+            assert!(error.contains(refusal), "{error}");
+            assert_eq!(files(&node.data), own);
+        }
+    }
+}
+
 #[tokio::test]
 async fn everything_survives_an_export_and_an_import() {
     let root = tempfile::tempdir().unwrap();
