@@ -12,7 +12,7 @@ mod partition;
 pub use config::{BallastFailure, StorageConfig};
 pub use directory::{
     DirectoryLock, DirectoryStatus, DirectoryUnavailable, Event, IoTimes, JobTimes, MetaProperties,
-    MetaPropertiesError, OpenDirectoryError, RestoreError, State, remove_ballast,
+    MetaPropertiesError, OpenDirectoryError, RestoreError, State, ballast_bytes, remove_ballast,
 };
 pub use file::FileError;
 pub use log::{

@@ -172,6 +172,28 @@ fn no_space_is_taken_from_a_directory_that_is_not_the_nodes() {
     }
 }
 
+#[test]
+fn an_export_without_room_changes_nothing() {
+    let node = KafkaNode::unpack("4.4.0");
+    succeeds(&node.data, &["migrate", "import"]);
+    let ballast = node.data.join(".plimsoll_ballast");
+    for (path, content) in [(&node.data.join(".plimsoll_saturated"), &[][..]), (&ballast, &[1; 4096])] {
+        fs::write(path, content).unwrap();
+        node.leave_free(0);
+        let before = files(&node.data);
+        for arguments in [&["migrate", "export", "--dry-run"][..], &["migrate", "export"]] {
+            let (is_success, output) = plimsoll(&node.data, arguments);
+            assert!(!is_success && output.contains("more free bytes"), "{output}");
+        }
+        assert_eq!(files(&node.data), before);
+        node.leave_free(MIB);
+    }
+    fs::write(&ballast, vec![1; 64 << 10]).unwrap();
+    node.leave_free(0);
+    succeeds(&node.data, &["migrate", "export"]);
+    assert!(!ballast.exists());
+}
+
 #[tokio::test]
 async fn everything_survives_an_export_and_an_import() {
     let root = tempfile::tempdir().unwrap();

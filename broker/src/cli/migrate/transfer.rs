@@ -105,18 +105,20 @@ impl Transfer {
         let directory = &node.directory;
         let files = handover.kafka_files(&directory.static_voters.keys().copied().collect())?;
         println!("needs Apache Kafka {} or later", oldest_kafka(handover.image()));
+        let log_dirs = directory.verified_log_dirs()?;
+        let needed_bytes =
+            files.iter().map(|(_, content)| content.len() as u64).sum::<u64>() + EXPORT_OVERHEAD_BYTES;
+        let (path, free_bytes) = (directory.quorum.clone(), free_bytes(&directory.quorum));
+        let spare_bytes = log_dirs.iter().map(|log_dir| storage::ballast_bytes(log_dir, &path)).sum();
+        ensure!(
+            free_bytes.saturating_add(spare_bytes) >= needed_bytes,
+            MoveError::NoRoom { path, needed_bytes, free_bytes, spare_bytes }
+        );
         if self.dry_run {
             return Ok(None);
         }
         // Kafka has no use for the ballast, and may need its space.
-        directory.log_dirs.iter().try_for_each(|path| storage::remove_ballast(path))?;
-        let needed_bytes =
-            files.iter().map(|(_, content)| content.len() as u64).sum::<u64>() + EXPORT_OVERHEAD_BYTES;
-        let (path, free_bytes) = (directory.quorum.clone(), free_bytes(&directory.quorum));
-        ensure!(
-            free_bytes >= needed_bytes,
-            MoveError::NoRoom { path, needed_bytes, free_bytes, spare_bytes: 0 }
-        );
+        log_dirs.into_iter().try_for_each(storage::remove_ballast)?;
         Ok(Some(Handover::export(&directory.quorum, &files)?))
     }
 }

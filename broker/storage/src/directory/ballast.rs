@@ -12,6 +12,7 @@ mod scale;
 pub(super) mod substitute;
 
 use std::io::IoSlice;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -38,6 +39,13 @@ pub(super) struct Ballast {
     scaled_bytes: AtomicU64,
     /// The space that was free when the directory started without a ballast.
     reserve_bytes_max: AtomicU64,
+}
+
+/// The space that [`remove_ballast`] frees on the filesystem of `beside`.
+#[must_use]
+pub fn ballast_bytes(directory: &Path, beside: &Path) -> u64 {
+    let (Ok(file), Ok(beside)) = (directory.join(BALLAST).metadata(), beside.metadata()) else { return 0 };
+    if file.dev() == beside.dev() && file.nlink() == 1 { file.blocks() * 512 } else { 0 }
 }
 
 /// Removes the ballast of a log directory that no broker is using.

@@ -29,7 +29,7 @@ use wire::ids::DirectoryId;
 
 use crate::FileError;
 use ballast::Ballast;
-pub use ballast::remove_ballast;
+pub use ballast::{ballast_bytes, remove_ballast};
 use checkpoint::Checkpointed;
 pub(crate) use health::Access;
 use io_pool::IoPool;
