@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::{Value, json};
 use storage::log::offline::{CheckReport, Finding};
+use wire::ids::QUORUM_DIRECTORY;
 
 use super::log_dirs::bytes;
-use crate::api::controller::QUORUM_DIRECTORY;
 use crate::config::{self, BrokerConfig, log_dirs, metadata_dir};
 
 #[derive(Debug, Args)]

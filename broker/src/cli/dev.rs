@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use clap::Args;
 use metadata::quorum;
-use wire::ids::{BrokerId, DirectoryId, random_uuid, uuid_to_string};
+use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY, random_uuid, uuid_to_string};
 
 use super::format::{force, lost_metadata};
 use super::{run_node, single_node};
-use crate::api::controller::QUORUM_DIRECTORY;
 use crate::config::{self, BrokerConfig, NodeConfig, Properties};
 use crate::node::{Node, StartError};
 

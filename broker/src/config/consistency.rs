@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use metadata::quorum::{has_begun, recorded_initial_voters};
+use wire::ids::QUORUM_DIRECTORY;
 
 use super::broker::BrokerConfig;
 use super::directories::{log_dirs, metadata_dir, not_a_directory};
@@ -76,5 +77,5 @@ fn awaits_or_has_quorum(config: &BrokerConfig) -> bool {
 }
 
 fn quorum_directory(config: &BrokerConfig) -> PathBuf {
-    metadata_dir(config).join("__cluster_metadata-0")
+    metadata_dir(config).join(QUORUM_DIRECTORY)
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use metadata::quorum::has_begun;
 use metadata::quorum::migration::kafkas_first_records;
 use wire::batch::{BatchBuilder, Batches, Record};
-use wire::ids::Offset;
+use wire::ids::{Offset, QUORUM_DIRECTORY};
 use wire::records::metadata::{FeatureLevelRecord, MetadataRecord, UserScramCredentialRecord};
 
 use crate::config::ConfigError;
@@ -84,7 +84,7 @@ impl RecordFile {
             }
             Err(error) => error.to_string(),
         };
-        if has_begun(&metadata_dir.join("__cluster_metadata-0")) {
+        if has_begun(&metadata_dir.join(QUORUM_DIRECTORY)) {
             tracing::warn!(path = %path.display(), cause, "cannot read a cluster's first records; only a new quorum needs them");
             return Ok(Vec::new());
         }

@@ -7,10 +7,9 @@ use metadata::quorum::Voter;
 use metadata::quorum::migration::{Owner, SavedLog};
 use storage::{DirectoryLock, MetaProperties};
 use uuid::Uuid;
-use wire::ids::BrokerId;
+use wire::ids::{BrokerId, QUORUM_DIRECTORY};
 
 use super::MoveError;
-use crate::api::controller::QUORUM_DIRECTORY;
 use crate::config::{BrokerConfig, NodeConfig, log_dirs, metadata_dir};
 
 /// The places and voters in a node's configuration.

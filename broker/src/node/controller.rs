@@ -14,13 +14,11 @@ use storage::MetaProperties;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
-use wire::ids::{BrokerId, DirectoryId};
+use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY};
 
 use super::listeners::bind_all;
 use super::{ServedMetrics, StartError, advertised, directories};
-use crate::api::controller::{
-    ControllerNode, ControllerSettings, PriorState, QUORUM_DIRECTORY, other_controllers,
-};
+use crate::api::controller::{ControllerNode, ControllerSettings, PriorState, other_controllers};
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties, log_dirs, metadata_dir};
 use crate::lifecycle::AdvertisedListener;
 use crate::migration::{self, MetadataDirectory};

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+/// The directory of the metadata log, named as in Kafka, whose brokers do not take it for a replica.
+pub const QUORUM_DIRECTORY: &str = "__cluster_metadata-0";
+
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {
         $(#[$doc])*

@@ -56,7 +56,7 @@ pub(crate) use bootstrap_servers::other_controllers;
 pub(crate) use capacity::{FILE_BYTES, free_bytes};
 use contacts::Contacts;
 use describe_quorum::Observer;
-pub(crate) use prior_state::{PriorState, QUORUM_DIRECTORY};
+pub(crate) use prior_state::PriorState;
 use quorum_call::{Network, QuorumCallRequest, ReplicaKey};
 use rules::ConfigRules;
 pub(crate) use voters::VOTER_CHANGE_MAX;

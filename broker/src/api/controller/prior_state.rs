@@ -4,9 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use metadata::quorum::{Checkpoint, has_begun, has_kafkas_log};
-
-/// The directory of the metadata log, named as in Kafka, whose brokers do not take it for a replica.
-pub(crate) const QUORUM_DIRECTORY: &str = "__cluster_metadata-0";
+use wire::ids::QUORUM_DIRECTORY;
 
 /// One piece of evidence.
 #[derive(Debug, thiserror::Error)]

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use wire::ids::{TopicName, TopicPartition};
+use wire::ids::{QUORUM_DIRECTORY, TopicName, TopicPartition};
 
 use crate::FileError;
 use crate::log::{io, is_log_file, with_unique_suffix};
@@ -21,9 +21,6 @@ pub(super) enum DirectoryKind {
     /// None of the above: left alone.
     Other,
 }
-
-/// Apache Kafka's controllers keep their log beside the partitions'; it is none of the broker's.
-const METADATA_LOG: &str = "__cluster_metadata-0";
 
 impl DirectoryKind {
     pub(super) fn of(path: &Path) -> Self {
@@ -59,7 +56,8 @@ impl DirectoryKind {
 fn parse_partition(name: &str) -> Option<TopicPartition> {
     let (topic, index) = name.rsplit_once('-')?;
     let partition = TopicPartition::new(topic, index.parse().ok()?);
-    (TopicName::is_valid(topic) && partition.to_string() == name && name != METADATA_LOG).then_some(partition)
+    (TopicName::is_valid(topic) && partition.to_string() == name && name != QUORUM_DIRECTORY)
+        .then_some(partition)
 }
 
 /// Parses `topic-0.ID-suffix`.

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use wire::batch::Batches;
+use wire::ids::QUORUM_DIRECTORY;
 use wire::records::metadata::{FeatureLevelRecord, MetadataRecord};
 
 use crate::features::SUPPORTED_FEATURES;
@@ -13,7 +14,7 @@ use crate::quorum::initial_voters;
 /// The feature levels and SCRAM users that Kafka's tool has recorded in a metadata directory, if any. Kafka 4.4
 /// keeps them in the log's first snapshot, and earlier releases in `bootstrap.checkpoint`.
 pub fn kafkas_first_records(metadata_dir: &Path) -> impl Iterator<Item = MetadataRecord> + use<> {
-    let snapshot = metadata_dir.join("__cluster_metadata-0").join(initial_voters::FILE);
+    let snapshot = metadata_dir.join(QUORUM_DIRECTORY).join(initial_voters::FILE);
     let mut image = MetadataImage::default();
     for path in [metadata_dir.join("bootstrap.checkpoint"), snapshot] {
         for batch in Batches::new(std::fs::read(&path).unwrap_or_default().into()) {
