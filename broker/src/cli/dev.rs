@@ -10,8 +10,8 @@ use metadata::quorum;
 use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY, random_uuid, uuid_to_string};
 
 use super::format::{force, lost_metadata};
-use super::{run_node, single_node};
-use crate::config::{self, BrokerConfig, NodeConfig, Properties};
+use super::{run_node, server, single_node};
+use crate::config::{self, Properties};
 use crate::node::{Node, StartError};
 
 /// Runs one node that is broker and controller in one, with nothing to set up.
@@ -70,11 +70,7 @@ impl Dev {
         };
         let properties = self.properties(directory)?;
         // A bad value is refused before anything is written.
-        NodeConfig::read(&BrokerConfig::read(&properties)?)?;
-        let ignored: Vec<&str> = crate::config::without_effect(&properties).collect();
-        if !ignored.is_empty() {
-            tracing::warn!(keys = ignored.join(", "), "these properties are unknown or have no effect here");
-        }
+        server::report("the configuration", config::review_properties(&properties))?;
         check_metadata(directory, self.force_new_quorum)?;
         format(directory)?;
         let kept = self.data_dir.as_deref();

@@ -26,17 +26,23 @@ impl Server {
     }
 }
 
-/// Logs the warnings about a configuration, and fails with all of its errors.
+/// Loads a configuration that passes its review.
 pub(super) fn load_checked(path: &Path, overrides: &[String]) -> anyhow::Result<Properties> {
     let (properties, findings) = config::load_reviewed(path, overrides)?;
+    report(&path.display().to_string(), findings)?;
+    Ok(properties)
+}
+
+/// Logs the warnings about a configuration, and fails with all of its errors.
+pub(super) fn report(source: &str, findings: Vec<Finding>) -> anyhow::Result<()> {
     let (errors, warnings): (Vec<Finding>, Vec<_>) = findings.into_iter().partition(|finding| finding.blocks);
     for warning in warnings {
         tracing::warn!(key = warning.key, "{warning}");
     }
     let errors: Vec<_> = errors.into_iter().map(|error| error.message).collect();
     match errors.as_slice() {
-        [] => Ok(properties),
+        [] => Ok(()),
         [error] => anyhow::bail!("{error}"),
-        _ => anyhow::bail!("{} has {} errors:\n  {}", path.display(), errors.len(), errors.join("\n  ")),
+        _ => anyhow::bail!("{source} has {} errors:\n  {}", errors.len(), errors.join("\n  ")),
     }
 }

@@ -50,7 +50,7 @@ pub(crate) use listener::{SecurityProtocol, listener_properties, security_proper
 pub use listener_keys::{LISTENER, is_sensitive, listener_key};
 pub use node::{Endpoint, NodeConfig, Voter};
 pub use pressure::PressureConfig;
-pub(crate) use review::{Finding, load_reviewed, review};
+pub(crate) use review::{Finding, load_reviewed, review, review_properties};
 pub(crate) use security::{check_client_auth, check_enforced};
 pub use topic::{TOPIC, TopicKey, inherited};
 pub use unimplemented::{IRRELEVANT, KeyGroup, REFUSED, UNSUPPORTED};

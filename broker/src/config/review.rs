@@ -50,11 +50,21 @@ pub(crate) fn load_reviewed(
     overrides: &[String],
 ) -> Result<(Properties, Vec<Finding>), FileError> {
     let loaded = Loaded::read(path, overrides)?;
-    let mut review = Review { loaded: &loaded, findings: BTreeSet::new() };
+    let findings = findings(&loaded);
+    Ok((loaded.properties, findings))
+}
+
+/// Reviews properties that come from no file.
+pub(crate) fn review_properties(properties: &Properties) -> Vec<Finding> {
+    findings(&Loaded { properties: properties.clone(), ..Loaded::default() })
+}
+
+fn findings(loaded: &Loaded) -> Vec<Finding> {
+    let mut review = Review { loaded, findings: BTreeSet::new() };
     review.run();
     let mut findings = Vec::from_iter(review.findings);
     findings.sort_by_key(|finding| !finding.blocks);
-    Ok((loaded.properties, findings))
+    findings
 }
 
 struct Review<'a> {

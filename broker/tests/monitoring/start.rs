@@ -73,6 +73,7 @@ async fn dev_refuses_bad_options_before_it_writes() {
     for (option, value, expected) in [
         ("--override", "num.partitions", "key=value"),
         ("--override", "num.partitions=many", "num.partitions"),
+        ("--override", "authorizer.class.name=com.example.Own", "authorizer.class.name"),
         ("--override", "log.dirs=elsewhere", "--data-dir"),
         ("--override", "broker.id=2", "cannot override node.id"),
         ("--advertise", "0.0.0.0", "can connect to"),
@@ -84,6 +85,17 @@ async fn dev_refuses_bad_options_before_it_writes() {
         assert!(error.contains(expected), "{value}: {error}");
         assert!(!node.home.path().join("data").exists());
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dev_warns_only_of_a_misspelled_key() {
+    let mut node = Process::new();
+    let overrides = ["--override", "num.partitons=2", "--override", "num.network.threads=3"];
+    node.spawn(&[&["dev", "--data-dir", "data", "--listen", &node.address()][..], &overrides].concat());
+    node.until_logged(&["Plimsoll is ready"]).await;
+    let log = node.log();
+    let warnings = Vec::from_iter(log.lines().filter(|line| line.contains(" key=")));
+    assert!(matches!(warnings[..], [line] if line.contains("Did you mean num.partitions?")), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
