@@ -1,5 +1,9 @@
 //! A Kafka-compatible broker that stays up when its disks fill.
 
+// Unlike the standard macros, these ignore a closed pipe, so a command finishes its work and keeps its exit code.
+#[macro_use(eprintln, print, println)]
+extern crate anstream;
+
 pub mod api;
 pub mod cli;
 pub mod config;

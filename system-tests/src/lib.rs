@@ -1,5 +1,9 @@
 //! Runs clusters on full and faulty disks, and checks what their clients saw.
 
+// Unlike the standard macros, these ignore a closed pipe, so a command finishes its work and keeps its exit code.
+#[macro_use(eprintln, print, println)]
+extern crate anstream;
+
 mod action;
 pub mod backend;
 pub mod bench;

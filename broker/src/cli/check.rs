@@ -35,11 +35,11 @@ impl Check {
             report.damage.extend(problems.into_iter().map(|it| Finding::new(it.file, it.description)));
         }
         let mut out = std::io::stdout().lock();
-        if self.json {
-            writeln!(out, "{:#}", to_json(&report))?;
-        } else {
-            print(&mut out, &report)?;
-        }
+        let printed =
+            if self.json { writeln!(out, "{:#}", to_json(&report)) } else { print(&mut out, &report) };
+        printed.or_else(
+            |error| if error.kind() == std::io::ErrorKind::BrokenPipe { Ok(()) } else { Err(error) },
+        )?;
         anyhow::ensure!(report.damage.is_empty(), "the check failed");
         Ok(())
     }

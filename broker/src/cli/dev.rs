@@ -1,6 +1,5 @@
 //! `plimsoll dev`
 
-use std::io::{Write as _, stdout};
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
@@ -156,11 +155,10 @@ fn greet(node: &Node, advertised: Option<&(String, u16)>, kept: Option<&Path>) {
     println!(
         "Plimsoll is ready at {address}. In another terminal:  echo hello | kcat -b {address} -t greetings -P"
     );
-    // The reader may have closed the pipe.
-    let _ = match kept {
-        Some(directory) => writeln!(stdout(), "Ctrl-C stops it. The data stays in {}.", directory.display()),
-        None => writeln!(stdout(), "Ctrl-C stops it and deletes the data."),
-    };
+    match kept {
+        Some(directory) => println!("Ctrl-C stops it. The data stays in {}.", directory.display()),
+        None => println!("Ctrl-C stops it and deletes the data."),
+    }
 }
 
 /// Gives a new directory its identity.

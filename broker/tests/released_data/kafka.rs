@@ -194,6 +194,18 @@ fn an_export_without_room_changes_nothing() {
     assert!(!ballast.exists());
 }
 
+#[test]
+fn commands_finish_when_their_output_is_closed() {
+    let node = KafkaNode::unpack("4.4.0");
+    for arguments in [&["migrate", "check"][..], &["migrate", "import"], &["check"]] {
+        let mut command = Command::new(CURRENT);
+        command.args(arguments).arg("-c").arg(properties(&node.data)).stdout(std::io::pipe().unwrap().1);
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    assert!(succeeds(&node.data, &["migrate", "import"]).contains("already"));
+}
+
 #[tokio::test]
 async fn everything_survives_an_export_and_an_import() {
     let root = tempfile::tempdir().unwrap();

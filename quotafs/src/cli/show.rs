@@ -21,8 +21,11 @@ pub(super) fn answer<T: Serialize + ?Sized>(
     let text =
         if json { serde_json::to_string(value).map_err(anyhow::Error::from)? + "\n" } else { table(value) };
     let mut output = std::io::stdout().lock();
-    output.write_all(text.as_bytes())?;
-    Ok(output.flush()?)
+    match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
+        // As if SIGPIPE had ended the command, which also ends `events --follow`.
+        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Err(Failure::Exit(141)),
+        written => Ok(written?),
+    }
 }
 
 /// Lines of cells, each column as wide as it has to be; the first one is aligned to the left.

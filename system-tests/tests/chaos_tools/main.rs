@@ -40,3 +40,10 @@ fn scenarios_pass_with_sasl_ssl_and_acls() -> anyhow::Result<()> {
     assert_eq!((code, text.matches("with SASL_SSL and ACLs").count()), (Some(0), 2));
     Ok(())
 }
+
+#[test]
+fn a_closed_output_is_no_error() -> anyhow::Result<()> {
+    let output = Command::new(RUNNER).arg("list").stdout(std::io::pipe()?.1).output()?;
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    Ok(())
+}
