@@ -73,6 +73,26 @@ async fn a_log_without_its_files_takes_nothing_until_they_are_restored() {
 }
 
 #[tokio::test]
+async fn a_deleted_log_does_not_fail_a_full_directory_that_gets_space() {
+    let disk = quotafs::QuotaDir::builder().quota(16 * MIB).build().unwrap();
+    let manager = start(&[disk.path()]).await;
+    let victim = create(&manager, "victim", LogConfig::default()).await;
+    let bystander = create(&manager, "bystander", LogConfig::default()).await;
+    write(&victim, 0..10).await;
+    let count = fill(&bystander, 0).await;
+    wait_for(&manager, 0, State::Saturated).await;
+    std::fs::remove_dir_all(folder_of(disk.path(), &victim)).unwrap();
+    detached(&manager, 1).await;
+
+    disk.set_quota(64 * MIB).unwrap();
+    wait_for(&manager, 0, State::Online).await;
+    write(&bystander, count..count + 1).await;
+    restore(&manager).await;
+    write(&victim, 10..12).await;
+    restart(&manager, disk.path(), &[("victim", 12), ("bystander", count + 1)]).await;
+}
+
+#[tokio::test]
 async fn a_deleted_directory_comes_back_without_a_restart() {
     let above = tempfile::tempdir().unwrap();
     let directory = above.path().join("logs");

@@ -25,6 +25,15 @@ pub(crate) enum Access {
 /// The number of attempts for an operation that gets ENOSPC although there is space.
 const ATTEMPTS: usize = 3;
 
+/// Whether an error can be the disk's. A file that someone has deleted, or a lack of descriptors, is not.
+pub(super) fn is_from_disk(error: &FileError) -> bool {
+    !io::is_not_found(error) && !lacks_descriptors(error)
+}
+
+fn lacks_descriptors(error: &FileError) -> bool {
+    matches!(Errno::from_io_error(&error.source), Some(Errno::MFILE | Errno::NFILE))
+}
+
 impl LogDirectory {
     pub(crate) fn state(&self) -> State {
         State::from_repr(self.state.load(Ordering::Acquire))
@@ -72,7 +81,7 @@ impl LogDirectory {
                 let (path, state, reason) = (error.path.clone(), State::Detached, error.to_string().into());
                 return Err(DirectoryUnavailable { path, state, reason });
             }
-            if matches!(Errno::from_io_error(&error.source), Some(Errno::MFILE | Errno::NFILE)) {
+            if lacks_descriptors(&error) {
                 tracing::warn!(%error, "too many files are open: raise the limit of this process (LimitNOFILE)");
                 let (path, state, reason) = (error.path.clone(), self.state(), error.to_string().into());
                 return Err(DirectoryUnavailable { path, state, reason });
@@ -102,7 +111,7 @@ impl LogDirectory {
             Ok(()) => {}
             // With no ballast there may be no room for the marker either. A restart then finds the disk full
             // by itself.
-            Err(error) if self.event_of(&error) == Event::NoSpace => {
+            Err(error) if !is_from_disk(&error) || self.event_of(&error) == Event::NoSpace => {
                 tracing::warn!(%error, "a full log directory could not be marked as saturated");
             }
             Err(error) => drop(self.enter(&changing, Event::Failed, Some(&error.to_string()))),

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use super::health::is_from_disk;
 use super::space::{MARGIN_BYTES, Space};
 use super::{Event, LogDirectory, State};
 use crate::FileError;
@@ -104,8 +105,11 @@ impl LogDirectory {
             }
             Err(error) => {
                 backoff.failed(now);
-                let event = self.event_of(&error);
-                self.enter(&changing, event, Some(&error.to_string()));
+                if is_from_disk(&error) {
+                    self.enter(&changing, self.event_of(&error), Some(&error.to_string()));
+                } else {
+                    tracing::warn!(%error, "a saturated log directory cannot come back online yet");
+                }
                 if self.state() == State::Saturated {
                     // Full again meanwhile: administration needs the space more than the ballast does.
                     let _ = self.ballast.release();
