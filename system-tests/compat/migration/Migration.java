@@ -86,6 +86,8 @@ public class Migration {
     }
 
     static void create(String tenant) throws Exception {
+        // Kafka 3.9 can accept connections before it has loaded the credentials.
+        awaitUser("admin");
         try (var admin = Admin.create(login("admin"))) {
             var rules = new ArrayList<AclBinding>();
             for (var type : List.of(ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID)) {
@@ -99,10 +101,14 @@ public class Migration {
             admin.alterUserScramCredentials(List.of(new UserScramCredentialUpsertion(tenant, credential, tenant + "-secret"))).all().get();
         }
         // A broker that knows the user knows the ACLs too, which precede it in the metadata log.
+        awaitUser(tenant);
+    }
+
+    static void awaitUser(String user) throws InterruptedException {
         for (var server : common.getProperty("bootstrap.servers").split(",")) {
             while (true) {
-                try (var consumer = new KafkaConsumer<String, String>(login(tenant, "bootstrap.servers", server))) {
-                    consumer.partitionsFor(tenant);
+                try (var consumer = new KafkaConsumer<String, String>(login(user, "bootstrap.servers", server))) {
+                    consumer.listTopics();
                     break;
                 } catch (AuthenticationException notYet) {
                     Thread.sleep(200);
