@@ -48,7 +48,7 @@ async fn dev_takes_overrides_and_an_advertised_address_that_it_cannot_reach_itse
     arguments.extend(overrides.iter().flat_map(|setting| ["--override", setting]));
     node.spawn(&arguments);
     node.until_logged(&["ready at", &mapped]).await;
-    node.until_logged(&["unknown", "\"num.partition\""]).await;
+    node.until_logged(&["not a known key", "\"num.partition\""]).await;
     let client = node.client().await;
     let topics = vec![MetadataRequestTopic::default().with_name(Some(name("new")))];
     let request = MetadataRequest::default().with_topics(Some(topics));
