@@ -1,17 +1,19 @@
 //! Kafka's dynamic broker keys that have no effect here. Admin tools can still set and read them.
 
 use super::key::{Key, Kind, Update};
-use Kind::{Boolean, Int, List, Long, Text};
+use Kind::{Boolean, Int, List, Long, Ratio, Text};
 
-/// Each group has the reason, and rows of name, kind and default.
+/// Each group has the reason, and rows of name, kind, default and, unless it is cluster-wide, the level of a change.
 macro_rules! inert {
-    ($($reason:literal { $($name:literal, $kind:expr, $default:literal;)+ })*) => {
+    (@update) => { Update::ClusterWide };
+    (@update $update:ident) => { Update::$update };
+    ($($reason:literal { $($name:literal, $kind:expr, $default:literal $(, $update:ident)?;)+ })*) => {
         /// The keys that are accepted but have no effect.
         pub static INERT: &[Key] = &[$($(Key {
             name: $name,
             kind: $kind,
             default: Some($default),
-            update: Update::ClusterWide,
+            update: inert!(@update $($update)?),
             documentation: concat!("No effect. ", $reason),
         },)+)*];
     };
@@ -34,6 +36,15 @@ inert! {
         "log.cleaner.dedupe.buffer.size", Long(i64::MIN), "134217728";
         "log.cleaner.io.buffer.load.factor", Text, "0.9";
         "log.cleaner.io.buffer.size", Int(0), "524288";
+    }
+    "Plimsoll renews its own tickets and tokens." {
+        "sasl.kerberos.kinit.cmd", Text, "/usr/bin/kinit", PerBroker;
+        "sasl.kerberos.min.time.before.relogin", Long(i64::MIN), "60000", PerBroker;
+        "sasl.kerberos.ticket.renew.jitter", Ratio, "0.05", PerBroker;
+        "sasl.kerberos.ticket.renew.window.factor", Ratio, "0.8", PerBroker;
+        "sasl.login.refresh.buffer.seconds", Int(0), "300", PerBroker;
+        "sasl.login.refresh.min.period.seconds", Int(0), "60", PerBroker;
+        "sasl.login.refresh.window.jitter", Ratio, "0.05", PerBroker;
     }
     "Compaction is not throttled." {
         "log.cleaner.io.max.bytes.per.second", Text, "1.7976931348623157E308";

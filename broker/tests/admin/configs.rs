@@ -35,6 +35,7 @@ async fn a_bad_change_gets_kafkas_error() {
         ((BROKER, "1"), "listeners", "CONTROLLER://127.0.0.1:0", InvalidRequest),
         ((BROKER, "1"), "listener.security.protocol.map", "PLAINTEXT:SSL", InvalidRequest),
         ((BROKER, ""), "log.dir.watermark.low.ratio", "0.99", InvalidRequest),
+        ((BROKER, ""), "sasl.kerberos.min.time.before.relogin", "58000", InvalidRequest),
         ((BROKER, "9"), "message.max.bytes", "1", InvalidRequest),
         ((CLIENT_METRICS, "s"), "interval.ms", "99", InvalidRequest),
         ((CLIENT_METRICS, "s"), "colour", "red", InvalidRequest),
@@ -73,6 +74,7 @@ async fn values_are_described_in_canonical_form_on_both_listeners() {
         ((TOPIC, "t"), "min.cleanable.dirty.ratio", "1", "1.0"),
         ((TOPIC, "t"), "local.retention.ms", "+5", "5"),
         ((BROKER, ""), "num.io.threads", "16", "16"),
+        ((BROKER, "1"), "sasl.kerberos.min.time.before.relogin", "58000", "58000"),
         ((BROKER, "1"), "producer.id.expiration.ms", "1000", "1000"),
         ((CLIENT_METRICS, "s"), "metrics", "a, b", "a,b"),
     ] {
