@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use broker::node::Node;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{CreateTopicsRequest, IncrementalAlterConfigsRequest};
@@ -10,6 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use quotafs::QuotaDir;
 use serde_json::Value;
 use storage::{LogConfig, LogManager, MetaProperties, Placement, StorageConfig};
+use tokio::process::{Child, Command};
 use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicPartition};
 
@@ -46,25 +46,32 @@ async fn the_ballast_follows_the_number_of_logs_as_far_as_there_is_room() {
     logs.stop(None).await;
 }
 
-/// A node with the default ballast.
-async fn start_node(disk: &QuotaDir) -> Node {
+/// A node with the default ballast. It is a process of its own, because quotafs runs in this one and takes half
+/// of the file limit for its inodes.
+async fn start_node(disk: &QuotaDir) -> (Child, String) {
+    let [a, b, c] = [(); 3].map(|()| rand::random_range(1..255));
+    let address = format!("127.{a}.{b}.{c}:9092");
     let (cluster_id, directory_id) = ("test".to_owned(), Some(DirectoryId::random()));
     MetaProperties { cluster_id, node_id: BrokerId(1), directory_id }.write(disk.path()).unwrap();
     let properties = [
         ("process.roles", "broker,controller"),
         ("node.id", "1"),
-        ("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
+        ("listeners", &format!("PLAINTEXT://{address},CONTROLLER://127.0.0.1:0")),
         ("controller.listener.names", "CONTROLLER"),
         ("controller.quorum.voters", "1@127.0.0.1:0"),
         ("log.dirs", disk.path().to_str().unwrap()),
         ("log.dir.stall.timeout.ms", "600000"),
     ];
-    Node::start(properties.map(|(key, value)| (key.into(), value.into())).into()).await.unwrap()
+    let overrides = properties.map(|(key, value)| format!("--override={key}={value}"));
+    let node =
+        Command::new(PLIMSOLL).args(["server", "/dev/null"]).args(overrides).kill_on_drop(true).spawn();
+    until("the node responds", async || log_dirs(&address, &[]).await.status.success()).await;
+    (node.unwrap(), address)
 }
 
-async fn until_reported(node: &Node, what: &str, is_reached: impl Fn(&Value) -> bool) {
+async fn until_reported(address: &str, what: &str, is_reached: impl Fn(&Value) -> bool) {
     let reached = async {
-        while !is_reached(&json(node.addresses()[0].1, &[]).await["directories"][0]) {
+        while !is_reached(&json(address, &[]).await["directories"][0]) {
             tokio::time::sleep(Duration::from_secs(2)).await;
         }
     };
@@ -75,22 +82,21 @@ async fn until_reported(node: &Node, what: &str, is_reached: impl Fn(&Value) -> 
 async fn soak_retention_relieves_a_full_disk_with_10000_partitions() {
     const PARTITIONS: u64 = 10_000;
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
-    let limit = rustix::process::Rlimit { current: limit, maximum: limit };
-    rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
     let disk = QuotaDir::builder().quota(4096 * MIB).build().unwrap();
-    let node = start_node(&disk).await;
-    let (address, name) = (node.addresses()[0].1, StrBytes::from_static_str("t"));
+    let (mut node, address) = start_node(&disk).await;
+    let (address, name) = (address.as_str(), StrBytes::from_static_str("t"));
     let client = Client::connect(address, "test").await.unwrap();
     let topic = CreatableTopic::default().with_name(name.clone().into()).with_replication_factor(1);
     let request =
         CreateTopicsRequest::default().with_topics(vec![topic.with_num_partitions(PARTITIONS as i32)]);
     assert_eq!(client.call(request.with_timeout_ms(600_000)).await.unwrap().topics[0].error_code, 0);
     let is_scaled = |it: &Value| it["ballast_bytes"].as_u64() >= Some(PARTITIONS * 10 * 1024);
-    until_reported(&node, "the ballast has grown", |it| it["replicas"] == PARTITIONS && is_scaled(it)).await;
+    until_reported(address, "the ballast has grown", |it| it["replicas"] == PARTITIONS && is_scaled(it))
+        .await;
 
     // A partition with records has a producer whose state retention has to save. It also has three open files
-    // in the broker and three in quotafs, so the file limit decides how many get records.
-    let keys = limit.maximum.unwrap_or(u64::MAX) / 8;
+    // in quotafs, beside the inodes, so the file limit decides how many get records.
+    let keys = limit.unwrap_or(u64::MAX) / 8;
     let records: String =
         (0..5 * PARTITIONS).map(|index| format!("{}:{index:05000}\n", index % keys)).collect();
     let produce = ["-P", "-t", "t", "-K:", "-X", "enable.idempotence=true", "-X", "message.timeout.ms=0"];
@@ -99,15 +105,16 @@ async fn soak_retention_relieves_a_full_disk_with_10000_partitions() {
     let last = format!("last:{:020000}\n", 0);
     let refused = kcat(address, &produce, &last);
     let relieve = async {
-        until_reported(&node, "the directory is saturated", |it| it["state"] == "saturated").await;
+        until_reported(address, "the directory is saturated", |it| it["state"] == "saturated").await;
         let config =
             AlterableConfig::default().with_name("retention.bytes".into()).with_value(Some("0".into()));
         let resource = AlterConfigsResource::default().with_resource_type(2).with_resource_name(name);
         let request = IncrementalAlterConfigsRequest::default()
             .with_resources(vec![resource.with_configs(vec![config])]);
         assert_eq!(client.call(request).await.unwrap().responses[0].error_code, 0);
-        until_reported(&node, "the directory is online", |it| it["state"] == "online" && is_scaled(it)).await;
+        until_reported(address, "the directory is online", |it| it["state"] == "online" && is_scaled(it))
+            .await;
     };
     tokio::join!(refused, relieve);
-    node.stop().await;
+    node.kill().await.unwrap();
 }
