@@ -105,6 +105,7 @@ impl Load {
                 let worker = Worker {
                     number,
                     load: self.clone(),
+                    bootstrap: bootstrap.to_owned(),
                     client: self.connect(number, bootstrap, &shared)?,
                     shared: Arc::clone(&shared),
                 };
@@ -313,6 +314,7 @@ impl ProducerContext for Deliveries {
 struct Worker {
     number: u32,
     load: Load,
+    bootstrap: String,
     client: BaseProducer<Deliveries>,
     shared: Arc<Shared>,
 }
@@ -322,7 +324,7 @@ const LAST_WAIT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(20);
 
 impl Worker {
-    fn run(self) -> Fates {
+    fn run(mut self) -> Fates {
         let transactions = match self.load.transaction_records {
             None => {
                 (0..).take_while(|_| !self.shared.stopped()).for_each(|sequence| self.send(sequence, None));
@@ -342,13 +344,9 @@ impl Worker {
         transactions
     }
 
-    fn run_transactions(&self, records: u32) -> Fates {
+    fn run_transactions(&mut self, records: u32) -> Fates {
         let mut fates = Fates::new();
-        while !self.shared.stopped() {
-            if self.patiently(|timeout| self.client.init_transactions(timeout)).is_ok() {
-                break;
-            }
-        }
+        self.init_transactions();
         let mut sequence = 0;
         for transaction in 0.. {
             if self.shared.stopped() || self.client.begin_transaction().is_err() {
@@ -359,8 +357,32 @@ impl Worker {
                 sequence += 1;
             }
             fates.insert((self.number, transaction), self.end_transaction(transaction % 4 == 3));
+            if self.has_aborted_too_early(transaction) {
+                let Ok(client) = self.load.connect(self.number, &self.bootstrap, &self.shared) else { break };
+                self.client = client;
+                self.init_transactions();
+            }
         }
         fates
+    }
+
+    fn init_transactions(&self) {
+        while !self.shared.stopped() {
+            if self.patiently(|timeout| self.client.init_transactions(timeout)).is_ok() {
+                break;
+            }
+        }
+    }
+
+    /// librdkafka aborts a transaction whose AddPartitionsToTxn may not have arrived. If it has not, Kafka too
+    /// refuses the abort, which is fatal to the client. After an acknowledged record, that would be a broker's fault.
+    fn has_aborted_too_early(&self, transaction: u32) -> bool {
+        let is_acknowledged = |sent: &Sent| {
+            (sent.stamp.id.producer, sent.stamp.transaction) == (self.number, Some(transaction))
+                && matches!(sent.outcome, Outcome::Acknowledged { .. })
+        };
+        matches!(self.client.client().fatal_error(), Some((RDKafkaErrorCode::InvalidTransactionalState, _)))
+            && !self.shared.sent.lock().iter().any(is_acknowledged)
     }
 
     /// Commits or aborts, again where the client says that it may be tried again.
