@@ -1,18 +1,16 @@
 //! `plimsoll dev`
 
-use std::io::{Write as _, stdout};
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
 use metadata::quorum;
-use wire::ids::{BrokerId, DirectoryId, random_uuid, uuid_to_string};
+use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY, random_uuid, uuid_to_string};
 
 use super::format::{force, lost_metadata};
-use super::{run_node, single_node};
-use crate::api::controller::QUORUM_DIRECTORY;
-use crate::config::{self, BrokerConfig, NodeConfig, Properties};
+use super::{run_node, server, single_node};
+use crate::config::{self, Properties};
 use crate::node::{Node, StartError};
 
 /// Runs one node that is broker and controller in one, with nothing to set up.
@@ -71,11 +69,7 @@ impl Dev {
         };
         let properties = self.properties(directory)?;
         // A bad value is refused before anything is written.
-        NodeConfig::read(&BrokerConfig::read(&properties)?)?;
-        let ignored: Vec<&str> = crate::config::without_effect(&properties).collect();
-        if !ignored.is_empty() {
-            tracing::warn!(keys = ignored.join(", "), "these properties are unknown or have no effect here");
-        }
+        server::report("the configuration", config::review_properties(&properties))?;
         check_metadata(directory, self.force_new_quorum)?;
         format(directory)?;
         let kept = self.data_dir.as_deref();
@@ -161,11 +155,10 @@ fn greet(node: &Node, advertised: Option<&(String, u16)>, kept: Option<&Path>) {
     println!(
         "Plimsoll is ready at {address}. In another terminal:  echo hello | kcat -b {address} -t greetings -P"
     );
-    // The reader may have closed the pipe.
-    let _ = match kept {
-        Some(directory) => writeln!(stdout(), "Ctrl-C stops it. The data stays in {}.", directory.display()),
-        None => writeln!(stdout(), "Ctrl-C stops it and deletes the data."),
-    };
+    match kept {
+        Some(directory) => println!("Ctrl-C stops it. The data stays in {}.", directory.display()),
+        None => println!("Ctrl-C stops it and deletes the data."),
+    }
 }
 
 /// Gives a new directory its identity.

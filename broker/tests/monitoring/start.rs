@@ -48,7 +48,7 @@ async fn dev_takes_overrides_and_an_advertised_address_that_it_cannot_reach_itse
     arguments.extend(overrides.iter().flat_map(|setting| ["--override", setting]));
     node.spawn(&arguments);
     node.until_logged(&["ready at", &mapped]).await;
-    node.until_logged(&["unknown", "\"num.partition\""]).await;
+    node.until_logged(&["not a known key", "\"num.partition\""]).await;
     let client = node.client().await;
     let topics = vec![MetadataRequestTopic::default().with_name(Some(name("new")))];
     let request = MetadataRequest::default().with_topics(Some(topics));
@@ -73,6 +73,7 @@ async fn dev_refuses_bad_options_before_it_writes() {
     for (option, value, expected) in [
         ("--override", "num.partitions", "key=value"),
         ("--override", "num.partitions=many", "num.partitions"),
+        ("--override", "authorizer.class.name=com.example.Own", "authorizer.class.name"),
         ("--override", "log.dirs=elsewhere", "--data-dir"),
         ("--override", "broker.id=2", "cannot override node.id"),
         ("--advertise", "0.0.0.0", "can connect to"),
@@ -84,6 +85,17 @@ async fn dev_refuses_bad_options_before_it_writes() {
         assert!(error.contains(expected), "{value}: {error}");
         assert!(!node.home.path().join("data").exists());
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dev_warns_only_of_a_misspelled_key() {
+    let mut node = Process::new();
+    let overrides = ["--override", "num.partitons=2", "--override", "num.network.threads=3"];
+    node.spawn(&[&["dev", "--data-dir", "data", "--listen", &node.address()][..], &overrides].concat());
+    node.until_logged(&["Plimsoll is ready"]).await;
+    let log = node.log();
+    let warnings = Vec::from_iter(log.lines().filter(|line| line.contains(" key=")));
+    assert!(matches!(warnings[..], [line] if line.contains("Did you mean num.partitions?")), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
