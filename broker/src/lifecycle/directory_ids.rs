@@ -63,6 +63,5 @@ impl DirectoryIds {
 }
 
 fn has_replicas(image: &MetadataImage, me: BrokerId, directory: DirectoryId) -> bool {
-    let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
-    partitions.any(|partition| partition.directory_of(me) == Some(directory))
+    image.partitions_of(me).any(|(_, _, partition)| partition.directory_of(me) == Some(directory))
 }

@@ -319,7 +319,7 @@ impl Draft<'_> {
                 partition.isr.contains(&id) || (lost.is_some() && partition.eligible.contains(&id));
             (is_whole || partition.leader == Some(id)) && which(partition)
         };
-        for (topic, index) in self.partitions_where(is_in) {
+        for (topic, index) in self.broker_partitions_where(id, is_in) {
             self.change_losing(topic, index, Election::Needed, lost, |partition| {
                 partition.isr.retain(|broker| *broker != id);
             });
@@ -330,9 +330,19 @@ impl Draft<'_> {
     fn fill_vacancies(&mut self, id: BrokerId) {
         let is_vacant =
             |partition: &PartitionImage| partition.leader.is_none() && partition.replicas.contains(&id);
-        for (topic, index) in self.partitions_where(is_vacant) {
+        for (topic, index) in self.broker_partitions_where(id, is_vacant) {
             self.change_partition(topic, index, Election::Needed, |_| {});
         }
+    }
+
+    /// The partitions of one broker that `which` picks.
+    fn broker_partitions_where(
+        &self,
+        id: BrokerId,
+        which: impl Fn(&PartitionImage) -> bool,
+    ) -> Vec<(TopicId, i32)> {
+        let picked = self.image().partitions_of(id).filter(|(_, _, partition)| which(partition));
+        picked.map(|(topic, index, _)| (topic.id, index)).collect()
     }
 
     /// The partitions that `which` picks.

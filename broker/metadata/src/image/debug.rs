@@ -10,6 +10,7 @@ impl fmt::Debug for MetadataImage {
         let Self {
             topics,
             topic_names,
+            broker_partitions: _,
             brokers,
             controllers,
             configs,

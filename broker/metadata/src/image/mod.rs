@@ -2,6 +2,7 @@
 
 mod acls;
 mod broker;
+mod broker_partitions;
 mod builder;
 mod config;
 mod debug;
@@ -20,6 +21,7 @@ use wire::records::metadata::{
 };
 
 pub use broker::BrokerImage;
+use broker_partitions::{BrokerPartitions, brokers_of};
 pub use builder::ImageBuilder;
 pub use config::ConfigResource;
 pub use removals::Removals;
@@ -32,6 +34,7 @@ pub use topic::{PartitionImage, TopicImage};
 pub struct MetadataImage {
     topics: OrdMap<TopicName, Arc<TopicImage>>,
     topic_names: OrdMap<TopicId, TopicName>,
+    broker_partitions: BrokerPartitions,
     brokers: OrdMap<BrokerId, Arc<BrokerImage>>,
     controllers: OrdMap<BrokerId, Arc<RegisterControllerRecord>>,
     configs: OrdMap<ConfigResource, OrdMap<String, String>>,
@@ -79,6 +82,22 @@ impl MetadataImage {
     /// Every topic, in the order of names.
     pub fn topics(&self) -> impl Iterator<Item = &TopicImage> {
         self.topics.values().map(Arc::as_ref)
+    }
+
+    /// The partitions that have a broker as replica, leader, or member of the ISR or ELR, in the order of
+    /// topic names and indexes. The cost does not depend on the other partitions.
+    pub fn partitions_of(
+        &self,
+        broker: BrokerId,
+    ) -> impl Iterator<Item = (&TopicImage, i32, &PartitionImage)> {
+        let topics = self.broker_partitions.of(broker);
+        topics.filter_map(|(name, indexes)| Some((self.topic(name.as_str())?, indexes))).flat_map(
+            |(topic, indexes)| {
+                indexes
+                    .iter()
+                    .filter_map(move |index| Some((topic, *index, topic.partitions.get(index)?.as_ref())))
+            },
+        )
     }
 
     /// Every topic whose name comes after `name`, in the order of names.
@@ -209,7 +228,8 @@ impl MetadataImage {
             }
             R::Topic(record) => {
                 self.topic_names.insert(record.topic_id, record.name.clone());
-                self.topics.insert(record.name.clone(), Arc::new(TopicImage::new(record)));
+                let replaced = self.topics.insert(record.name.clone(), Arc::new(TopicImage::new(record)));
+                self.unindex(replaced);
             }
             R::RemoveTopic(record) => self.remove_topic(record.topic_id),
             R::Partition(record) => self.put_partition(record),
@@ -257,16 +277,29 @@ impl MetadataImage {
         }
     }
 
-    fn change_topic(&mut self, id: TopicId, change: impl FnOnce(&mut TopicImage)) {
+    /// Changes one partition of a topic, and the index with it.
+    fn change_topic(&mut self, id: TopicId, index: i32, change: impl FnOnce(&mut TopicImage)) {
         if let Some(topic) = self.topic_names.get(&id).and_then(|name| self.topics.get_mut(name)) {
+            let brokers =
+                |topic: &TopicImage| topic.partitions.get(&index).map_or_else(Vec::new, |it| brokers_of(it));
+            let before = brokers(topic);
             change(Arc::make_mut(topic));
+            self.broker_partitions.update(&topic.name, index, &before, &brokers(topic));
+        }
+    }
+
+    fn unindex(&mut self, topic: Option<Arc<TopicImage>>) {
+        let Some(topic) = topic else { return };
+        for (index, partition) in &topic.partitions {
+            self.broker_partitions.update(&topic.name, *index, &brokers_of(partition), &[]);
         }
     }
 
     fn remove_topic(&mut self, id: TopicId) {
         if let Some(name) = self.topic_names.remove(&id) {
             self.configs.remove(&ConfigResource::Topic(name.clone()));
-            self.topics.remove(&name);
+            let removed = self.topics.remove(&name);
+            self.unindex(removed);
             self.removals.delete_topic(id, name);
         }
     }
@@ -279,7 +312,7 @@ impl MetadataImage {
 
     fn put_partition(&mut self, record: PartitionRecord) {
         self.record_removed_replicas(record.topic_id, record.partition_id, &record.replicas);
-        self.change_topic(record.topic_id, |topic| {
+        self.change_topic(record.topic_id, record.partition_id, |topic| {
             topic.partitions.insert(record.partition_id, Arc::new(record.into()));
         });
     }
@@ -288,7 +321,7 @@ impl MetadataImage {
         if let Some(replicas) = &change.replicas {
             self.record_removed_replicas(change.topic_id, change.partition_id, replicas);
         }
-        self.change_topic(change.topic_id, |topic| {
+        self.change_topic(change.topic_id, change.partition_id, |topic| {
             if let Some(partition) = topic.partitions.get_mut(&change.partition_id) {
                 Arc::make_mut(partition).apply(change);
             }
@@ -300,8 +333,16 @@ impl MetadataImage {
             "" => self.topic_names.keys().copied().collect(),
             name => self.topic(name).map(|topic| topic.id).into_iter().collect(),
         };
-        for topic in topics {
-            self.change_topic(topic, TopicImage::clear_eligible);
+        for topic_id in topics {
+            for partition_id in self.topic_by_id(topic_id).map_or_else(Vec::new, TopicImage::with_eligible) {
+                self.change_partition(PartitionChangeRecord {
+                    topic_id,
+                    partition_id,
+                    eligible_leader_replicas: Some(Vec::new()),
+                    last_known_elr: Some(Vec::new()),
+                    ..Default::default()
+                });
+            }
         }
     }
 

@@ -60,17 +60,13 @@ impl TopicImage {
         })
     }
 
-    pub(super) fn clear_eligible(&mut self) {
-        let kept = self.partitions.iter().filter(|(_, partition)| partition.has_eligible());
-        for index in kept.map(|(index, _)| *index).collect::<Vec<_>>() {
-            if let Some(partition) = self.partitions.get_mut(&index) {
-                Arc::make_mut(partition).apply(PartitionChangeRecord {
-                    eligible_leader_replicas: Some(Vec::new()),
-                    last_known_elr: Some(Vec::new()),
-                    ..Default::default()
-                });
-            }
-        }
+    /// The partitions that have an ELR or a last known one.
+    pub(super) fn with_eligible(&self) -> Vec<i32> {
+        self.partitions
+            .iter()
+            .filter(|(_, partition)| partition.has_eligible())
+            .map(|(index, _)| *index)
+            .collect()
     }
 }
 

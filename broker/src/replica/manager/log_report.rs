@@ -212,7 +212,7 @@ impl LogReporter {
         let (mut sent, mut sent_at) = (Vec::new(), Instant::now());
         loop {
             let image = Arc::clone(&metadata.borrow_and_update().image);
-            if image.topics().any(|topic| topic.partitions.values().any(|it| needs_report(it, me))) {
+            if image.partitions_of(me).any(|(_, _, partition)| needs_report(partition, me)) {
                 let reports = leaderless(&image, me, &StoredLogs::new(&self.manager));
                 if (reports != sent || sent_at.elapsed() >= REPEAT) && self.send(reports.clone()).await {
                     (sent, sent_at) = (reports, Instant::now());

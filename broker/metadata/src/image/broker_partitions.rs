@@ -1,0 +1,91 @@
+//! An index from brokers to their partitions, so that a change to one broker visits only those.
+
+use imbl::{OrdMap, OrdSet};
+use wire::ids::{BrokerId, TopicName};
+
+use super::PartitionImage;
+
+/// The partition indexes by broker and topic. It has no empty sets, so equal images have equal indexes.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct BrokerPartitions(OrdMap<(BrokerId, TopicName), OrdSet<i32>>);
+
+/// The brokers that a partition names. Imported metadata may name some that are not among its replicas.
+pub(super) fn brokers_of(partition: &PartitionImage) -> Vec<BrokerId> {
+    let mut brokers = partition.replicas.clone();
+    let others = partition.isr.iter().chain(&partition.eligible).chain(&partition.leader);
+    brokers.extend(others.filter(|broker| !partition.replicas.contains(broker)));
+    brokers
+}
+
+impl BrokerPartitions {
+    /// Moves a partition from the brokers `before` to the brokers `after`.
+    pub(super) fn update(&mut self, topic: &TopicName, index: i32, before: &[BrokerId], after: &[BrokerId]) {
+        for broker in before.iter().filter(|broker| !after.contains(broker)) {
+            let key = (*broker, topic.clone());
+            let Some(indexes) = self.0.get_mut(&key) else { continue };
+            indexes.remove(&index);
+            if indexes.is_empty() {
+                self.0.remove(&key);
+            }
+        }
+        for broker in after.iter().filter(|broker| !before.contains(broker)) {
+            self.0.entry((*broker, topic.clone())).or_default().insert(index);
+        }
+    }
+
+    /// A broker's topics in the order of names, each with its partition indexes.
+    pub(super) fn of(&self, broker: BrokerId) -> impl Iterator<Item = (&TopicName, &OrdSet<i32>)> {
+        let entries = self.0.range((broker, TopicName::from(""))..);
+        entries.take_while(move |((id, _), _)| *id == broker).map(|((_, topic), indexes)| (topic, indexes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use uuid::Uuid;
+    use wire::ids::TopicId;
+    use wire::records::metadata::{
+        ClearElrRecord, MetadataRecord, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
+        TopicRecord,
+    };
+
+    use super::*;
+    use crate::MetadataImage;
+
+    fn record() -> impl Strategy<Value = MetadataRecord> {
+        let brokers = || prop::collection::vec((0..5).prop_map(BrokerId), 0..3);
+        (0..12, 1..4_u128, 0..3, brokers(), brokers()).prop_map(|(kind, id, partition_id, replicas, isr)| {
+            let (topic_id, name) = (TopicId(Uuid::from_u128(id)), TopicName::from(&*format!("t{id}")));
+            let change = PartitionChangeRecord { topic_id, partition_id, ..Default::default() };
+            match kind {
+                0 => RemoveTopicRecord { topic_id }.into(),
+                1 | 2 => TopicRecord { name, topic_id }.into(),
+                3 => ClearElrRecord { topic_name: name }.into(),
+                4 | 5 => PartitionChangeRecord { replicas: Some(replicas), ..change }.into(),
+                6 => PartitionChangeRecord { eligible_leader_replicas: Some(isr), ..change }.into(),
+                7 => PartitionChangeRecord { isr: Some(isr), ..change }.into(),
+                _ => PartitionRecord { topic_id, partition_id, replicas, isr, ..Default::default() }.into(),
+            }
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn the_index_lists_what_a_scan_finds(records in prop::collection::vec(record(), 0..60)) {
+            let mut image = MetadataImage::default();
+            records.into_iter().for_each(|record| image.apply(record));
+            for broker in (0..5).map(BrokerId) {
+                let scanned = image.topics().flat_map(|topic| {
+                    let own = topic.partitions.iter().filter(|(_, it)| brokers_of(it).contains(&broker));
+                    own.map(|(index, _)| (&topic.name, *index))
+                });
+                let indexed = image.partitions_of(broker).map(|(topic, index, _)| (&topic.name, index));
+                prop_assert_eq!(Vec::from_iter(indexed), Vec::from_iter(scanned));
+            }
+            let mut copy = MetadataImage::default();
+            image.to_records().for_each(|record| copy.apply(record));
+            prop_assert!(copy.broker_partitions == image.broker_partitions);
+        }
+    }
+}
