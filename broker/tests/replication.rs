@@ -86,3 +86,38 @@ async fn a_dead_broker_is_replaced_before_its_session_ends() {
     assert_eq!(cluster.read_all("t").await, ["before", "after"]);
     cluster.stop().await;
 }
+
+/// The established TCP connections to a listener on 127.0.0.1.
+fn connections_to(address: std::net::SocketAddr) -> usize {
+    let local = format!("0100007F:{:04X}", address.port());
+    let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
+    let rows = table.lines().map(|line| Vec::from_iter(line.split_whitespace()));
+    rows.filter(|fields| fields[1] == local && fields[3] == "01").count()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_fetches_over_num_replica_fetchers_connections() {
+    use kafka_protocol::messages::CreatePartitionsRequest;
+    use kafka_protocol::messages::create_partitions_request::*;
+
+    let cluster = Cluster::start_with(2, |_| vec![("num.replica.fetchers", "3".to_owned())]).await;
+    cluster.create_topic_on("t", &[1, 2]).await;
+    cluster.create_topic_on("wide", &[1, 2]).await;
+    let replicas = CreatePartitionsAssignment::default().with_broker_ids(vec![1.into(), 2.into()]);
+    let wide = CreatePartitionsTopic::default().with_name(TopicName(text("wide"))).with_count(8);
+    let request = CreatePartitionsRequest::default()
+        .with_topics(vec![wide.with_assignments(Some(vec![replicas; 7]))])
+        .with_timeout_ms(30_000);
+    assert_eq!(cluster.client(1).await.call(request).await.unwrap().results[0].error_code, 0);
+    until("there are three fetchers", async || connections_to(cluster.address(1)) == 3).await;
+    let counts = [5, 1, 8, 2];
+    for (offset, count) in (0..).zip(counts) {
+        cluster.configure((4, ""), "num.replica.fetchers", &count.to_string()).await;
+        assert_eq!(cluster.produce("t", &count.to_string(), 100).await.unwrap(), offset);
+        until("the fetchers are replaced", async || connections_to(cluster.address(1)) == count).await;
+    }
+    cluster.produce("t", "last", 100).await.unwrap();
+    assert_eq!(cluster.partition("t", 1).await.unwrap().isr_nodes.len(), 2);
+    assert_eq!(cluster.read_all("t").await, ["5", "1", "8", "2", "last"]);
+    cluster.stop().await;
+}

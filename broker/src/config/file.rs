@@ -130,11 +130,11 @@ mod tests {
     #[test]
     fn overrides_win_and_unknown_keys_are_named() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), "broker.id=3\nnum.partitions=2\nnum.io.threads=8\n").unwrap();
+        std::fs::write(file.path(), "broker.id=3\nnum.partitions=2\nnum.network.threads=8\n").unwrap();
         let properties = load(file.path(), &["num.partitions=5".to_owned()]).unwrap();
         assert_eq!(properties["num.partitions"], "5");
         assert_eq!(properties["node.id"], "3");
-        assert_eq!(without_effect(&properties).collect::<Vec<_>>(), ["num.io.threads"]);
+        assert_eq!(without_effect(&properties).collect::<Vec<_>>(), ["num.network.threads"]);
         assert!(load(file.path(), &["nothing".to_owned()]).is_err());
     }
 

@@ -21,9 +21,7 @@ inert! {
     "Plimsoll sizes its own threads." {
         "background.threads", Int(1), "10";
         "log.cleaner.threads", Int(0), "1";
-        "num.io.threads", Int(1), "8";
         "num.network.threads", Int(1), "3";
-        "num.replica.fetchers", Int(1), "1";
         "group.consumer.assignor.offload.enable", Boolean, "true";
         "group.share.assignor.offload.enable", Boolean, "true";
         "group.streams.assignor.offload.enable", Boolean, "true";

@@ -21,7 +21,7 @@ pub static IRRELEVANT: &[KeyGroup<&str>] = &[
         "group.coordinator.threads", "group.share.assignor.offload.enable",
         "group.streams.assignor.offload.enable", "log.cleaner.dedupe.buffer.size",
         "log.cleaner.io.buffer.load.factor", "log.cleaner.io.buffer.size", "log.cleaner.threads",
-        "num.io.threads", "num.network.threads", "num.replica.alter.log.dirs.threads", "num.replica.fetchers",
+        "num.network.threads", "num.replica.alter.log.dirs.threads",
         "offsets.load.buffer.size", "producer.purgatory.purge.interval.requests", "queued.max.requests",
         "replica.fetch.min.bytes", "replica.socket.receive.buffer.bytes",
         "share.coordinator.append.linger.ms", "share.coordinator.cached.buffer.max.bytes",

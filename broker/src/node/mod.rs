@@ -246,6 +246,7 @@ impl RunningBroker {
         let logs = LogManager::start_with(storage, with_logs).await?;
         known_directories::record(&directories(&config));
         logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
+        logs.set_io_threads(settings::io_threads(&config, &levels));
         logs.scale_ballast(settings::ballast_bytes_per_log(&properties));
         let (ready, is_ready) = watch::channel(false);
         let lifecycle = LifecycleConfig {
@@ -272,6 +273,7 @@ impl RunningBroker {
             &lifecycle,
             ready,
         );
+        replicas.set_fetcher_count(settings::replica_fetchers(&config));
         let coordinators = Coordinators::start(CoordinatorConfig::new(&config, &node), &replicas, &lifecycle);
         let shares = Shares::new(
             config.clone(),

@@ -54,6 +54,17 @@ pub(super) fn ballast_bytes_per_log(properties: &Properties) -> u64 {
     if properties.contains_key("log.dir.ballast.bytes") { 0 } else { 10 * 1024 }
 }
 
+/// `num.io.threads` if it is set at any level. Its default stands for a size that fits the machine.
+pub(super) fn io_threads(config: &BrokerConfig, levels: &Levels) -> Option<usize> {
+    let levels = [&levels.file, &levels.cluster, &levels.broker];
+    let is_set = levels.iter().any(|level| level.contains_key("num.io.threads"));
+    usize::try_from(config.num_io_threads).ok().filter(|_| is_set)
+}
+
+pub(super) fn replica_fetchers(config: &BrokerConfig) -> usize {
+    usize::try_from(config.num_replica_fetchers).unwrap_or(1)
+}
+
 pub(super) fn replica(config: &BrokerConfig, node: &NodeConfig, log_defaults: LogConfig) -> ReplicaConfig {
     ReplicaConfig {
         node_id: BrokerId(config.node_id),

@@ -23,8 +23,11 @@ pub(super) async fn follow(broker: Arc<Broker>) {
     loop {
         let image = broker.image();
         broker.logs.hold_return(Holds::of(&image).has(Movement::Return, SystemTime::now()));
-        match broker.levels(&image).effective() {
+        let levels = broker.levels(&image);
+        match levels.effective() {
             Ok(config) => {
+                broker.logs.set_io_threads(super::settings::io_threads(&config, &levels));
+                broker.replicas.set_fetcher_count(super::settings::replica_fetchers(&config));
                 broker.logs.cordon(|path| is_cordoned(&config, path));
                 broker.logs.set_compaction_backoff(super::settings::duration(config.log_cleaner_backoff_ms));
                 let rate = u64::try_from(config.log_scrub_bytes_per_second).unwrap_or_default();

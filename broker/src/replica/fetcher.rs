@@ -1,15 +1,13 @@
-//! Copies partitions from their leaders: one task and one connection for each broker that leads any of them.
+//! A replica fetcher: one task and one connection that copy some partitions from their leader.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
-use futures::future::{BoxFuture, join_all};
+use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
-use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -19,7 +17,6 @@ use wire::ids::BrokerId;
 use super::fetch_session::{FetchSession, Key};
 use super::fetch_state::PartitionFetchState;
 use super::partition::Partition;
-use super::role::Following;
 use super::throttle::Throttles;
 use crate::lifecycle::{BrokerStatus, Metadata};
 use crate::network::{Backoff, Connector};
@@ -62,52 +59,26 @@ enum FetchError {
     Refused(ResponseError),
 }
 
-/// All fetchers of this broker.
-#[derive(Debug)]
-pub(super) struct Fetchers {
+/// The parts that all fetchers of a broker share.
+#[derive(Clone, Debug)]
+pub(super) struct FetcherContext {
     pub(super) me: BrokerId,
     pub(super) config: FetcherConfig,
     pub(super) connector: Connector,
     pub(super) metadata: watch::Receiver<Metadata>,
     pub(super) broker_status: watch::Receiver<BrokerStatus>,
     pub(super) throttles: Arc<Throttles>,
-    pub(super) sources: Mutex<HashMap<BrokerId, mpsc::UnboundedSender<Arc<Partition>>>>,
 }
 
-impl Fetchers {
-    /// Copies `partition` from its leader for as long as it follows that one.
-    pub(super) fn follow(&self, partition: &Arc<Partition>, spawn: impl FnOnce(BoxFuture<'static, ()>)) {
-        let Some(Following { leader, .. }) = partition.following() else { return };
-        let mut sources = self.sources.lock();
-        let source = sources.entry(leader).or_insert_with(|| {
-            let (added, partitions) = mpsc::unbounded_channel();
-            let fetcher = Fetcher {
-                me: self.me,
-                source: leader,
-                config: self.config.clone(),
-                connector: self.connector.clone(),
-                metadata: self.metadata.clone(),
-                broker_status: self.broker_status.clone(),
-                throttles: Arc::clone(&self.throttles),
-                added: partitions,
-                fetch_states: HashMap::new(),
-                delayed: BTreeSet::new(),
-                session: FetchSession::default(),
-                busy_until: Instant::now(),
-                swept: Instant::now(),
-                client: None,
-                blocked: JoinSet::new(),
-            };
-            spawn(fetcher.run().boxed());
-            added
-        });
-        // The fetcher ends only with the manager.
-        let _ = source.send(Arc::clone(partition));
-    }
+/// The partitions of a fetcher that has stopped.
+pub(super) struct Released {
+    pub(super) partitions: Vec<Arc<Partition>>,
+    /// Those whose append still waits for a disk.
+    pub(super) blocked: JoinSet<(PartitionFetchState, bool)>,
 }
 
 #[derive(Debug)]
-struct Fetcher {
+pub(super) struct Fetcher {
     me: BrokerId,
     source: BrokerId,
     config: FetcherConfig,
@@ -129,14 +100,40 @@ struct Fetcher {
 }
 
 impl Fetcher {
-    async fn run(mut self) {
+    pub(super) fn new(
+        context: FetcherContext,
+        source: BrokerId,
+        added: mpsc::UnboundedReceiver<Arc<Partition>>,
+    ) -> Self {
+        let FetcherContext { me, config, connector, metadata, broker_status, throttles } = context;
+        Self {
+            me,
+            source,
+            config,
+            connector,
+            metadata,
+            broker_status,
+            throttles,
+            added,
+            fetch_states: HashMap::new(),
+            delayed: BTreeSet::new(),
+            session: FetchSession::default(),
+            busy_until: Instant::now(),
+            swept: Instant::now(),
+            client: None,
+            blocked: JoinSet::new(),
+        }
+    }
+
+    /// Fetches until the sender of its partitions is dropped.
+    pub(super) async fn run(mut self) -> Released {
         let mut backoff = Backoff::up_to(self.config.backoff);
-        loop {
+        while !(self.added.is_closed() && self.added.is_empty()) {
             if self.fetch_states.is_empty() && self.blocked.is_empty() {
                 self.client = None;
                 match self.added.recv().await {
                     Some(partition) => self.add(partition),
-                    None => return,
+                    None => break,
                 }
             }
             match self.round().await {
@@ -151,6 +148,8 @@ impl Fetcher {
                 }
             }
         }
+        let partitions = self.fetch_states.into_values().map(|state| state.partition).collect();
+        Released { partitions, blocked: self.blocked }
     }
 
     fn add(&mut self, partition: Arc<Partition>) {
@@ -238,8 +237,8 @@ impl Fetcher {
             answer = tokio::time::timeout(wait + RESPONSE_TIMEOUT, client.call(request)) => {
                 answer.map_err(|_| FetchError::Timeout)??
             }
-            Some(partition) = self.added.recv(), if !is_busy => {
-                self.add(partition);
+            added = self.added.recv(), if !is_busy => {
+                added.into_iter().for_each(|partition| self.add(partition));
                 return Ok(());
             }
         };

@@ -25,7 +25,8 @@ use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicName, TopicPar
 use self::log_report::LogReporter;
 use super::directories::{self, Placed};
 use super::error::ReplicaError;
-use super::fetcher::{FetcherConfig, Fetchers};
+use super::fetcher::{FetcherConfig, FetcherContext};
+use super::fetchers::Fetchers;
 use super::isr_changer::{self, Proposal};
 use super::partition::Partition;
 use super::role::{Assignment, Event};
@@ -90,15 +91,14 @@ impl ReplicaManager {
         let teller = directories::tell(me, lifecycle.controllers(), broker_status.clone(), to_tell);
         let throttles = Arc::<Throttles>::default();
         let manager = Arc::new(Self {
-            fetchers: Fetchers {
+            fetchers: Fetchers::new(FetcherContext {
                 me,
                 config: config.fetcher.clone(),
                 connector: lifecycle.to_brokers(),
                 metadata: lifecycle.metadata(),
                 broker_status,
                 throttles: Arc::clone(&throttles),
-                sources: Mutex::default(),
-            },
+            }),
             throttles,
             config,
             logs,
@@ -128,7 +128,12 @@ impl ReplicaManager {
 
     /// The connector for the inter-broker listener.
     pub(crate) const fn connector(&self) -> &crate::network::Connector {
-        &self.fetchers.connector
+        &self.fetchers.context.connector
+    }
+
+    /// Sets `num.replica.fetchers`.
+    pub(crate) fn set_fetcher_count(&self, count: usize) {
+        self.fetchers.set_count(count);
     }
 
     /// This broker.

@@ -9,6 +9,7 @@ pub(crate) mod fetch;
 mod fetch_session;
 mod fetch_state;
 mod fetcher;
+mod fetchers;
 mod isr;
 mod isr_changer;
 mod manager;

@@ -48,3 +48,41 @@ async fn a_directory_that_hangs_delays_no_other() {
     }
     manager.stop(None).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_writes_to_as_many_logs_at_once_as_it_has_write_threads() {
+    let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
+    let manager = start(&[disk.path()]).await;
+    manager.set_io_threads(Some(12));
+    let mut logs = Vec::new();
+    for number in 0..6 {
+        logs.push(create(&manager, &format!("t{number}"), LogConfig::default()).await);
+    }
+    disk.faults().add(Rule::new("hang", Effect::Hang).on([Operation::Write])).unwrap();
+    let appends =
+        logs.into_iter().map(|log| tokio::spawn(async move { append(&log, 1, 1000).await.is_ok() }));
+    let appends: Vec<_> = appends.collect();
+    assert!(disk.faults().wait_for_hits("hang", 6, Duration::from_secs(60)));
+    disk.faults().clear();
+    for append in appends {
+        assert!(append.await.unwrap());
+    }
+    manager.stop(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn as_many_logs_are_opened_at_once_as_there_are_recovery_threads() {
+    let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
+    let manager = start(&[disk.path()]).await;
+    for number in 0..8 {
+        append(&create(&manager, &format!("t{number}"), LogConfig::default()).await, 1, 100).await.unwrap();
+    }
+    manager.stop(None).await;
+    let rule = Rule::new("hang", Effect::Hang).on([Operation::Open]).at("t*/*");
+    disk.faults().add(rule).unwrap();
+    let config = storage::StorageConfig { recovery_threads: 5, ..config(&[disk.path()]) };
+    let starting = tokio::spawn(start_with(config));
+    assert!(disk.faults().wait_for_hits("hang", 5, Duration::from_secs(60)));
+    disk.faults().clear();
+    starting.await.unwrap().stop(None).await;
+}

@@ -76,7 +76,7 @@ async fn a_node_starts_with_kafkas_forms_and_flags() {
     home.configure(
         "advertised.listeners=Plaintext://example.invalid:1\nconnections.max.idle.ms=-1\nlog.cleanup.policy=
          listener.security.protocol.map=PLAINTEXT:plaintext,CONTROLLER: PLAINTEXT\nbroker.rack=${env:RACK}
-         config.providers=env\nnum.io.threads=8\nlog.retension.hours=1\nlog.retention.ms=-2
+         config.providers=env\nbackground.threads=8\nlog.retension.hours=1\nlog.retention.ms=-2
          config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
     );
     home.format(&["--release-version", "4.1", "--feature", "transaction.version=0"]).await;
@@ -91,7 +91,10 @@ async fn a_node_starts_with_kafkas_forms_and_flags() {
     let levels = ["metadata.version", "group.version", "transaction.version", "share.version"].map(level);
     assert_eq!(levels, [Some(27), Some(1), None, None]);
     let log = home.log();
-    assert!(log.contains("Did you mean log.retention.hours?") && !log.contains("num.io.threads"), "{log}");
+    assert!(
+        log.contains("Did you mean log.retention.hours?") && !log.contains("background.threads"),
+        "{log}"
+    );
     server.kill().await.unwrap();
 }
 
@@ -124,4 +127,25 @@ async fn only_a_single_node_that_has_run_may_lack_the_inter_broker_listener() {
         home.start().await.0.kill().await.unwrap();
     }
     assert!(home.log().contains("inter.broker.listener.name"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_has_num_io_threads_also_after_a_change() {
+    let home = Home::new();
+    home.configure("num.io.threads=11");
+    home.format(&[]).await;
+    let (mut server, client) = home.start().await;
+    let tasks = format!("/proc/{}/task", server.id().unwrap());
+    let threads = || {
+        let names = fs::read_dir(&tasks).unwrap().flatten().map(|task| fs::read(task.path().join("comm")));
+        let names: Vec<_> = names.flatten().collect();
+        ["read-0\n", "write-0\n"].map(|pool| names.iter().filter(|name| *name == pool.as_bytes()).count())
+    };
+    until(async || threads() == [5, 6]).await;
+    for (value, expected) in [("20", [10, 10]), ("2", [1, 1])] {
+        assert_eq!(set(&client, (BROKER, ""), "num.io.threads", value).await, None);
+        until(async || threads() == expected).await;
+    }
+    one_node::create(&client, "t").await;
+    server.kill().await.unwrap();
 }

@@ -32,7 +32,7 @@ fn what_kafka_accepts_has_no_finding() {
         "broker.id=-1",
         "controller.quorum.voters=1@CONTROLLER://localhost:9093",
         "controller.quorum.voters=\ncontroller.quorum.bootstrap.servers=CONTROLLER://localhost:9093",
-        "num.io.threads=8\nlistener.name.plaintext.num.network.threads=3\nzookeeper.connect=old:2181",
+        "background.threads=8\nlistener.name.plaintext.num.network.threads=3\nzookeeper.connect=old:2181",
         "remote.log.storage.system.enable=False\nrsm.config.bucket=b\nmetric.reporters=",
         "group.consumer.assignors=org.apache.kafka.coordinator.group.assignor.RangeAssignor",
         "group.consumer.migration.policy=UPGRADE\nbroker.rack=r\\u00e4ck",

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::thread::JoinHandle;
+use std::thread::{JoinHandle, Thread};
 use std::time::Instant;
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::io_times::{Histogram, JobTimes};
@@ -22,6 +22,7 @@ pub(crate) type Slot = OwnedSemaphorePermit;
 /// A FIFO queue and its threads. It is bounded by slots, of which each submitter holds one.
 #[derive(Debug)]
 pub(crate) struct IoPool {
+    name: String,
     queue: Arc<Queue>,
     slots: Arc<Semaphore>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -30,7 +31,6 @@ pub(crate) struct IoPool {
 #[derive(Default)]
 struct Queue {
     jobs: Mutex<Jobs>,
-    added: Condvar,
     activity: Activity,
     times: Histogram,
 }
@@ -39,17 +39,50 @@ struct Queue {
 struct Jobs {
     waiting: VecDeque<Job>,
     closed: bool,
+    /// Parked threads. The last one is woken first, because its stack is still in the CPU's cache.
+    idle: Vec<Thread>,
+    /// A thread was woken and has not looked at the queue yet. It wakes the next one if jobs remain.
+    is_waking: bool,
+    running_threads: usize,
+    wanted_threads: usize,
+}
+
+/// The sizes of one directory's read and write pools, which share `num.io.threads` if it is set. Otherwise the
+/// directories together have two threads for each CPU, and each has at least Kafka's default of 8, because
+/// threads that wait for a disk use no CPU.
+pub(crate) fn pool_sizes(configured: Option<usize>, directories: usize) -> (usize, usize) {
+    sizes_for(configured, directories, std::thread::available_parallelism().map_or(1, usize::from))
+}
+
+fn sizes_for(configured: Option<usize>, directories: usize, cpus: usize) -> (usize, usize) {
+    const THREADS_MAX: usize = 512;
+    let threads = configured.unwrap_or((2 * cpus / directories.max(1)).max(8)).clamp(2, THREADS_MAX);
+    (threads / 2, threads.div_ceil(2))
 }
 
 impl IoPool {
     pub(crate) fn start(name: &str, threads: usize, slots: usize) -> io::Result<Self> {
-        let queue = Arc::new(Queue::default());
-        let start = |_| {
-            let queue = Arc::clone(&queue);
-            std::thread::Builder::new().name(name.to_owned()).spawn(move || queue.work())
-        };
-        let threads = (0..threads).map(start).collect::<io::Result<_>>()?;
-        Ok(Self { queue, slots: Arc::new(Semaphore::new(slots)), threads: Mutex::new(threads) })
+        let slots = Arc::new(Semaphore::new(slots));
+        let pool = Self { name: name.to_owned(), queue: Arc::default(), slots, threads: Mutex::default() };
+        pool.resize(threads)?;
+        Ok(pool)
+    }
+
+    /// Starts threads, or has surplus ones exit after their current job.
+    pub(crate) fn resize(&self, wanted: usize) -> io::Result<()> {
+        let mut threads = self.threads.lock();
+        let mut jobs = self.queue.lock();
+        if std::mem::replace(&mut jobs.wanted_threads, wanted) == wanted || jobs.closed {
+            return Ok(());
+        }
+        threads.retain(|thread| !thread.is_finished());
+        while jobs.running_threads < wanted {
+            let queue = Arc::clone(&self.queue);
+            threads.push(std::thread::Builder::new().name(self.name.clone()).spawn(move || queue.work())?);
+            jobs.running_threads += 1;
+        }
+        jobs.wake_all();
+        Ok(())
     }
 
     /// The threads that are running a job.
@@ -73,16 +106,16 @@ impl IoPool {
             return false;
         }
         jobs.waiting.push_back(job);
-        drop(jobs);
-        self.queue.added.notify_one();
+        wake_one(jobs);
         true
     }
 
     /// Takes no more jobs; the threads do those that wait, and end.
     pub(crate) fn close(&self) {
         self.slots.close();
-        self.queue.lock().closed = true;
-        self.queue.added.notify_all();
+        let mut jobs = self.queue.lock();
+        jobs.closed = true;
+        jobs.wake_all();
     }
 
     /// Waits until a closed pool's threads have ended.
@@ -121,14 +154,40 @@ impl Queue {
     fn next(&self) -> Option<Job> {
         let mut jobs = self.lock();
         loop {
-            if let Some(job) = jobs.waiting.pop_front() {
-                return Some(job);
+            let is_surplus = jobs.running_threads > jobs.wanted_threads;
+            let job = if is_surplus { None } else { jobs.waiting.pop_front() };
+            if job.is_some() || is_surplus || jobs.closed {
+                jobs.running_threads -= usize::from(job.is_none());
+                wake_one(jobs);
+                return job;
             }
-            if jobs.closed {
-                return None;
+            let me = std::thread::current();
+            let id = me.id();
+            jobs.idle.push(me);
+            // `park` may return without a wake-up.
+            while jobs.idle.iter().any(|idle| idle.id() == id) {
+                MutexGuard::unlocked(&mut jobs, std::thread::park);
             }
-            self.added.wait(&mut jobs);
+            jobs.is_waking = false;
         }
+    }
+}
+
+impl Jobs {
+    fn wake_all(&mut self) {
+        self.idle.drain(..).for_each(|thread| thread.unpark());
+    }
+}
+
+/// Wakes a thread for the waiting jobs, unless one is already on its way. A wake-up costs more than a small append.
+fn wake_one(mut jobs: MutexGuard<'_, Jobs>) {
+    if !jobs.is_waking
+        && !jobs.waiting.is_empty()
+        && let Some(thread) = jobs.idle.pop()
+    {
+        jobs.is_waking = true;
+        drop(jobs);
+        thread.unpark();
     }
 }
 
@@ -144,6 +203,30 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
+
+    #[test]
+    fn pools_are_sized_from_the_machine_unless_configured() {
+        let sizes = [(1, 2), (1, 32), (4, 32), (16, 32)].map(|(dirs, cpus)| sizes_for(None, dirs, cpus));
+        assert_eq!(sizes, [(4, 4), (32, 32), (8, 8), (4, 4)]);
+        let sizes = [1, 5, 16, 1 << 20].map(|threads| sizes_for(Some(threads), 4, 32));
+        assert_eq!(sizes, [(1, 1), (2, 3), (8, 8), (256, 256)]);
+    }
+
+    #[test]
+    fn blocked_jobs_get_a_thread_each_after_every_resize() {
+        let io_pool = IoPool::start("test", 2, 1).unwrap();
+        for threads in [2, 7, 1, 4].repeat(50) {
+            io_pool.resize(threads).unwrap();
+            let barrier = Arc::new(std::sync::Barrier::new(threads + 1));
+            for barrier in std::iter::repeat_n(Arc::clone(&barrier), threads) {
+                assert!(io_pool.push(Box::new(move || _ = barrier.wait())));
+            }
+            barrier.wait();
+        }
+        io_pool.close();
+        io_pool.join();
+        assert_eq!(io_pool.queue.lock().running_threads, 0);
+    }
 
     #[test]
     fn a_job_that_panics_takes_no_thread_with_it() {

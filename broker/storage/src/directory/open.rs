@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::ballast::Ballast;
-use super::io_pool::IoPool;
+use super::io_pool::{IoPool, pool_sizes};
 use super::lock::DirectoryLock;
 use super::meta_properties::append_id;
 use super::metadata_files::MetadataFiles;
@@ -19,9 +19,6 @@ use crate::FileError;
 use crate::config::{BallastFailure, StorageConfig};
 use crate::log::io;
 
-/// Threads that write to a directory; one partition's writes are never on two at once.
-const WRITE_THREADS: usize = 2;
-const READ_THREADS: usize = 2;
 /// Operations that may wait for a directory; more callers wait for a slot.
 const SLOTS: usize = 1024;
 
@@ -93,14 +90,15 @@ impl LogDirectory {
                 *status = DirectoryStatus { id, state, reason: reason.map(Into::into), ..status.clone() };
             }
         });
+        let (read_threads, write_threads) = pool_sizes(None, config.log_dirs.len());
         let io_pool = |kind, threads| {
             IoPool::start(&format!("{kind}-{index}"), threads, SLOTS).map_err(OpenDirectoryError::Threads)
         };
         let directory = Self {
             path: path.to_owned(),
             id,
-            writes: io_pool("write", WRITE_THREADS)?,
-            reads: io_pool("read", READ_THREADS)?,
+            writes: io_pool("write", write_threads)?,
+            reads: io_pool("read", read_threads)?,
             stall: Stall::default(),
             index,
             statuses,

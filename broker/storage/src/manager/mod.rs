@@ -114,6 +114,16 @@ impl LogManager {
         }
     }
 
+    /// Sets `num.io.threads`, the threads of each directory. `None` sizes them from the number of CPUs.
+    pub fn set_io_threads(&self, threads: Option<usize>) {
+        let (reads, writes) = crate::directory::pool_sizes(threads, self.directories.len());
+        for directory in &self.directories {
+            if let Err(error) = directory.reads.resize(reads).and(directory.writes.resize(writes)) {
+                tracing::warn!(path = %directory.path.display(), %error, "cannot start all of num.io.threads");
+            }
+        }
+    }
+
     /// Lets each directory's ballast grow beyond `log.dir.ballast.bytes`, to this much for each of its logs.
     pub fn scale_ballast(&self, bytes_per_log: u64) {
         self.directories.iter().for_each(|directory| directory.scale_ballast(bytes_per_log));
