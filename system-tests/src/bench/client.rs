@@ -8,7 +8,10 @@ use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::Message as _;
-use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext};
+use rdkafka::producer::{
+    BaseProducer, BaseRecord, DefaultProducerContext, DeliveryResult, Producer as _, ProducerContext,
+    ThreadedProducer,
+};
 use rdkafka::topic_partition_list::TopicPartitionList;
 use rdkafka::{ClientContext, Offset};
 
@@ -108,4 +111,41 @@ pub(super) fn consume(bootstrap: &str, topic: &str, partitions: i32) -> anyhow::
         }
     }
     Ok((bytes, started.elapsed()))
+}
+
+/// A producer that is ready to begin transactions.
+pub(super) struct Transactional(ThreadedProducer<DefaultProducerContext>);
+
+impl Transactional {
+    pub(super) fn open(bootstrap: &str, topic: &str, id: &str) -> anyhow::Result<Self> {
+        let producer: ThreadedProducer<_> = ClientConfig::new()
+            .set("bootstrap.servers", bootstrap)
+            .set("transactional.id", id)
+            .set("linger.ms", "1")
+            .create()
+            .context("making a producer")?;
+        producer.client().fetch_metadata(Some(topic), TIMEOUT).context("looking for the leaders")?;
+        producer.init_transactions(TIMEOUT).context("initializing transactions")?;
+        Ok(Self(producer))
+    }
+
+    /// Commits one transaction with `records` records, spread over the partitions.
+    pub(super) fn commit(
+        &self,
+        topic: &str,
+        partitions: i32,
+        records: usize,
+        value: &[u8],
+    ) -> anyhow::Result<()> {
+        self.0.begin_transaction()?;
+        for partition in (0..partitions).cycle().take(records) {
+            let record = BaseRecord::<(), _>::to(topic).partition(partition).payload(value);
+            self.0.send(record).map_err(|(error, _)| error)?;
+        }
+        // The flush within a commit would poll in steps of 100 ms.
+        while self.0.in_flight_count() > 0 {
+            std::thread::sleep(Duration::from_micros(200));
+        }
+        self.0.commit_transaction(TIMEOUT).context("committing a transaction")
+    }
 }

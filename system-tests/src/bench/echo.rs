@@ -42,7 +42,8 @@ fn echo(mut stream: TcpStream, answer: &[u8]) -> io::Result<()> {
     }
 }
 
-fn answer() -> anyhow::Result<Vec<u8>> {
+/// A response that acknowledges one batch.
+pub(super) fn answer() -> anyhow::Result<Vec<u8>> {
     let topic =
         TopicProduceResponse::default().with_partition_responses(vec![PartitionProduceResponse::default()]);
     // A correlation id, which nobody looks at, and no tagged fields.

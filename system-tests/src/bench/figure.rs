@@ -53,7 +53,7 @@ pub(super) fn names(figures: &[Figure]) -> Vec<&'static str> {
     each(figures.iter().map(|figure| figure.name))
 }
 
-fn each<'a>(all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+pub(super) fn each<'a>(all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let mut found = Vec::new();
     for name in all {
         if !found.contains(&name) {
@@ -67,12 +67,12 @@ fn each<'a>(all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
 #[must_use]
 pub fn table(figures: &[Figure]) -> String {
     let targets = each(figures.iter().map(|figure| figure.target.as_str()));
-    let mut text = format!("{:40}", "median (lowest to highest)");
+    let mut text = format!("{:56}", "median (lowest to highest)");
     for target in &targets {
         let _ = write!(text, "{target:36}");
     }
     for name in names(figures) {
-        let _ = write!(text, "\n{name:40}");
+        let _ = write!(text, "\n{name:56}");
         for target in &targets {
             let figure = figures.iter().find(|figure| figure.name == name && figure.target == *target);
             let cell = figure.map_or_else(String::new, |figure| {

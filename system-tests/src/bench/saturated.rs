@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-use super::{BATCH_RECORDS, Figure, PARTITIONS, Plan, Samples, client, raw, until_all};
+use super::{Figure, PARTITIONS, Plan, Samples, client, raw, until_all};
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
 use crate::target::ClusterSpec;
@@ -60,7 +60,7 @@ fn prepare(cluster: &Cluster, plan: Plan) -> anyhow::Result<()> {
         cluster.operator().create_topic(&NewTopic::spread(topic, PARTITIONS, 1))?;
         until_all(cluster, topic, PartitionView::is_led)?;
     }
-    raw::produce(address(cluster)?, TOPIC, PARTITIONS, plan.round_bytes, (BATCH_RECORDS, plan.record_bytes))?;
+    raw::Load::single(plan.shape()).fill(address(cluster)?, TOPIC, plan.round_bytes)?;
     consume(cluster).map(drop)
 }
 
@@ -68,7 +68,7 @@ fn prepare(cluster: &Cluster, plan: Plan) -> anyhow::Result<()> {
 fn consume(cluster: &Cluster) -> anyhow::Result<[f64; 2]> {
     let rate = |(bytes, took): (u64, Duration)| bytes as f64 / MIB as f64 / took.as_secs_f64();
     let by_client = client::consume(&cluster.bootstrap(), TOPIC, PARTITIONS)?;
-    Ok([rate(by_client), rate(raw::consume(address(cluster)?, TOPIC, PARTITIONS)?)])
+    Ok([rate(by_client), rate(raw::consume(&address(cluster)?.into(), TOPIC)?)])
 }
 
 fn saturate(cluster: &Cluster) -> anyhow::Result<()> {

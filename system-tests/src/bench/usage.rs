@@ -19,13 +19,22 @@ pub(super) fn cpu_s(process: u32) -> anyhow::Result<f64> {
 
 /// The memory that a process has resident, in MiB.
 pub(super) fn resident_mib(process: u32) -> anyhow::Result<f64> {
+    status_mib(process, "VmRSS:")
+}
+
+/// The most memory that a process has had resident, in MiB.
+pub(super) fn peak_resident_mib(process: u32) -> anyhow::Result<f64> {
+    status_mib(process, "VmHWM:")
+}
+
+fn status_mib(process: u32, field: &str) -> anyhow::Result<f64> {
     let path = format!("/proc/{process}/status");
     let status = fs::read_to_string(&path).with_context(|| format!("reading {path}"))?;
     let line = status
         .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
+        .find_map(|line| line.strip_prefix(field))
         .and_then(|line| line.split_whitespace().next());
-    let kib: f64 = line.and_then(|kib| kib.parse().ok()).with_context(|| format!("{path} has no VmRSS"))?;
+    let kib: f64 = line.and_then(|kib| kib.parse().ok()).with_context(|| format!("{path} has no {field}"))?;
     Ok(kib / 1024.0)
 }
 

@@ -1,13 +1,15 @@
 //! `system-tests bench`
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
+use clap::builder::{PossibleValue, PossibleValuesParser};
 
 use super::TargetName;
 use super::run::cast;
-use crate::bench::{self, GroupPlan, Plan, Solo};
+use crate::bench::{self, GroupPlan, Plan, Selection, Solo, Stored};
 use crate::cluster::{MIB, RunFolder};
 use crate::view::View;
 
@@ -33,6 +35,16 @@ pub(super) struct Arguments {
     /// The size of a record.
     #[arg(long, default_value_t = 1000)]
     record_bytes: usize,
+    /// The workloads to measure.
+    #[arg(long, value_delimiter = ',', value_parser = row_names(), default_values = bench::DEFAULT_ROWS)]
+    #[arg(conflicts_with = "solo")]
+    rows: Vec<String>,
+    /// A directory on a real disk, for the rows that need one.
+    #[arg(long, default_value = Selection::DISK)]
+    disk: PathBuf,
+    /// The duration of each latency measurement.
+    #[arg(long, default_value = "5s", value_parser = humantime::parse_duration)]
+    latency_time: Duration,
     /// Benchmark this many consumer groups instead: each has five members, and together they commit 10,000
     /// offsets a second.
     #[arg(long, group = "solo", conflicts_with = "nodes")]
@@ -54,11 +66,30 @@ pub(super) struct Arguments {
     /// Write them as bars into this HTML file.
     #[arg(long)]
     html: Option<PathBuf>,
+    /// Draw the first target's figures relative to the second's into this SVG file.
+    #[arg(long)]
+    svg: Option<PathBuf>,
+    /// Measure nothing, and print these files from `--json` as one Markdown table. `--svg` draws them.
+    #[arg(long, value_name = "JSON", num_args = 1.., group = "solo", conflicts_with_all = ["json", "html"])]
+    summarize: Vec<PathBuf>,
+}
+
+fn row_names() -> PossibleValuesParser {
+    let rows = bench::ROWS.iter().map(|row| PossibleValue::new(row.name).help(row.description));
+    let all = PossibleValue::new(bench::ALL).help("Every row but single-records");
+    PossibleValuesParser::new(rows.chain([all]))
+}
+
+fn write(path: &PathBuf, text: String) -> anyhow::Result<()> {
+    std::fs::write(path, text).with_context(|| format!("writing {}", path.display()))
 }
 
 impl Arguments {
     /// Measures and prints.
     pub(super) fn run(&self) -> anyhow::Result<bool> {
+        if !self.summarize.is_empty() {
+            return self.summarize();
+        }
         let view = View::new();
         let casts = self.target.iter().map(|name| cast(*name, &view)).collect::<anyhow::Result<Vec<_>>>()?;
         let plan = Plan {
@@ -76,17 +107,39 @@ impl Arguments {
         let figures = match solo {
             Some(solo) => bench::run_solo(folder.path(), &casts, (solo, self.rounds), say)?,
             None if self.saturated => bench::run_saturated(folder.path(), &casts, plan, say)?,
-            None => bench::run(folder.path(), &casts, plan, say)?,
+            None => {
+                let selection = Selection {
+                    disk: self.disk.clone(),
+                    latency_time: self.latency_time,
+                    ..Selection::of(&self.rows)
+                };
+                bench::run_rows(folder.path(), &casts, plan, &selection, say)?
+            }
         };
         println!("{}", bench::table(&figures));
-        let write = |path: &PathBuf, text: String| {
-            std::fs::write(path, text).with_context(|| format!("writing {}", path.display()))
-        };
+        let nodes = solo.is_none().then_some(self.nodes);
+        let stored: Vec<_> = figures.iter().map(|figure| Stored::new(figure, nodes)).collect();
         if let Some(path) = &self.json {
-            write(path, serde_json::to_string_pretty(&figures)?)?;
+            write(path, serde_json::to_string_pretty(&stored)?)?;
+        }
+        if let Some(path) = &self.svg {
+            write(path, bench::chart(&stored))?;
         }
         if let Some(path) = &self.html {
             write(path, bench::page(&figures))?;
+        }
+        Ok(true)
+    }
+
+    fn summarize(&self) -> anyhow::Result<bool> {
+        let mut stored = Vec::new();
+        for path in &self.summarize {
+            let read = || anyhow::Ok(serde_json::from_slice::<Vec<Stored>>(&std::fs::read(path)?)?);
+            stored.extend(read().with_context(|| format!("reading {}", path.display()))?);
+        }
+        print!("{}", bench::markdown(&stored));
+        if let Some(path) = &self.svg {
+            write(path, bench::chart(&stored))?;
         }
         Ok(true)
     }

@@ -23,8 +23,12 @@ impl RunFolder {
     /// # Errors
     /// When no directory can be made or locked.
     pub fn create() -> io::Result<Self> {
-        let parent = std::env::temp_dir();
-        clean(&parent);
+        Self::create_in(&std::env::temp_dir())
+    }
+
+    /// Like [`Self::create`], in `parent`.
+    pub(crate) fn create_in(parent: &Path) -> io::Result<Self> {
+        clean(parent);
         loop {
             let path = parent.join(format!("{PREFIX}{:08x}", rand::random::<u32>()));
             fs::create_dir(&path)?;

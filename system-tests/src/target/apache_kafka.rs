@@ -49,7 +49,8 @@ impl ApacheKafka {
         Ok(Self { class_path, logging })
     }
 
-    fn java(&self, class: &str) -> Command {
+    /// The command that runs one of Kafka's classes.
+    pub(crate) fn java(&self, class: &str) -> Command {
         let mut logging = OsString::from("-Dlog4j2.configurationFile=");
         logging.push(&self.logging);
         let mut command = Command::new("java");

@@ -1,0 +1,145 @@
+//! The raw producer, which sends prepared requests in turn.
+
+use std::io::Write as _;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use bytes::BytesMut;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
+
+use super::batch::{Shape, set_sequence};
+use super::connection::{Connection, Endpoint, TIMEOUT, frame};
+use super::{PRODUCE_VERSION, name};
+use crate::wait::{self, Probe};
+
+const TIMEOUT_MS: i32 = 30_000;
+/// The empty tagged fields of partition, topic and request, which follow the batch.
+const TRAILER_BYTES: usize = 3;
+
+/// One connection that writes to some partitions with `acks=all`, one batch in each request.
+pub(in crate::bench) struct Producer {
+    connection: Connection,
+    requests: Vec<Prepared>,
+    producer_id: Option<i64>,
+    sent: usize,
+    in_flight: usize,
+}
+
+struct Prepared {
+    frame: BytesMut,
+    batch_bytes: usize,
+    records: i32,
+    sequence: i32,
+}
+
+impl Producer {
+    /// Prepares a request for each partition and shape, and sends each one once.
+    pub(in crate::bench) fn open(
+        broker: &Endpoint,
+        topic: &str,
+        batches: impl IntoIterator<Item = (i32, Shape)>,
+        is_idempotent: bool,
+    ) -> anyhow::Result<Self> {
+        let requests = batches.into_iter().map(|(partition, shape)| prepare(topic, partition, shape));
+        let requests = requests.collect::<anyhow::Result<Vec<_>>>()?;
+        let mut connection = Connection::open(broker)?;
+        let producer_id = is_idempotent.then(|| producer_id(&mut connection)).transpose()?;
+        let mut producer = Self { connection, requests, producer_id, sent: 0, in_flight: 0 };
+        for index in 0..producer.requests.len() {
+            // A new topic's leaders may not know yet that they lead.
+            wait::until(TIMEOUT, || {
+                producer.requests.iter_mut().skip(index).for_each(|request| request.sequence = 0);
+                (producer.sent, producer.in_flight) = (index, 0);
+                producer.send()?;
+                producer.drain_to(0).map(Probe::Ready)
+            })?;
+        }
+        Ok(producer)
+    }
+
+    /// Sends the next request.
+    pub(in crate::bench) fn send(&mut self) -> anyhow::Result<()> {
+        let index = self.sent.checked_rem(self.requests.len());
+        let request =
+            index.and_then(|index| self.requests.get_mut(index)).context("no partition to write to")?;
+        if let Some(producer_id) = self.producer_id {
+            let end = request.frame.len() - TRAILER_BYTES;
+            let batch = request.frame.get_mut(end - request.batch_bytes..end).unwrap_or_default();
+            set_sequence(batch, producer_id, request.sequence);
+            request.sequence += request.records;
+        }
+        (self.sent, self.in_flight) = (self.sent + 1, self.in_flight + 1);
+        Ok(self.connection.send(&request.frame)?)
+    }
+
+    /// Reads acknowledgements until at most `in_flight` requests lack one.
+    pub(in crate::bench) fn drain_to(&mut self, in_flight: usize) -> anyhow::Result<()> {
+        while self.in_flight > in_flight {
+            self.connection.acknowledged()?;
+            self.in_flight -= 1;
+        }
+        Ok(())
+    }
+
+    /// Sends `requests` requests, `in_flight` at a time, and waits for all of them.
+    pub(in crate::bench) fn run(&mut self, requests: u64, in_flight: usize) -> anyhow::Result<()> {
+        for _ in 0..requests {
+            self.drain_to(in_flight - 1)?;
+            self.send()?;
+        }
+        self.drain_to(0)
+    }
+
+    /// Sends at a steady pace, whatever the broker does. Returns the time from each send to its acknowledgement.
+    pub(in crate::bench) fn paced(
+        mut self,
+        requests: u32,
+        interval: Duration,
+    ) -> anyhow::Result<Vec<Duration>> {
+        let (mut writer, prepared) = (self.connection.socket.try_clone()?, &self.requests);
+        let (sent, sent_at) = std::sync::mpsc::channel();
+        std::thread::scope(|scope| {
+            let sending = scope.spawn(move || -> std::io::Result<()> {
+                let started = Instant::now();
+                for (number, request) in (0..requests).zip(prepared.iter().cycle()) {
+                    std::thread::sleep((interval * number).saturating_sub(started.elapsed()));
+                    let _ = sent.send(Instant::now());
+                    writer.write_all(&request.frame)?;
+                }
+                Ok(())
+            });
+            let mut latencies = Vec::with_capacity(requests as usize);
+            for sent_at in sent_at {
+                self.connection.acknowledged()?;
+                latencies.push(sent_at.elapsed());
+            }
+            sending.join().ok().context("a sender panicked")??;
+            Ok(latencies)
+        })
+    }
+}
+
+fn prepare(topic: &str, partition: i32, shape: Shape) -> anyhow::Result<Prepared> {
+    let batch = shape.encode()?;
+    let batch_bytes = batch.len();
+    let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch.into()));
+    let topic = TopicProduceData::default().with_name(name(topic)).with_partition_data(vec![data]);
+    let request =
+        ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![topic]);
+    Ok(Prepared {
+        frame: frame(&request, PRODUCE_VERSION)?,
+        batch_bytes,
+        records: shape.records.try_into()?,
+        sequence: 0,
+    })
+}
+
+fn producer_id(connection: &mut Connection) -> anyhow::Result<i64> {
+    let request = InitProducerIdRequest::default().with_transactional_id(None);
+    Ok(wait::until(TIMEOUT, || {
+        let response = connection.call(&request, 4)?;
+        ensure!(response.error_code == 0, "InitProducerId was refused with code {}", response.error_code);
+        Ok(Probe::Ready(response.producer_id.0))
+    })?)
+}

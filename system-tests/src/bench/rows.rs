@@ -1,0 +1,208 @@
+//! The benchmark's workloads, and the loop that interleaves them on the targets.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context as _;
+
+use super::subject::{Subject, wait_until_idle};
+use super::{Figure, Measured, Plan, Samples, disk, floor, java, latency, throughput};
+use crate::cluster::RunFolder;
+use crate::target::ClusterSpec;
+
+/// The name that selects every row but [`SINGLE_RECORDS`].
+pub(crate) const ALL: &str = "all";
+/// The rows of a run that names none.
+pub(crate) const DEFAULT_ROWS: [&str; 4] = [RESTART, "raw", "librdkafka", SINGLE_RECORDS];
+
+const RESTART: &str = "restart";
+const TLS: &str = "tls";
+const SINGLE_RECORDS: &str = "single-records";
+const RESTARTS: usize = 3;
+
+/// One workload.
+pub(crate) struct Row {
+    pub(crate) name: &'static str,
+    pub(crate) description: &'static str,
+    measure: fn(&mut Subject, &Round<'_>) -> anyhow::Result<Measured>,
+    /// Measures the same load without a broker.
+    baseline: Option<Baseline>,
+    is_on_disk: bool,
+    /// Whether an unmeasured round comes first, in which a JIT compiler learns the row's code paths.
+    warms_up: bool,
+    /// Whether all rounds use one topic, because creating it takes long.
+    keeps_topic: bool,
+}
+
+type Baseline = (&'static str, fn(&Round<'_>) -> anyhow::Result<Measured>);
+
+/// The parameters of one measurement.
+pub(super) struct Round<'a> {
+    pub(super) plan: Plan,
+    pub(super) latency_time: Duration,
+    /// A topic name for the row to use. The topic is deleted afterwards.
+    pub(super) topic: String,
+    /// A directory on the same filesystem as the brokers' data.
+    pub(super) folder: &'a Path,
+}
+
+const fn row(
+    name: &'static str,
+    measure: fn(&mut Subject, &Round<'_>) -> anyhow::Result<Measured>,
+    description: &'static str,
+) -> Row {
+    Row { name, description, measure, baseline: None, is_on_disk: false, warms_up: true, keeps_topic: false }
+}
+
+impl Row {
+    const fn beside(self, baseline: Baseline) -> Self {
+        Self { baseline: Some(baseline), ..self }
+    }
+
+    const fn on_disk(self) -> Self {
+        Self { is_on_disk: true, ..self }
+    }
+
+    const fn without_warm_up(self) -> Self {
+        Self { warms_up: false, ..self }
+    }
+
+    const fn keeping_topic(self) -> Self {
+        Self { keeps_topic: true, ..self }
+    }
+}
+
+/// The rows, in the order in which they run. `recovery` is last, because it leaves a JVM cold.
+#[rustfmt::skip]
+pub(crate) static ROWS: [Row; 17] = [
+    row(RESTART, |subject, _| subject.restart(), "Restart of an empty node, and idle memory"),
+    row("raw", throughput::raw, "Produce and consume on one connection, beside the floor").beside(("floor", floor::measure)),
+    row("librdkafka", throughput::librdkafka, "Produce and consume with librdkafka"),
+    row("small-records", throughput::small_records, "Idempotent produce of 100-byte records"),
+    row("lz4", throughput::lz4, "Idempotent produce with lz4"),
+    row("zstd", throughput::zstd, "Idempotent produce of 100-byte records with zstd"),
+    row("transactions", throughput::transactions, "Four librdkafka producers that commit 100 records at a time"),
+    row(TLS, throughput::tls, "Idempotent produce and consume with TLS"),
+    row("five-groups", throughput::five_groups, "Five groups that read one topic at once"),
+    row("latency", latency::end_to_end, "End-to-end latency at 500 records a second"),
+    row(SINGLE_RECORDS, latency::single_records, "Produce latency at 2,000 records a second on one connection")
+        .beside(("a bare echo", latency::echo)).without_warm_up(),
+    row("java", java::measure, "Kafka's ProducerPerformance and ConsumerPerformance").without_warm_up(),
+    row("connections", throughput::connections, "Small batches from 500 connections to 1,000 partitions").keeping_topic(),
+    row("flush", disk::flush, "On disk: produce with flush.messages=1").on_disk(),
+    row("cold-reads", disk::cold_reads, "On disk: latency beside a reader that misses the page cache").on_disk(),
+    row("compaction", disk::compaction, "On disk: compaction of one partition").on_disk(),
+    row("recovery", disk::recovery, "On disk: from kill -9 until all records are served").on_disk().without_warm_up(),
+];
+
+/// The rows to run, and their settings.
+pub(crate) struct Selection {
+    pub(crate) rows: Vec<&'static Row>,
+    pub(crate) disk: PathBuf,
+    pub(crate) latency_time: Duration,
+}
+
+impl Selection {
+    /// The default directory for the rows on disk.
+    pub(crate) const DISK: &str = "/var/tmp";
+
+    pub(crate) fn of(names: &[impl AsRef<str>]) -> Self {
+        let has = |wanted| names.iter().any(|name| name.as_ref() == wanted);
+        let rows = ROWS.iter().filter(|row| has(row.name) || has(ALL) && row.name != SINGLE_RECORDS);
+        Self { rows: rows.collect(), disk: Self::DISK.into(), latency_time: Duration::from_secs(5) }
+    }
+}
+
+/// Measures the selected rows. Those on disk get clusters of their own, after the others have stopped.
+pub(crate) fn run_rows(
+    folder: &Path,
+    casts: &[ClusterSpec],
+    plan: Plan,
+    selection: &Selection,
+    say: impl Fn(&str),
+) -> anyhow::Result<Vec<Figure>> {
+    let mut run =
+        Run { casts, plan, latency_time: selection.latency_time, samples: Samples::default(), say: &say };
+    let (on_disk, others): (Vec<_>, Vec<_>) = selection.rows.iter().copied().partition(|row| row.is_on_disk);
+    if !others.is_empty() {
+        for subject in run.measure(folder, &others)? {
+            run.samples.add(&subject.target, "peak resident, MiB", subject.peak_resident_mib()?);
+        }
+    }
+    if !on_disk.is_empty() {
+        let disk = RunFolder::create_in(&selection.disk);
+        let disk = disk.with_context(|| format!("creating a directory in {}", selection.disk.display()))?;
+        run.measure(disk.path(), &on_disk)?;
+    }
+    Ok(run.samples.into_figures())
+}
+
+struct Run<'a> {
+    casts: &'a [ClusterSpec],
+    plan: Plan,
+    latency_time: Duration,
+    samples: Samples,
+    say: &'a dyn Fn(&str),
+}
+
+impl Run<'_> {
+    fn measure(&mut self, folder: &Path, rows: &[&Row]) -> anyhow::Result<Vec<Subject>> {
+        let has = |name| rows.iter().any(|row| row.name == name);
+        let mut subjects = Vec::new();
+        for cast in self.casts {
+            (self.say)(&format!("starting {}", cast.name()));
+            let mut subject = Subject::start(folder, cast, self.plan.nodes, has(TLS))?;
+            // Restarts come before the warm-up, which they would undo.
+            for _ in (0..RESTARTS).filter(|_| has(RESTART)) {
+                let measured = subject.restart()?;
+                self.add(&subject.target, measured);
+            }
+            if self.plan.warm_up_bytes > 0 {
+                (self.say)(&format!("warming up {}", subject.target));
+                subject.warm_up(self.plan)?;
+            }
+            subjects.push(subject);
+        }
+        for row in rows.iter().filter(|row| row.name != RESTART) {
+            let first = u32::from(!row.warms_up || self.plan.warm_up_bytes == 0);
+            for number in first..=self.plan.rounds {
+                self.round(row, number, folder, &mut subjects)?;
+            }
+        }
+        Ok(subjects)
+    }
+
+    /// Runs a row once on each subject. Round 0 is not recorded.
+    fn round(
+        &mut self,
+        row: &Row,
+        number: u32,
+        folder: &Path,
+        subjects: &mut [Subject],
+    ) -> anyhow::Result<()> {
+        let topic = format!("{}-{}", row.name, if row.keeps_topic { 0 } else { number });
+        let round = Round { plan: self.plan, latency_time: self.latency_time, topic, folder };
+        for index in 0..subjects.len() {
+            wait_until_idle(subjects)?;
+            let Some(subject) = subjects.get_mut(index) else { break };
+            let step = format!("{}, round {number} of {}: {}", row.name, self.plan.rounds, subject.target);
+            (self.say)(&step);
+            let measured = (row.measure)(subject, &round).context(step)?;
+            if number > 0 {
+                self.add(&subject.target, measured);
+            }
+            if !row.keeps_topic {
+                subject.delete_topic(&round.topic)?;
+            }
+        }
+        if let Some((target, measure)) = row.baseline.filter(|_| number > 0) {
+            wait_until_idle(subjects)?;
+            self.add(target, measure(&round)?);
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, target: &str, measured: Measured) {
+        measured.into_iter().for_each(|(name, value)| self.samples.add(target, name, value));
+    }
+}

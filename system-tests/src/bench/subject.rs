@@ -1,0 +1,161 @@
+//! A cluster under measurement.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+
+use super::raw::{self, Endpoint, Load};
+use super::{Measured, PARTITIONS, Plan, client, cpu_s, processes, resident_mib, tls, until_all, usage};
+use crate::cluster::{Cluster, Layout, MIB, Node};
+use crate::operator::{NewTopic, PartitionView};
+use crate::target::ClusterSpec;
+use crate::wait::{self, Probe, TIMEOUT};
+
+pub(super) struct Subject {
+    pub(super) target: String,
+    pub(super) cluster: Cluster,
+    /// The first node, which leads every partition unless a row says otherwise.
+    pub(super) leader: SocketAddr,
+    /// The first node's TLS listener, if it has one.
+    pub(super) tls: Option<Endpoint>,
+}
+
+/// The speed and the cost of some work.
+pub(super) struct Rate {
+    units: f64,
+    seconds: f64,
+    cpu_s: f64,
+}
+
+impl Rate {
+    /// For work that is counted in bytes: MiB/s, and the brokers' CPU seconds per GiB.
+    pub(super) fn in_bytes(&self, [speed, cost]: [&'static str; 2]) -> Measured {
+        let mib = self.units / MIB as f64;
+        vec![(speed, mib / self.seconds), (cost, self.cpu_s * 1024.0 / mib)]
+    }
+
+    /// For work that is counted in operations: their number per second, and the brokers' CPU µs for each.
+    pub(super) fn in_operations(&self, [speed, cost]: [&'static str; 2]) -> Measured {
+        vec![(speed, self.units / self.seconds), (cost, self.cpu_s * 1e6 / self.units)]
+    }
+}
+
+impl Subject {
+    pub(super) fn start(folder: &Path, cast: &ClusterSpec, nodes: u8, has_tls: bool) -> anyhow::Result<Self> {
+        let layout = Layout { plain: true, ..Layout::new(nodes, 1) }
+            .property("log.segment.bytes", 256 * MIB)
+            .property("log.segment.delete.delay.ms", 300)
+            .property("log.cleaner.backoff.ms", 100)
+            .property("offsets.topic.segment.bytes", 100 * MIB)
+            .property("transaction.state.log.segment.bytes", 100 * MIB);
+        let target = cast.name();
+        let home = folder.join(target.replace(' ', "-"));
+        let mut cluster = Cluster::start(&home, &layout, cast)?;
+        let node = first_node(&mut cluster)?;
+        let (leader, tls) = (node.address, has_tls.then(|| tls::add_listener(node, &home)).transpose()?);
+        cluster.wait_until_ready()?;
+        Ok(Self { target, cluster, leader, tls })
+    }
+
+    /// The time from the start of a process to its first response, and the cluster's memory then.
+    pub(super) fn restart(&mut self) -> anyhow::Result<Measured> {
+        let node = first_node(&mut self.cluster)?;
+        node.stop(TIMEOUT)?;
+        node.start()?;
+        let took = raw::first_answer(node.address)?;
+        self.cluster.wait_until_ready()?;
+        let resident = resident_mib(&self.cluster)?;
+        Ok(vec![
+            ("start to first answer, ms", took.as_secs_f64() * 1e3),
+            ("resident when idle, MiB", resident),
+        ])
+    }
+
+    pub(super) fn warm_up(&self, plan: Plan) -> anyhow::Result<()> {
+        let (topic, bootstrap, half) = ("warm-up", self.cluster.bootstrap(), plan.warm_up_bytes / 2);
+        self.create(&self.topic(topic))?;
+        client::produce(&bootstrap, topic, PARTITIONS, half, plan.record_bytes)?;
+        client::consume(&bootstrap, topic, PARTITIONS)?;
+        Load::single(plan.shape()).fill(self.leader, topic, half)?;
+        raw::consume(&self.leader.into(), topic)?;
+        self.delete_topic(topic)
+    }
+
+    /// A topic whose partitions are on every node and led by the first.
+    pub(super) fn topic(&self, name: &str) -> NewTopic {
+        let nodes: Vec<_> = self.cluster.nodes().iter().map(|node| node.id).collect();
+        NewTopic::new(name, (0..PARTITIONS).map(|_| nodes.clone()).collect())
+    }
+
+    pub(super) fn create(&self, topic: &NewTopic) -> anyhow::Result<()> {
+        self.cluster.operator().create_topic(topic)?;
+        until_all(&self.cluster, &topic.name, PartitionView::is_whole)
+    }
+
+    /// Deletes a topic and waits until its files are gone, so that the next round finds the same disk.
+    pub(super) fn delete_topic(&self, topic: &str) -> anyhow::Result<()> {
+        self.cluster.operator().delete_topic(topic)?;
+        Ok(wait::until(TIMEOUT, || {
+            let left = replica_folders(self.cluster.nodes(), topic)?.len();
+            Ok(Probe::holds(left == 0, || format!("{left} directories of a deleted topic are left")))
+        })?)
+    }
+
+    /// Measures `work`, which returns the bytes or operations that it did.
+    pub(super) fn rate(&self, work: impl FnOnce() -> anyhow::Result<u64>) -> anyhow::Result<Rate> {
+        self.timed_rate(|| {
+            let started = Instant::now();
+            Ok((work()?, started.elapsed()))
+        })
+    }
+
+    /// Like [`Self::rate`], for work that times itself.
+    pub(super) fn timed_rate(
+        &self,
+        work: impl FnOnce() -> anyhow::Result<(u64, Duration)>,
+    ) -> anyhow::Result<Rate> {
+        wait_until_idle(std::slice::from_ref(self))?;
+        let before_s = cpu_s(&self.cluster)?;
+        let (units, took) = work()?;
+        Ok(Rate { units: units as f64, seconds: took.as_secs_f64(), cpu_s: cpu_s(&self.cluster)? - before_s })
+    }
+
+    pub(super) fn peak_resident_mib(&self) -> anyhow::Result<f64> {
+        processes(&self.cluster).map(usage::peak_resident_mib).sum()
+    }
+}
+
+pub(super) fn first_node(cluster: &mut Cluster) -> anyhow::Result<&mut Node> {
+    cluster.nodes_mut().first_mut().context("a cluster without nodes")
+}
+
+/// The replica directories of `topic`, including deleted ones.
+pub(super) fn replica_folders(nodes: &[Node], topic: &str) -> anyhow::Result<Vec<PathBuf>> {
+    let mut folders = Vec::new();
+    for directory in nodes.iter().flat_map(|node| &node.directories) {
+        for entry in std::fs::read_dir(directory.path()).context("listing a log directory")? {
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().starts_with(&format!("{topic}-")) {
+                folders.push(entry.path());
+            }
+        }
+    }
+    Ok(folders)
+}
+
+/// Waits up to a second for background work, such as JIT compilation, to end.
+pub(super) fn wait_until_idle(subjects: &[Subject]) -> anyhow::Result<()> {
+    const INTERVAL: Duration = Duration::from_millis(100);
+    const IDLE_CPU_S: f64 = 0.025;
+    let used_s = || subjects.iter().map(|subject| cpu_s(&subject.cluster)).sum::<anyhow::Result<f64>>();
+    for _ in 0..10 {
+        let before_s = used_s()?;
+        wait::pause(INTERVAL);
+        if used_s()? - before_s < IDLE_CPU_S {
+            break;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,126 @@
+//! Stored figures of several runs as one Markdown table.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use serde::{Deserialize, Serialize};
+
+use super::Figure;
+use super::figure::each;
+
+/// A figure in the JSON output.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct Stored {
+    pub(super) target: String,
+    pub(super) name: String,
+    /// Absent if nothing was measured.
+    median: Option<f64>,
+    lowest: Option<f64>,
+    highest: Option<f64>,
+    /// The size of the cluster, for the benchmarks that let it be chosen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    nodes: Option<u8>,
+}
+
+impl Stored {
+    pub(crate) fn new(figure: &Figure, nodes: Option<u8>) -> Self {
+        let [median, lowest, highest] = [figure.median, figure.lowest, figure.highest].map(Some);
+        Self { target: figure.target.clone(), name: figure.name.to_owned(), median, lowest, highest, nodes }
+    }
+}
+
+/// The figures by name, cluster size and target.
+pub(super) struct Comparison<'a> {
+    figures: &'a [Stored],
+    pub(super) names: Vec<&'a str>,
+    pub(super) sizes: BTreeSet<Option<u8>>,
+    /// The target that is compared with the others.
+    pub(super) first: &'a str,
+    pub(super) others: Vec<&'a str>,
+}
+
+impl<'a> Comparison<'a> {
+    pub(super) fn new(figures: &'a [Stored]) -> Self {
+        let mut targets = each(figures.iter().map(|figure| figure.target.as_str())).into_iter();
+        Self {
+            figures,
+            names: each(figures.iter().map(|figure| figure.name.as_str())),
+            sizes: figures.iter().map(|figure| figure.nodes).collect(),
+            first: targets.next().unwrap_or_default(),
+            others: targets.collect(),
+        }
+    }
+
+    /// The medians of the first target and of `other`.
+    pub(super) fn pair(&self, name: &str, nodes: Option<u8>, other: &str) -> Option<(f64, f64)> {
+        let median = |target| {
+            let mut figures = self.figures.iter();
+            figures.find(|it| it.name == name && it.nodes == nodes && it.target == target)?.median
+        };
+        median(self.first).zip(median(other))
+    }
+}
+
+pub(super) fn size_label(nodes: Option<u8>) -> String {
+    nodes.map_or_else(String::new, |nodes| format!("{nodes} node{}", if nodes == 1 { "" } else { "s" }))
+}
+
+/// librdkafka's figures were released without the name of their row.
+pub(super) fn label(name: &str) -> String {
+    let is_librdkafka =
+        ["produced", "consumed", "broker CPU s per"].iter().any(|start| name.starts_with(start));
+    if is_librdkafka { format!("librdkafka: {name}") } else { name.to_owned() }
+}
+
+/// About three significant digits.
+pub(super) fn rounded(value: f64) -> String {
+    let decimals =
+        [(100.0, 0), (10.0, 1), (0.1, 2)].iter().find(|(from, _)| value >= *from).map_or(3, |it| it.1);
+    format!("{value:.decimals$}")
+}
+
+/// A line for each figure and each target that the first is compared with, and three columns for each run.
+pub(crate) fn markdown(figures: &[Stored]) -> String {
+    let comparison = Comparison::new(figures);
+    let second = comparison.others.first().copied().unwrap_or_default();
+    let mut text = "| median |".to_owned();
+    for nodes in &comparison.sizes {
+        let _ = write!(text, " {} {} | {second} | ratio |", size_label(*nodes), comparison.first);
+    }
+    let _ = writeln!(text, "\n|---|{}", "---:|".repeat(3 * comparison.sizes.len()));
+    for name in &comparison.names {
+        for other in &comparison.others {
+            let pairs =
+                Vec::from_iter(comparison.sizes.iter().map(|nodes| comparison.pair(name, *nodes, other)));
+            if pairs.iter().all(Option::is_none) {
+                continue;
+            }
+            let against = if *other == second { String::new() } else { format!(" (against the {other})") };
+            let cells = pairs.into_iter().flat_map(|pair| {
+                pair.map(|(own, other)| [own, other, own / other].map(rounded)).unwrap_or_default()
+            });
+            let _ = writeln!(text, "| {}{against} | {} |", label(name), Vec::from_iter(cells).join(" | "));
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(in crate::bench) fn stored(target: &str, name: &'static str, median: f64, nodes: u8) -> Stored {
+        Stored::new(&Figure { target: target.into(), name, median, lowest: 0.0, highest: 0.0 }, Some(nodes))
+    }
+
+    #[test]
+    fn runs_stand_side_by_side_with_their_ratios() {
+        let figures = [("a", 300.0, 1), ("b", 12.0, 1), ("floor", 600.0, 1), ("a", 1.0, 3), ("b", 2.0, 3)];
+        let table = markdown(&figures.map(|(target, median, nodes)| stored(target, "x", median, nodes)));
+        let expected = [
+            "| x | 300 | 12.0 | 25.0 | 1.00 | 2.00 | 0.50 |",
+            "| x (against the floor) | 300 | 600 | 0.50 |  |  |  |",
+        ];
+        assert_eq!(Vec::from_iter(table.lines().skip(2)), expected);
+    }
+}
