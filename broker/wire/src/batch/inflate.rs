@@ -1,12 +1,22 @@
 //! Streams the records of a compressed batch through a window of fixed size.
 
+use std::cell::Cell;
 use std::io::{self, Read};
+
+use zstd::zstd_safe::{DCtx, ResetDirective};
 
 use super::snappy::SnappyReader;
 use super::walk::Input;
 use super::{Compression, CompressionError, lz4};
 
 const WINDOW_BYTES: usize = 16 << 10;
+/// A zstd context is kept up to this size, which has room for the 2 MiB window of the default level.
+const KEPT_CONTEXT_BYTES_MAX: usize = 3 << 20;
+
+thread_local! {
+    /// Creating a context executes CPUID, which a hypervisor traps, and costs a fifth of decoding a batch.
+    static ZSTD_CONTEXT: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
+}
 
 /// Decompressed bytes, up to a limit. They seem to end at the first error.
 pub(super) struct Inflating<'a> {
@@ -19,21 +29,37 @@ pub(super) struct Inflating<'a> {
     error: Option<CompressionError>,
 }
 
-impl<'a> Inflating<'a> {
-    pub(super) fn new(
-        codec: Compression,
-        content: &'a [u8],
-        max_bytes: usize,
-    ) -> Result<Self, CompressionError> {
+/// Calls `read` with the decompressed `content`.
+pub(super) fn inflating<T>(
+    codec: Compression,
+    content: &[u8],
+    max_bytes: usize,
+    read: impl FnOnce(Inflating<'_>) -> T,
+) -> Result<T, CompressionError> {
+    let kept = (codec == Compression::Zstd).then(|| ZSTD_CONTEXT.take().or_else(DCtx::try_create));
+    let Some(mut context) = kept.flatten() else {
         let decoder = decoder(codec, content, max_bytes).map_err(CompressionError::Damaged)?;
-        Ok(Self {
+        return Ok(read(Inflating::new(decoder, max_bytes)));
+    };
+    let decoder = zstd::stream::read::Decoder::with_context(content, &mut context);
+    let result = read(Inflating::new(Box::new(decoder), max_bytes));
+    // The reset discards a frame that was damaged or not read to its end.
+    if context.sizeof() <= KEPT_CONTEXT_BYTES_MAX && context.reset(ResetDirective::SessionOnly).is_ok() {
+        ZSTD_CONTEXT.set(Some(context));
+    }
+    Ok(result)
+}
+
+impl<'a> Inflating<'a> {
+    fn new(decoder: Box<dyn Read + 'a>, max_bytes: usize) -> Self {
+        Self {
             decoder,
             window: vec![0; WINDOW_BYTES],
             unread: 0..0,
             inflated_bytes: 0,
             max_bytes,
             error: None,
-        })
+        }
     }
 
     /// The error that ended the stream early.
@@ -97,4 +123,25 @@ pub(super) fn decoder<'a>(
         Compression::Lz4 => Box::new(lz4::decoder(content)?),
         Compression::Zstd => Box::new(zstd::stream::read::Decoder::with_buffer(content)?),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zstd_frame_that_was_left_unfinished_does_not_affect_the_next() {
+        let plain: Vec<u8> = (0..300_000_u32).map(|number| (number % 251) as u8).collect();
+        let frame = Compression::Zstd.compress(&plain).unwrap();
+        let read = |content, max_bytes| {
+            let bytes = |mut input: Inflating<'_>| Vec::from_iter(std::iter::from_fn(|| input.byte()));
+            inflating(Compression::Zstd, content, max_bytes, bytes).unwrap()
+        };
+        for (content, max_bytes) in
+            [(&frame[..frame.len() / 2], usize::MAX), (&frame, 20_000), (b"garbage", 100)]
+        {
+            assert!(read(content, max_bytes).len() < plain.len());
+            assert!(read(&frame, usize::MAX) == plain);
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Checks the framing of a batch's records and reads their metadata, without copying keys or values.
 
-use super::inflate::Inflating;
+use super::inflate::inflating;
 use super::{Batch, Compression, CompressionError, HEADER_BYTES, RecordError, TimestampType};
 
 /// The metadata of one record.
@@ -69,12 +69,11 @@ impl Batch {
         let content = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
         match self.header.attributes.compression().ok_or(CompressionError::Unknown)? {
             Compression::None => self.walk(&mut Plain { content, position: 0 }, visit),
-            codec => {
-                let mut input = Inflating::new(codec, content, inflated_bytes_max)?;
+            codec => inflating(codec, content, inflated_bytes_max, |mut input| {
                 let walked = self.walk(&mut input, visit);
                 // A codec's error looks like the end of the records to the walk, and is the real cause.
                 input.into_error().map_or(walked, |error| Err(error.into()))
-            }
+            })?,
         }
     }
 
