@@ -34,7 +34,7 @@ pub(super) fn cold_reads(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
     evict(&segments(subject.cluster.nodes(), backlog)?)?;
     let files = segments(subject.cluster.nodes().get(..1).unwrap_or_default(), backlog)?;
     let (leader, is_over) = (subject.leader, AtomicBool::new(false));
-    let mut alone = latency::measure(leader, live, round)?;
+    let mut alone = latency::steady(leader, live, round)?;
     let (mut beside, cold_mib_per_s) = std::thread::scope(|scope| {
         let reader = scope.spawn(|| {
             let mut consumer = Consumer::open(&leader.into(), backlog, PARTITIONS)?;
@@ -49,7 +49,7 @@ pub(super) fn cold_reads(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
             }
             anyhow::Ok(total as f64 / MIB as f64 / started.elapsed().as_secs_f64())
         });
-        let beside = latency::measure(leader, live, round);
+        let beside = latency::steady(leader, live, round);
         is_over.store(true, Ordering::Relaxed);
         anyhow::Ok((beside?, reader.join().ok().context("the reader panicked")??))
     })?;
@@ -67,7 +67,7 @@ pub(super) fn cold_reads(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
 /// replica have about one record for each key.
 pub(super) fn compaction(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     const BATCH: Shape = Shape::new(500, 100);
-    let (topic, bytes) = (&round.topic, (round.plan.round_bytes / 2).max(4 * MIB));
+    let (topic, bytes) = (&round.topic, (round.plan.round_bytes / 4).max(4 * MIB));
     let mut new = subject.topic(topic).config("segment.bytes", (bytes / 16).max(MIB));
     new.replicas.truncate(1);
     subject.create(&new)?;

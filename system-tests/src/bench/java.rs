@@ -13,7 +13,7 @@ use crate::target::ApacheKafka;
 pub(super) fn measure(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     let (kafka, plan) = (ApacheKafka::prepare(|_| {})?, round.plan);
     subject.create(&subject.topic(&round.topic))?;
-    let records = plan.round_bytes / plan.record_bytes.max(1) as u64;
+    let records = plan.round_bytes / 2 / plan.record_bytes.max(1) as u64;
     let tool = |name: &str| {
         let mut command = kafka.java(&format!("org.apache.kafka.tools.{name}"));
         command.args(["--bootstrap-server", &subject.cluster.bootstrap(), "--topic", &round.topic]);

@@ -8,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use super::raw::{Consumer, Load, Shape};
 use super::rows::Round;
 use super::subject::Subject;
-use super::{Measured, PARTITIONS, in_parallel};
+use super::{Measured, PARTITIONS, Plan, in_parallel};
 use crate::wait::TIMEOUT;
 
 /// 500 records a second, which Apache Kafka sustains on three nodes that share two CPUs.
@@ -23,29 +23,38 @@ pub(super) struct Latencies {
 
 pub(super) fn end_to_end(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     subject.create(&subject.topic(&round.topic))?;
-    let mut consumed = measure(subject.leader, &round.topic, round)?.consumed;
+    let mut consumed = steady(subject.leader, &round.topic, round)?.consumed;
     Ok(vec![
         ("latency: p50, ms", percentile_ms(&mut consumed, 50)),
         ("latency: p99, ms", percentile_ms(&mut consumed, 99)),
     ])
 }
 
-/// Runs a producer for each partition, and one consumer.
-pub(super) fn measure(leader: SocketAddr, topic: &str, round: &Round<'_>) -> anyhow::Result<Latencies> {
+/// Measures at 500 records a second.
+pub(super) fn steady(leader: SocketAddr, topic: &str, round: &Round<'_>) -> anyhow::Result<Latencies> {
+    measure(leader, topic, round.plan, (INTERVAL, round.latency_time.div_duration_f64(INTERVAL) as u32))
+}
+
+/// Runs one consumer and a producer for each partition, which together send a record every `interval`.
+pub(super) fn measure(
+    leader: SocketAddr,
+    topic: &str,
+    plan: Plan,
+    (interval, records): (Duration, u32),
+) -> anyhow::Result<Latencies> {
     let partitions = PARTITIONS.unsigned_abs();
-    let load =
-        Load { connections: partitions as usize, ..Load::single(Shape::new(1, round.plan.record_bytes)) };
+    let load = Load { connections: partitions as usize, ..Load::single(Shape::new(1, plan.record_bytes)) };
     let producers = load.open(&leader.into(), topic)?;
     let mut consumer = Consumer::open(&leader.into(), topic, PARTITIONS)?;
     consumer.read_to_end()?;
-    let each = (round.latency_time.div_duration_f64(INTERVAL * partitions) as u32).max(1);
+    let each = records.div_ceil(partitions);
     let start = Instant::now() + 10 * INTERVAL;
-    let scheduled = |partition: u32, number: u32| start + INTERVAL * (number * partitions + partition);
+    let scheduled = |partition: u32, number: u32| start + interval * (number * partitions + partition);
     std::thread::scope(|scope| {
         let consumed = scope.spawn(|| {
             let (first_offsets, mut latencies) = (consumer.offsets.clone(), Vec::new());
             while latencies.len() < (each * partitions) as usize {
-                ensure!(start.elapsed() < round.latency_time + TIMEOUT, "not every record was consumed");
+                ensure!(start.elapsed() < interval * records + 3 * TIMEOUT, "not every record was consumed");
                 let before = consumer.offsets.clone();
                 consumer.fetch()?;
                 let now = Instant::now();

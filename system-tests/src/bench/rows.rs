@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use super::subject::{Subject, wait_until_idle};
+use super::summary::rounded;
 use super::{Figure, Measured, Plan, Samples, disk, floor, java, latency, throughput};
 use crate::cluster::RunFolder;
 use crate::target::ClusterSpec;
@@ -90,7 +91,8 @@ pub(crate) static ROWS: [Row; 17] = [
     row("java", java::measure, "Kafka's ProducerPerformance and ConsumerPerformance").without_warm_up(),
     row("connections", throughput::connections, "Small batches from 500 connections to 1,000 partitions").keeping_topic(),
     row("flush", disk::flush, "On disk: produce with flush.messages=1").on_disk(),
-    row("cold-reads", disk::cold_reads, "On disk: latency beside a reader that misses the page cache").on_disk(),
+    row("cold-reads", disk::cold_reads, "On disk: latency beside a reader that misses the page cache")
+        .on_disk().without_warm_up(),
     row("compaction", disk::compaction, "On disk: compaction of one partition").on_disk(),
     row("recovery", disk::recovery, "On disk: from kill -9 until all records are served").on_disk().without_warm_up(),
 ];
@@ -186,8 +188,9 @@ impl Run<'_> {
             wait_until_idle(subjects)?;
             let Some(subject) = subjects.get_mut(index) else { break };
             let step = format!("{}, round {number} of {}: {}", row.name, self.plan.rounds, subject.target);
-            (self.say)(&step);
-            let measured = (row.measure)(subject, &round).context(step)?;
+            let measured = (row.measure)(subject, &round).with_context(|| step.clone())?;
+            let values = Vec::from_iter(measured.iter().map(|(_, value)| rounded(*value)));
+            (self.say)(&format!("{step}: {}", values.join(", ")));
             if number > 0 {
                 self.add(&subject.target, measured);
             }

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 
 use super::raw::{self, Endpoint, Load};
-use super::{Measured, PARTITIONS, Plan, client, cpu_s, processes, resident_mib, tls, until_all, usage};
+use super::{
+    Measured, PARTITIONS, Plan, client, cpu_s, latency, processes, resident_mib, tls, until_all, usage,
+};
 use crate::cluster::{Cluster, Layout, MIB, Node};
 use crate::operator::{NewTopic, PartitionView};
 use crate::target::ClusterSpec;
@@ -80,6 +82,11 @@ impl Subject {
         client::consume(&bootstrap, topic, PARTITIONS)?;
         Load::single(plan.shape()).fill(self.leader, topic, half)?;
         raw::consume(&self.leader.into(), topic)?;
+        self.delete_topic(topic)?;
+        // A JIT compiler counts calls, so it also needs many small requests, and fetches that wait.
+        let (topic, records) = ("small-warm-up", plan.warm_up_bytes / (128 << 10));
+        self.create(&self.topic(topic))?;
+        latency::measure(self.leader, topic, plan, (Duration::ZERO, records.try_into()?))?;
         self.delete_topic(topic)
     }
 

@@ -84,7 +84,7 @@ pub(super) fn transactions(subject: &mut Subject, round: &Round<'_>) -> anyhow::
         // The first transaction opens the connections.
         producer.commit(topic, PARTITIONS, RECORDS, &value).map(|()| producer)
     })?;
-    let each = (round.plan.round_bytes / 32).div_ceil(PRODUCERS * (RECORDS * value.len().max(1)) as u64);
+    let each = (round.plan.round_bytes / 16).div_ceil(PRODUCERS * (RECORDS * value.len().max(1)) as u64);
     let committed = subject.rate(|| {
         in_parallel(&producers, |producer| {
             (0..each).try_for_each(|_| producer.commit(topic, PARTITIONS, RECORDS, &value))
