@@ -80,7 +80,7 @@ keys! {
     log_scrub_bytes_per_second: i64 = "log.scrub.bytes.per.second", Long(0), Some("8388608"), ClusterWide;
     /// Milliseconds between the end of one scrubber pass over a log directory and the start of the next.
     log_scrub_interval_ms: i64 = "log.scrub.interval.ms", Long(0), Some("86400000"), ClusterWide;
-    /// Threads of each log directory, half for reads and half for writes; from 2 to 512 are used. If not set, the directories share two per CPU, with at least 8 each.
+    /// Threads that write to each log directory, and as many that read it; at most 256. If not set, the number of CPUs divided by the number of directories, and at least 8.
     num_io_threads: i32 = "num.io.threads", Int(1), Some("8"), ClusterWide;
     /// Connections over which a broker fetches from each leader; at most 64 are used.
     num_replica_fetchers: i32 = "num.replica.fetchers", Int(1), Some("1"), ClusterWide;

@@ -55,14 +55,14 @@ async fn a_directory_writes_to_as_many_logs_at_once_as_it_has_write_threads() {
     let manager = start(&[disk.path()]).await;
     manager.set_io_threads(Some(12));
     let mut logs = Vec::new();
-    for number in 0..6 {
+    for number in 0..12 {
         logs.push(create(&manager, &format!("t{number}"), LogConfig::default()).await);
     }
     disk.faults().add(Rule::new("hang", Effect::Hang).on([Operation::Write])).unwrap();
     let appends =
         logs.into_iter().map(|log| tokio::spawn(async move { append(&log, 1, 1000).await.is_ok() }));
     let appends: Vec<_> = appends.collect();
-    assert!(disk.faults().wait_for_hits("hang", 6, Duration::from_secs(60)));
+    assert!(disk.faults().wait_for_hits("hang", 12, Duration::from_secs(60)));
     disk.faults().clear();
     for append in appends {
         assert!(append.await.unwrap());

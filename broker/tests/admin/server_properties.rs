@@ -141,8 +141,8 @@ async fn a_directory_has_num_io_threads_also_after_a_change() {
         let names: Vec<_> = names.flatten().collect();
         ["read-0\n", "write-0\n"].map(|pool| names.iter().filter(|name| *name == pool.as_bytes()).count())
     };
-    until(async || threads() == [5, 6]).await;
-    for (value, expected) in [("20", [10, 10]), ("2", [1, 1])] {
+    until(async || threads() == [11, 11]).await;
+    for (value, expected) in [("20", [20, 20]), ("1", [1, 1])] {
         assert_eq!(set(&client, (BROKER, ""), "num.io.threads", value).await, None);
         until(async || threads() == expected).await;
     }

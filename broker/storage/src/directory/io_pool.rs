@@ -47,17 +47,16 @@ struct Jobs {
     wanted_threads: usize,
 }
 
-/// The sizes of one directory's read and write pools, which share `num.io.threads` if it is set. Otherwise the
-/// directories together have two threads for each CPU, and each has at least Kafka's default of 8, because
-/// threads that wait for a disk use no CPU.
-pub(crate) fn pool_sizes(configured: Option<usize>, directories: usize) -> (usize, usize) {
-    sizes_for(configured, directories, std::thread::available_parallelism().map_or(1, usize::from))
+/// The size of a directory's read pool and of its write pool: `num.io.threads` if it is set. Otherwise the
+/// directories divide the CPUs, and each has at least Kafka's default of 8, because a thread that waits for a
+/// disk uses no CPU.
+pub(crate) fn pool_size(configured: Option<usize>, directories: usize) -> usize {
+    size_for(configured, directories, std::thread::available_parallelism().map_or(1, usize::from))
 }
 
-fn sizes_for(configured: Option<usize>, directories: usize, cpus: usize) -> (usize, usize) {
-    const THREADS_MAX: usize = 512;
-    let threads = configured.unwrap_or((2 * cpus / directories.max(1)).max(8)).clamp(2, THREADS_MAX);
-    (threads / 2, threads.div_ceil(2))
+fn size_for(configured: Option<usize>, directories: usize, cpus: usize) -> usize {
+    const THREADS_MAX: usize = 256;
+    configured.unwrap_or((cpus / directories.max(1)).max(8)).clamp(1, THREADS_MAX)
 }
 
 impl IoPool {
@@ -97,6 +96,11 @@ impl IoPool {
     /// Waits for room; `None` once the pool is closed.
     pub(crate) async fn slot(&self) -> Option<Slot> {
         Arc::clone(&self.slots).acquire_owned().await.ok()
+    }
+
+    /// A slot for work that can be left out, if one is free.
+    pub(crate) fn try_slot(&self) -> Option<Slot> {
+        Arc::clone(&self.slots).try_acquire_owned().ok()
     }
 
     /// Queues a job. False when the pool is closed; the job is dropped then.
@@ -206,10 +210,9 @@ mod tests {
 
     #[test]
     fn pools_are_sized_from_the_machine_unless_configured() {
-        let sizes = [(1, 2), (1, 32), (4, 32), (16, 32)].map(|(dirs, cpus)| sizes_for(None, dirs, cpus));
-        assert_eq!(sizes, [(4, 4), (32, 32), (8, 8), (4, 4)]);
-        let sizes = [1, 5, 16, 1 << 20].map(|threads| sizes_for(Some(threads), 4, 32));
-        assert_eq!(sizes, [(1, 1), (2, 3), (8, 8), (256, 256)]);
+        let sizes = [(1, 2), (1, 64), (4, 64), (16, 64)].map(|(dirs, cpus)| size_for(None, dirs, cpus));
+        assert_eq!(sizes, [8, 64, 16, 8]);
+        assert_eq!([1, 5, 1 << 20].map(|threads| size_for(Some(threads), 4, 64)), [1, 5, 256]);
     }
 
     #[test]

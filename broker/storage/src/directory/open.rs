@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::ballast::Ballast;
-use super::io_pool::{IoPool, pool_sizes};
+use super::io_pool::{IoPool, pool_size};
 use super::lock::DirectoryLock;
 use super::meta_properties::append_id;
 use super::metadata_files::MetadataFiles;
@@ -90,15 +90,15 @@ impl LogDirectory {
                 *status = DirectoryStatus { id, state, reason: reason.map(Into::into), ..status.clone() };
             }
         });
-        let (read_threads, write_threads) = pool_sizes(None, config.log_dirs.len());
-        let io_pool = |kind, threads| {
+        let threads = pool_size(None, config.log_dirs.len());
+        let io_pool = |kind| {
             IoPool::start(&format!("{kind}-{index}"), threads, SLOTS).map_err(OpenDirectoryError::Threads)
         };
         let directory = Self {
             path: path.to_owned(),
             id,
-            writes: io_pool("write", write_threads)?,
-            reads: io_pool("read", read_threads)?,
+            writes: io_pool("write")?,
+            reads: io_pool("read")?,
             stall: Stall::default(),
             index,
             statuses,

@@ -114,11 +114,11 @@ impl LogManager {
         }
     }
 
-    /// Sets `num.io.threads`, the threads of each directory. `None` sizes them from the number of CPUs.
+    /// Sets `num.io.threads`, the size of each read and write pool. `None` sizes them from the CPUs.
     pub fn set_io_threads(&self, threads: Option<usize>) {
-        let (reads, writes) = crate::directory::pool_sizes(threads, self.directories.len());
+        let size = crate::directory::pool_size(threads, self.directories.len());
         for directory in &self.directories {
-            if let Err(error) = directory.reads.resize(reads).and(directory.writes.resize(writes)) {
+            if let Err(error) = directory.reads.resize(size).and(directory.writes.resize(size)) {
                 tracing::warn!(path = %directory.path.display(), %error, "cannot start all of num.io.threads");
             }
         }
