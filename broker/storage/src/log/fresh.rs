@@ -4,23 +4,31 @@ use std::time::{Duration, Instant};
 
 use wire::ids::Offset;
 
+use super::verified::VerifiedReads;
+
 /// An append counts as fresh for one to two periods.
 const PERIOD: Duration = Duration::from_millis(100);
+/// The longest time after a CRC check in which a batch is sent without another one.
+pub(super) const TRUSTED: Duration = PERIOD.saturating_mul(2);
 
-/// The first offset and the start of the previous and of the current period.
+/// The batches whose CRC was checked within [`TRUSTED`].
 #[derive(Debug, Default)]
-pub(super) struct Fresh([Option<(Offset, Instant)>; 2]);
+pub(super) struct Fresh {
+    /// The first offset and the start of the previous and of the current period.
+    periods: [Option<(Offset, Instant)>; 2],
+    pub(super) reads: VerifiedReads,
+}
 
 impl Fresh {
     pub(super) fn appended(&mut self, first_offset: Offset, now: Instant) {
-        let [_, current] = self.0;
+        let [_, current] = self.periods;
         if current.is_none_or(|(_, start)| now >= start + PERIOD) {
-            self.0 = [current, Some((first_offset, now))];
+            self.periods = [current, Some((first_offset, now))];
         }
     }
 
     pub(super) fn covers(&self, offset: Offset, now: Instant) -> bool {
-        self.0.iter().flatten().any(|(first, start)| offset >= *first && now < *start + 2 * PERIOD)
+        self.periods.iter().flatten().any(|(first, start)| offset >= *first && now < *start + TRUSTED)
     }
 }
 

@@ -49,6 +49,7 @@ mod transactions;
 mod truncate;
 mod untimed;
 mod validate;
+mod verified;
 mod view;
 mod walk;
 mod window;

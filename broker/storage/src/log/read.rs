@@ -17,6 +17,7 @@ use super::io::DiskFile;
 use super::segment::Segment;
 use super::segment_view::SegmentView;
 use super::transaction_index::AbortedTransaction;
+use super::verified::{Found, Read};
 use super::view::{Offsets, Shared};
 use crate::FileError;
 
@@ -58,6 +59,10 @@ pub struct Slice {
     size_bytes: usize,
     /// No batch from this offset on is transactional; `None` if none is.
     pub(crate) transactional_end: Option<Offset>,
+    /// The offset after the last batch, if they were verified.
+    next_offset: Option<Offset>,
+    /// The read that verified them, if it can be shared, and the offset up to which its reader may read.
+    shared: Option<(Arc<Read>, Offset)>,
 }
 
 /// A record found by its time.
@@ -241,9 +246,19 @@ impl LogReader {
     /// # Errors
     /// When `from` is not in the log, or it cannot be read.
     pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset) -> Result<Slice, ReadError> {
+        self.read_as_of(from, max_bytes, upto, Instant::now())
+    }
+
+    pub(super) fn read_as_of(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        upto: Offset,
+        now: Instant,
+    ) -> Result<Slice, ReadError> {
         let mut at = from;
         loop {
-            let (segment, is_fresh) = {
+            let (segment, is_fresh, shared) = {
                 let view = self.0.read();
                 let (start_offset, end_offset) = (view.start_offset, view.end_offset);
                 if at < start_offset || at > end_offset {
@@ -258,19 +273,60 @@ impl LogReader {
                 if let Some(damage) = view.damage.find(&(at..at.plus(1))) {
                     return Err(damage.clone().into());
                 }
-                let is_fresh = at >= view.active.base_offset && view.fresh.covers(at, Instant::now());
-                (view.view_at(at), is_fresh && view.damage.0.is_empty())
+                let is_fresh = at >= view.active.base_offset && view.fresh.covers(at, now);
+                let (segment, is_intact) = (view.view_at(at), view.damage.0.is_empty());
+                let is_shared = is_intact && !is_fresh && max_bytes > ALWAYS_VERIFIED_BYTES;
+                let shared = is_shared.then(|| view.fresh.reads.join(&segment, at, max_bytes, now));
+                (segment, is_fresh && is_intact, shared)
             };
             if is_fresh && let Some(slice) = find_unverified(&segment, at, max_bytes, upto)? {
                 return Ok(slice);
             }
-            let slice = self.find_verified(&segment, at, max_bytes, upto)?;
+            let slice = match shared {
+                Some(read) => self.find_shared(&segment, read, at, upto)?,
+                None => self.find_verified(&segment, at, max_bytes, upto)?,
+            };
             if slice.size_bytes > 0 || segment.is_truncated(&self.0.read()) {
                 return Ok(slice);
             }
             // Compaction left nothing of the segment from there on.
             at = segment.bounds.offsets.end;
         }
+    }
+
+    /// Like [`Self::find_verified`], but uses the result of `read` if another reader has begun it.
+    fn find_shared(
+        &self,
+        view: &SegmentView,
+        read: Arc<Read>,
+        from: Offset,
+        upto: Offset,
+    ) -> Result<Slice, ReadError> {
+        let (verify, mut own) = (|| self.find_verified(view, from, read.max_bytes, upto), None);
+        let found = *read.found.get_or_init(|| {
+            let &mut Ok(Slice { position, size_bytes, transactional_end, next_offset, .. }) =
+                own.insert(verify())
+            else {
+                return None;
+            };
+            // With a later `upto` or a longer log, a read that reached either end would find more.
+            let is_limited = |next: &Offset| *next < upto.min(view.bounds.offsets.end);
+            let next_offset =
+                next_offset.filter(|next| is_limited(next) && size_bytes > ALWAYS_VERIFIED_BYTES)?;
+            Some(Found { position, size_bytes, next_offset, transactional_end })
+        });
+        let Some(found) = found.filter(|found| found.next_offset <= upto) else {
+            return own.unwrap_or_else(verify);
+        };
+        Ok(Slice {
+            segment: Some(view.segment.clone()),
+            cuts: view.cuts,
+            position: found.position,
+            size_bytes: found.size_bytes,
+            transactional_end: found.transactional_end,
+            next_offset: Some(found.next_offset),
+            shared: Some((read, upto)),
+        })
     }
 
     fn find_verified(
@@ -298,6 +354,7 @@ impl LogReader {
                 slice.position = position;
             }
             slice.size_bytes += header.size_bytes();
+            slice.next_offset = Some(header.next_offset());
             if header.attributes.is_transactional() {
                 slice.transactional_end = Some(header.next_offset());
             }
@@ -444,6 +501,7 @@ fn find_unverified(
             position: first.position,
             size_bytes: available.min(max_bytes.max(first.header.size_bytes())),
             transactional_end: Some(upto),
+            ..Slice::default()
         }
     }))
 }
@@ -453,6 +511,12 @@ impl Slice {
     #[must_use]
     pub const fn size_bytes(&self) -> usize {
         self.size_bytes
+    }
+
+    /// The arguments of the [read](LogReader::read) that is expected next, if that is worth verifying now.
+    pub(crate) fn claim_read_ahead(&self) -> Option<(Offset, usize, Offset)> {
+        let (read, upto) = self.shared.as_ref()?;
+        Some((read.claim_read_ahead()?, read.max_bytes, *upto))
     }
 
     /// Whether the batches may be [sent](Self::send) from their file. Otherwise they must be read.

@@ -18,6 +18,9 @@ impl PartitionLog {
         skipped_bytes: usize,
         max_bytes: usize,
     ) -> Result<Result<Bytes, SendError>, PartitionError> {
+        if skipped_bytes.saturating_add(max_bytes) >= slice.size_bytes() {
+            self.read_ahead(slice);
+        }
         let slice = slice.clone();
         tokio::select! {
             biased;

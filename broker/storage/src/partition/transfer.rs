@@ -107,7 +107,14 @@ impl Transfer {
                 return Err(DirectoryUnavailable::stalled(&log.place().directory.path).into());
             }
         };
-        Ok(sent.map(|cursor| self.cursor = cursor))
+        Ok(sent.map(|cursor| {
+            for piece in self.pieces.get(self.cursor.pieces..cursor.pieces).unwrap_or_default() {
+                if let Piece::Stored(slice, log) = piece {
+                    log.read_ahead(slice);
+                }
+            }
+            self.cursor = cursor;
+        }))
     }
 
     /// Sends on the current thread. `send_stored` sends a part of a log from so many bytes on, or leaves it
@@ -143,6 +150,20 @@ impl Transfer {
             self.cursor = Cursor { pieces: self.cursor.pieces + 1, sent_bytes: 0 };
         }
         Ok(Ok(()))
+    }
+}
+
+impl PartitionLog {
+    /// Verifies the batches after `sent` while the consumer receives those, so that its next fetch need not wait.
+    pub(super) fn read_ahead(&self, sent: &Slice) {
+        let Some((from, max_bytes, upto)) = sent.claim_read_ahead() else { return };
+        let place = self.place();
+        let Some(slot) = place.directory.reads.try_slot() else { return };
+        Arc::clone(&place.directory).reads.push(Box::new(move || {
+            // The consumer's own read reports an error.
+            let _ = place.read(|reader| reader.read(from, max_bytes, upto));
+            drop(slot);
+        }));
     }
 }
 

@@ -10,6 +10,7 @@ mod records;
 mod relief;
 mod repair;
 mod restore;
+mod shared_reads;
 mod upgrade;
 mod validation;
 

@@ -1,0 +1,77 @@
+//! Readers share a verification only while it is recent, and only if they would get the same batches.
+
+use std::os::unix::fs::FileExt as _;
+use std::time::Instant;
+
+use rustix::io::Errno;
+
+use super::*;
+use crate::log::fresh::TRUSTED;
+use crate::log::io::fault::{self, Fault};
+
+/// Three batches fit into a read.
+const READ_BYTES: usize = 350_000;
+const END: Offset = Offset(12);
+
+/// A log of twelve batches, and a time at which they are no longer fresh.
+fn backlog(folder: &TempDir) -> (Log, Instant) {
+    let mut log = create(folder, LogConfig::default());
+    (0..END.0).for_each(|_| _ = append(&mut log, &[&"a".repeat(100_000)]));
+    (log, Instant::now() + TRUSTED)
+}
+
+fn read(log: &Log, from: i64, upto: Offset, now: Instant) -> Slice {
+    log.reader().read_as_of(Offset(from), READ_BYTES, upto, now).unwrap()
+}
+
+fn offsets(slice: &Slice) -> Vec<i64> {
+    Batches::new(slice.read().unwrap()).map(|batch| batch.unwrap().header.base_offset.0).collect()
+}
+
+#[test]
+fn a_second_reader_does_not_read_the_file_until_the_verification_expires() {
+    let folder = in_memory();
+    let (log, now) = backlog(&folder);
+    assert_eq!(offsets(&read(&log, 0, END, now)), [0, 1, 2]);
+    fault::inject(u64::MAX, Fault::Once(Errno::IO));
+    let second = read(&log, 0, END, now + TRUSTED / 2);
+    assert_eq!(fault::clear(), 0);
+    assert_eq!(offsets(&second), [0, 1, 2]);
+
+    let file = std::fs::File::options().write(true).open(log.folder().join("00000000000000000000.log"));
+    file.unwrap().write_all_at(b"b", 150_000).unwrap();
+    assert_eq!(offsets(&read(&log, 0, END, now + TRUSTED)), [0]);
+    assert_eq!(log.reader().damage()[0].offsets, Offset(1)..Offset(2));
+}
+
+#[test]
+fn each_reader_keeps_its_own_limits() {
+    let folder = in_memory();
+    let (log, now) = backlog(&folder);
+    assert_eq!(offsets(&read(&log, 0, END, now)), [0, 1, 2]);
+    assert_eq!(offsets(&read(&log, 0, Offset(2), now)), [0, 1]);
+    assert_eq!(offsets(&log.reader().read_as_of(Offset(0), 250_000, END, now).unwrap()), [0, 1]);
+    assert_eq!(offsets(&read(&log, 5, Offset(7), now)), [5, 6]);
+    assert_eq!(offsets(&read(&log, 5, END, now)), [5, 6, 7]);
+}
+
+#[test]
+fn a_truncation_ends_the_sharing() {
+    let folder = in_memory();
+    let (mut log, _) = backlog(&folder);
+    let now = Instant::now() + 1000 * TRUSTED;
+    assert_eq!(offsets(&read(&log, 0, END, now)), [0, 1, 2]);
+    log.truncate_to(Offset(1), NOW_MS).unwrap();
+    (1..END.0).for_each(|_| _ = append(&mut log, &[&"a".repeat(60_000)]));
+    assert_eq!(offsets(&read(&log, 0, END, now)), [0, 1, 2, 3, 4]);
+}
+
+#[test]
+fn only_a_consumer_that_returns_in_time_is_read_ahead_of_and_only_once() {
+    let folder = in_memory();
+    let (log, now) = backlog(&folder);
+    assert_eq!(read(&log, 0, END, now).claim_read_ahead(), None);
+    assert_eq!(read(&log, 3, END, now).claim_read_ahead(), Some((Offset(6), READ_BYTES, END)));
+    assert_eq!(read(&log, 3, END, now).claim_read_ahead(), None);
+    assert_eq!(read(&log, 6, END, now + TRUSTED).claim_read_ahead(), None);
+}
