@@ -74,7 +74,12 @@ mod tests {
         #[test]
         fn the_index_lists_what_a_scan_finds(records in prop::collection::vec(record(), 0..60)) {
             let mut image = MetadataImage::default();
-            records.into_iter().for_each(|record| image.apply(record));
+            for record in records {
+                // No controller creates a topic that exists.
+                if !matches!(&record, MetadataRecord::Topic(it) if image.topic_by_id(it.topic_id).is_some()) {
+                    image.apply(record);
+                }
+            }
             for broker in (0..5).map(BrokerId) {
                 let scanned = image.topics().flat_map(|topic| {
                     let own = topic.partitions.iter().filter(|(_, it)| brokers_of(it).contains(&broker));
