@@ -1,6 +1,6 @@
 //! `system-tests bench`
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -80,7 +80,7 @@ fn row_names() -> PossibleValuesParser {
     PossibleValuesParser::new(rows.chain([all]))
 }
 
-fn write(path: &PathBuf, text: String) -> anyhow::Result<()> {
+fn write(path: &Path, text: String) -> anyhow::Result<()> {
     std::fs::write(path, text).with_context(|| format!("writing {}", path.display()))
 }
 
