@@ -23,10 +23,15 @@ pub(crate) const S3: Scenario = Scenario {
 const DISK_BYTES: u64 = 24 * MIB;
 
 fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
-    let tiered = &mut context.tiered_cluster(Layout::new(1, 1).directory_bytes(DISK_BYTES), kind)?;
+    let layout = Layout { ballast_bytes: 2 * MIB, ..Layout::new(1, 1) }.directory_bytes(DISK_BYTES);
+    let tiered = &mut context.tiered_cluster(layout, kind)?;
     let TieredCluster { cluster, store } = tiered;
     context.create(cluster, &NewTopic::spread("archive", 2, 1).tiered())?;
     let load = Load { record_bytes: 64 << 10, transaction_records: Some(8), ..Load::new("archive", 2) };
+    // A producer that outruns the uploads would fill the disk again and again, and wait for its backoff.
+    let load = Load { records_per_second: Some(100), ..load }
+        .client("message.timeout.ms", "600000")
+        .client("transaction.timeout.ms", "600000");
     let producers = context.load(cluster, &load)?;
     for disks in 1..=10 {
         let records = DISK_BYTES / load.record_bytes as u64;
