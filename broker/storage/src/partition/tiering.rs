@@ -79,9 +79,9 @@ impl PartitionLog {
             if reclaims {
                 log.reclaim(now_ms(), false)?;
             }
-            if at_once {
-                log.remove_deleted(now_ms())?;
-            }
+            // A log that offloads quickly could fill its directory before the next sweep.
+            let delay_ms = if at_once { 0 } else { log.config().file_delete_delay_ms };
+            log.remove_deleted(now_ms().saturating_sub(delay_ms))?;
             Ok::<_, LogError>(())
         };
         self.write(Access::Administer, offload).await?;
