@@ -131,5 +131,6 @@ impl Tier {
     /// Frees cached records that nobody reads any more.
     pub fn trim_cache(&self) {
         self.blocks.trim();
+        self.store.trim_buffers();
     }
 }

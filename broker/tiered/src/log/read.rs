@@ -22,7 +22,7 @@ const RELIST_AFTER: Duration = Duration::from_secs(5);
 /// The pause of a read that waits for room in the cache.
 const ROOM_CHECK: Duration = Duration::from_millis(5);
 /// The parts that are downloaded ahead of a reader.
-const PARTS_AHEAD: usize = 2;
+const PARTS_AHEAD: usize = 3;
 
 /// Verified batches from remote storage.
 #[derive(Clone, Debug, Default)]

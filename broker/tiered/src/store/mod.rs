@@ -1,6 +1,7 @@
 //! Requests to the object store. They run on threads of their own and have a timeout, so a store that is slow
 //! or hangs delays only its callers.
 
+mod buffers;
 mod config;
 mod health;
 
@@ -12,10 +13,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStore, ObjectStoreExt as _, PutPayload};
+use object_store::{GetOptions, GetResultPayload, ObjectStore, ObjectStoreExt as _, PutPayload};
 use tokio::runtime::{Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
+use buffers::BufferPool;
 pub use config::{StoreConfig, StoreConfigError};
 use health::{Failure, Health};
 pub use health::{Operation, OperationCounts};
@@ -32,6 +34,7 @@ pub(crate) struct Store {
     pub(crate) url: String,
     pub(crate) health: Health,
     objects: Arc<dyn ObjectStore>,
+    buffers: BufferPool,
     root: Path,
     /// The configured directory, and the cluster's within it, if the store is a directory.
     directories: Option<(PathBuf, PathBuf)>,
@@ -64,6 +67,7 @@ impl Store {
             url: config.url.clone(),
             health: Health::default(),
             objects: backend.objects,
+            buffers: BufferPool::default(),
             root: backend.root.parts().chain(own.parts()).collect(),
             directories: backend.directory.map(|directory| (directory.clone(), directory.join(own.as_ref()))),
             timeout: config.timeout,
@@ -109,13 +113,30 @@ impl Store {
 
     pub(crate) async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes, RemoteError> {
         let (objects, location) = (Arc::clone(&self.objects), self.locate(path));
+        let buffers = self.buffers.clone();
         let get = async move {
             let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
-            Ok(objects.get_opts(&location, options).await?.bytes().await?)
+            let is_range = options.range.is_some();
+            let response = objects.get_opts(&location, options).await?;
+            // A file is read in one call, and the size of a whole object is only the server's claim.
+            if !is_range || !matches!(response.payload, GetResultPayload::Stream(_)) {
+                return Ok(response.bytes().await?);
+            }
+            let mut buffer = buffers.take(response.range.end.saturating_sub(response.range.start) as usize);
+            let mut chunks = response.into_stream();
+            while let Some(chunk) = chunks.next().await {
+                buffer.extend(&chunk?);
+            }
+            Ok(buffer.freeze())
         };
         let content = self.run(Operation::Get, path, within(self.timeout, get)).await?;
         self.health.add_bytes(Operation::Get, content.len());
         Ok(content)
+    }
+
+    /// Frees some of the memory that is kept for downloads.
+    pub(crate) fn trim_buffers(&self) {
+        self.buffers.trim();
     }
 
     /// Writes an object durably.
