@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use super::service::Frame;
 use super::transport::{TlsWriter, Writer};
 
-/// The bytes of stored records that a TLS connection has in memory at a time.
+/// The size of one read for a TLS connection, which has two of them in memory at a time.
 const COPY_BYTES: usize = 256 << 10;
 
 /// Why a response was not sent whole: the connection has to be closed.
@@ -102,18 +102,23 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), pieces: &[Bytes]) -> io::
     Ok(())
 }
 
-/// Reads stored records in parts and encrypts them.
+/// Reads stored records in parts, each while the previous one is encrypted.
 async fn copy(writer: &mut TlsWriter, pieces: Vec<Piece>) -> Result<(), SendError> {
+    let mut unsent = Vec::new();
     for piece in pieces {
         match piece {
-            Piece::Memory(bytes) => write(writer, &bytes).await?,
+            Piece::Memory(bytes) => unsent.extend(bytes),
             Piece::Stored(slice, log) => {
-                for sent_bytes in (0..slice.size_bytes()).step_by(COPY_BYTES) {
-                    writer.write_all(&log.read_part(&slice, sent_bytes, COPY_BYTES).await??).await?;
+                for skipped_bytes in (0..slice.size_bytes()).step_by(COPY_BYTES) {
+                    let read = log.read_part(&slice, skipped_bytes, COPY_BYTES);
+                    let (part, written) = futures::future::join(read, write(writer, &unsent)).await;
+                    written?;
+                    unsent = vec![part??];
                 }
             }
         }
     }
+    write(writer, &unsent).await?;
     Ok(writer.flush().await?)
 }
 
