@@ -271,8 +271,7 @@ async fn answer<S: Service>(
     if !service.permits(&context) {
         Err(ConnectionError::Forbidden { principal: context.principal, api_key })
     } else if S::APIS.iter().any(served) {
-        // Boxed, so that a connection that asks nothing has no room for every handler's state.
-        Ok(Box::pin(service.call(context, body)).await?)
+        Ok(service.call(context, body).await?)
     } else if api_key == ApiVersionsRequest::KEY {
         // KIP-511: a client newer than we are learns from a response of version 0 what we speak.
         let response = ApiVersionsResponse::default()

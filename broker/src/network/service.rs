@@ -264,8 +264,9 @@ macro_rules! apis {
                 context: $crate::network::RequestContext,
                 body: bytes::Bytes,
             ) -> Result<$crate::network::Reply, wire::request::CodecError> {
+                // Each handler is boxed by itself, so that a request allocates only its own handler's state.
                 match context.api_key {
-                    $(<$request as kafka_protocol::protocol::Request>::KEY => {
+                    $(<$request as kafka_protocol::protocol::Request>::KEY => Box::pin(async move {
                         use $module as api;
                         let mut request = wire::request::decode::<$request>(body, context.api_version)?;
                         let answer = match $crate::network::Policy::<Self>::screen(&mut request, self, &context) {
@@ -273,7 +274,7 @@ macro_rules! apis {
                             screening => screening.finish(api::handle(self, &context, request).await.into()),
                         };
                         Ok($crate::network::Reply::recording::<$request>(context, answer, &self.request_errors))
-                    })*
+                    }).await,)*
                     api_key => Err(wire::request::CodecError::Unserved { api_key, version: context.api_version }),
                 }
             }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
+use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TransactionalId};
 use tokio::time::Instant;
 use wire::ids::TopicPartition;
 
@@ -41,7 +41,10 @@ pub(super) async fn handle(
     let mut topics = write::resolve(broker, context, &request, acks);
     // Awaited before the connection's next request begins, so that the order of the batches stays.
     let throttle_time_ms = throttle(broker, &request, &mut topics).await;
-    verify(broker, context.api_version, &request, &mut topics).await;
+    if let Some(transactional_id) = &request.transactional_id {
+        // Boxed, because its state is large and most requests have no use for it.
+        Box::pin(verify(broker, context.api_version, transactional_id, &mut topics)).await;
+    }
     let topics = write::queue(topics).await;
 
     let errors = &broker.request_errors;
@@ -80,8 +83,12 @@ async fn throttle(broker: &Broker, request: &ProduceRequest, topics: &mut [Topic
 }
 
 /// Gives each transactional write its guard, or replaces it with the coordinator's error.
-async fn verify(broker: &Broker, version: i16, request: &ProduceRequest, topics: &mut [Topic<Write>]) {
-    let Some(transactional_id) = &request.transactional_id else { return };
+async fn verify(
+    broker: &Broker,
+    version: i16,
+    transactional_id: &TransactionalId,
+    topics: &mut [Topic<Write>],
+) {
     let writes =
         topics.iter().flat_map(|topic| &topic.partitions).filter_map(|(_, write)| write.as_ref().ok());
     let batches: Vec<_> = writes.filter_map(Write::transactional).collect();
