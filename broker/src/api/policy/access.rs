@@ -178,9 +178,9 @@ impl Subject {
             };
         }
         if decision.is_allowed() {
-            log!(debug, "allowed");
+            log!(debug, "authorization allowed");
         } else if self.denials.fetch_add(1, Ordering::Relaxed) < AUDITED_MAX {
-            log!(info, "denied");
+            log!(info, "authorization denied");
         }
     }
 }
