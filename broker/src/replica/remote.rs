@@ -53,6 +53,14 @@ pub(crate) struct CommittedRecords {
     pub(crate) aborted: Vec<AbortedTransaction>,
 }
 
+/// The place from which a read is served.
+pub(super) enum Source {
+    /// Remote storage, which has delivered these.
+    Remote(RemoteRecords),
+    /// The local log, from this offset on.
+    Local(Offset),
+}
+
 impl RemoteStorage {
     pub(crate) fn new(tier: Arc<Tier>) -> Self {
         Self { tier, quota: Throttle::default(), waits: Mutex::default() }
@@ -111,13 +119,19 @@ impl Partition {
         })
     }
 
+    /// Finds the first records from `from` on. `None` while they are on their way from remote storage.
+    pub(super) fn locate(&self, from: Offset, bytes_max: usize) -> Result<Option<Source>, ResponseError> {
+        if from >= self.log().local_start_offset() {
+            return Ok(Some(Source::Local(from)));
+        }
+        Ok(self.poll_remote(from, bytes_max)?.map(|remote| {
+            if remote.batches.is_empty() { Source::Local(remote.next_offset) } else { Source::Remote(remote) }
+        }))
+    }
+
     /// The remote records from `from` on, if they are in memory and within the quota. Otherwise the requests
     /// that wait for this partition are woken when it is worth trying again.
-    pub(super) fn poll_remote(
-        &self,
-        from: Offset,
-        bytes_max: usize,
-    ) -> Result<Option<RemoteRecords>, ResponseError> {
+    fn poll_remote(&self, from: Offset, bytes_max: usize) -> Result<Option<RemoteRecords>, ResponseError> {
         let ((storage, remote), purgatory, now) =
             (self.reading_remote()?, Arc::clone(self.purgatory()), Instant::now());
         if let Some(until) = storage.quota.closed_until(now) {
@@ -144,15 +158,15 @@ impl Partition {
         bytes_max: usize,
         with_aborted: bool,
     ) -> Result<Option<CommittedRecords>, ResponseError> {
-        let (log, Range { start: mut from, end: upto }) = (self.log(), offsets);
-        if from < log.local_start_offset() {
-            let Some(remote) = self.poll_remote(from, bytes_max)? else { return Ok(None) };
-            if !remote.batches.is_empty() {
+        let (log, upto) = (self.log(), offsets.end);
+        let from = match self.locate(offsets.start, bytes_max)? {
+            None => return Ok(None),
+            Some(Source::Local(from)) => from,
+            Some(Source::Remote(remote)) => {
                 let aborted = if with_aborted { remote.aborted } else { Vec::new() };
                 return Ok(Some(CommittedRecords { batches: remote.batches, aborted }));
             }
-            from = remote.next_offset;
-        }
+        };
         let read = async {
             let batches = log.read(from, bytes_max, upto, true).await?.into_bytes();
             let stored = StoredRecords::Read(vec![batches.clone()]);

@@ -16,6 +16,7 @@ use wire::splice::placeholder;
 
 use super::follower::Follower;
 use super::session::{Key, Wanted};
+use crate::replica::remote::Source;
 use crate::replica::{Awaited, Partition, ReplicaError, ReplicaManager, Watcher};
 
 /// The kind of reader, which sets the highest readable offset.
@@ -255,19 +256,15 @@ impl Fetch {
         bytes_max: usize,
         at_least_one: bool,
     ) -> Result<Option<(StoredRecords, Vec<storage::AbortedTransaction>)>, ResponseError> {
-        let (log, Range { start: mut from, end: upto }) = (partition.log(), offsets);
-        if from < log.local_start_offset() {
-            let Some(remote) = partition.poll_remote(from, bytes_max)? else { return Ok(None) };
-            if !remote.batches.is_empty() {
-                let fits = at_least_one || remote.batches.len() <= bytes_max;
-                return Ok(Some(if fits {
-                    (StoredRecords::Read(vec![remote.batches]), remote.aborted)
-                } else {
-                    Default::default()
-                }));
+        let (log, upto) = (partition.log(), offsets.end);
+        let from = match partition.locate(offsets.start, bytes_max)? {
+            None => return Ok(None),
+            Some(Source::Local(from)) => from,
+            Some(Source::Remote(remote)) if at_least_one || remote.batches.len() <= bytes_max => {
+                return Ok(Some((StoredRecords::Read(vec![remote.batches]), remote.aborted)));
             }
-            from = remote.next_offset;
-        }
+            Some(Source::Remote(_)) => return Ok(Some(Default::default())),
+        };
         let read = async {
             let records = log.find(from, bytes_max, upto, at_least_one).await?;
             let aborted = match self.reader {
