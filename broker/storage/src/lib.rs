@@ -9,6 +9,7 @@ pub mod log;
 mod manager;
 mod partition;
 
+pub use clock::now_ms;
 pub use config::{BallastFailure, StorageConfig};
 pub use directory::{
     DirectoryLock, DirectoryStatus, DirectoryUnavailable, Event, IoTimes, JobTimes, MetaProperties,

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use metadata::quorum::{CallError, Voter};
 use parking_lot::Mutex;
-
-use super::describe_quorum::now_ms;
+use storage::now_ms;
 
 /// Shorter failures are not logged. A controller has them while it joins the quorum.
 const GRACE_MS: i64 = 3000;

@@ -1,7 +1,7 @@
 //! DescribeQuorum: who votes, who follows, and how far each is (KIP-595).
 
 use std::sync::Arc;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_quorum_response::{
@@ -11,6 +11,7 @@ use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use kafka_protocol::protocol::StrBytes;
 use metadata::quorum::VoterState;
+use storage::now_ms;
 use uuid::Uuid;
 use wire::ids::{BrokerId, Offset};
 
@@ -150,9 +151,4 @@ impl ControllerNode {
             })
             .collect()
     }
-}
-
-pub(super) fn now_ms() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis());
-    i64::try_from(now).unwrap_or(i64::MAX)
 }

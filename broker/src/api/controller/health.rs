@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use metadata::quorum::{Member, StorageState, Voter};
+use storage::now_ms;
 
 use super::ControllerNode;
-use super::describe_quorum::now_ms;
 
 impl ControllerNode {
     /// The reason why the controller's storage keeps it out of the quorum, if it does.

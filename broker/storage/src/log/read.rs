@@ -1,21 +1,18 @@
 //! Reading, beside the writer.
 
 use std::ops::{ControlFlow, Range};
-use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
-use rustix::io::Errno;
-use wire::batch::{Batches, Record, RecordError};
+use wire::batch::RecordError;
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::aborted;
 use super::damage::{Damage, overlap};
-use super::io::DiskFile;
-use super::segment::Segment;
 use super::segment_view::SegmentView;
+use super::slice::Slice;
 use super::transaction_index::AbortedTransaction;
 use super::verified::{Found, Read};
 use super::view::{Offsets, Shared};
@@ -48,47 +45,6 @@ pub enum ReadError {
 /// Reads a log; cheap to clone.
 #[derive(Clone, Debug)]
 pub struct LogReader(pub(super) Arc<Shared>);
-
-/// Batches in a file, found but not read yet.
-#[derive(Clone, Debug, Default)]
-pub struct Slice {
-    segment: Option<Arc<Segment>>,
-    /// The segment's, when they were found.
-    cuts: u64,
-    position: u64,
-    size_bytes: usize,
-    /// No batch from this offset on is transactional; `None` if none is.
-    pub(crate) transactional_end: Option<Offset>,
-    /// The offset after the last batch, if they were verified.
-    next_offset: Option<Offset>,
-    /// The read that verified them, if it can be shared, and the offset up to which its reader may read.
-    shared: Option<(Arc<Read>, Offset)>,
-}
-
-/// A record found by its time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TimedOffset {
-    /// The record's time.
-    pub timestamp_ms: i64,
-    /// Its offset.
-    pub offset: Offset,
-    /// The epoch of the leader that wrote it.
-    pub leader_epoch: LeaderEpoch,
-}
-
-/// Why a slice was not sent whole. The connection has to be closed: its reader waits for the rest.
-#[derive(Debug, thiserror::Error)]
-pub enum SendError {
-    /// The reader is gone.
-    #[error("cannot send: {0}")]
-    Socket(std::io::Error),
-    /// The records were truncated before they were sent.
-    #[error("the log was truncated meanwhile")]
-    Truncated,
-}
-
-/// The most that is inflated to find one record by its time.
-const INFLATED_BYTES_MAX: usize = 128 << 20;
 
 /// A read up to this size is verified even if its batches are fresh: that costs less than finding them.
 const ALWAYS_VERIFIED_BYTES: usize = 64 << 10;
@@ -382,60 +338,6 @@ impl LogReader {
         self.0.read().tail_cache.read(from, max_bytes, upto, at_least_one)
     }
 
-    /// The first record from `timestamp_ms` on.
-    ///
-    /// # Errors
-    /// When the log cannot be read.
-    pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimedOffset>, ReadError> {
-        for view in self.0.views_from(self.start_offset()) {
-            let segment = &view.segment;
-            let near = if segment.latest_time()?.is_some_and(|latest| latest.timestamp_ms >= timestamp_ms) {
-                // All batches up to this entry's are older.
-                let entry = segment.times.last_up_to(timestamp_ms.saturating_sub(1))?;
-                segment.offset_of(entry.filter(|entry| entry.timestamp_ms < timestamp_ms))?
-            } else if self.may_end_later(&view, timestamp_ms)? {
-                view.bounds.offsets.end.plus(-1)
-            } else {
-                continue;
-            };
-            let found = self.search(&view, near.max(self.start_offset()), self.start_offset(), |time| {
-                time >= timestamp_ms
-            })?;
-            if found.is_some() {
-                return Ok(found);
-            }
-        }
-        Ok(None)
-    }
-
-    /// Whether records from `timestamp_ms` on may be missing at the end of a segment whose batches are all
-    /// older.
-    fn may_end_later(&self, view: &SegmentView, timestamp_ms: i64) -> Result<bool, FileError> {
-        let Some(next) = self.0.views_from(view.bounds.offsets.end).next() else { return Ok(true) };
-        Ok(next.segment.latest_time()?.is_none_or(|latest| latest.timestamp_ms >= timestamp_ms))
-    }
-
-    /// The record with the latest time, the first if there are several.
-    ///
-    /// # Errors
-    /// When the log cannot be read.
-    pub fn latest_record(&self) -> Result<Option<TimedOffset>, ReadError> {
-        if let Some(damage) = self.damage().pop() {
-            return Err(damage.into());
-        }
-        let mut latest = None;
-        for segment in self.0.views_from(self.start_offset()) {
-            if let Some(time) = segment.segment.latest_time()?
-                && latest.as_ref().is_none_or(|(_, known): &(_, i64)| time.timestamp_ms > *known)
-            {
-                latest = Some((segment, time.timestamp_ms));
-            }
-        }
-        let Some((segment, timestamp_ms)) = latest else { return Ok(None) };
-        // As in Kafka, the record may be before the log start offset.
-        self.search(&segment, segment.bounds.offsets.start, Offset(0), |time| time == timestamp_ms)
-    }
-
     /// The aborted transactions that have records from `from` up to `upto`.
     ///
     /// # Errors
@@ -446,30 +348,6 @@ impl LogReader {
         upto: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
         Ok(aborted::between(&self.0, from, upto)?)
-    }
-
-    /// The first record from `start_offset` on whose time is `wanted`, in the batch at `near` or after it.
-    fn search(
-        &self,
-        view: &SegmentView,
-        near: Offset,
-        start_offset: Offset,
-        wanted: impl Fn(i64) -> bool,
-    ) -> Result<Option<TimedOffset>, ReadError> {
-        view.visit(&self.0, near, |verified| {
-            let (_, batch) = verified?;
-            let leader_epoch = batch.header.leader_epoch;
-            // The latest time tells whether it is worth inflating the batch. As in Kafka, markers count.
-            if wanted(batch.header.max_timestamp_ms) {
-                for record in batch.read_records(INFLATED_BYTES_MAX)? {
-                    let Record { offset, timestamp_ms, .. } = record?;
-                    if offset >= start_offset && wanted(timestamp_ms) {
-                        return Ok(ControlFlow::Break(TimedOffset { timestamp_ms, offset, leader_epoch }));
-                    }
-                }
-            }
-            Ok(ControlFlow::Continue(()))
-        })
     }
 }
 
@@ -504,91 +382,4 @@ fn find_unverified(
             ..Slice::default()
         }
     }))
-}
-
-impl Slice {
-    /// The size; the last batch may be cut off in it, which clients know.
-    #[must_use]
-    pub const fn size_bytes(&self) -> usize {
-        self.size_bytes
-    }
-
-    /// The arguments of the [read](LogReader::read) that is expected next, if that is worth verifying now.
-    pub(crate) fn claim_read_ahead(&self) -> Option<(Offset, usize, Offset)> {
-        let (read, upto) = self.shared.as_ref()?;
-        Some((read.claim_read_ahead()?, read.max_bytes, *upto))
-    }
-
-    /// Whether the batches may be [sent](Self::send) from their file. Otherwise they must be read.
-    pub(crate) fn begin_sending(&self) -> bool {
-        self.segment.as_ref().is_some_and(|segment| segment.sending.begin())
-    }
-
-    /// Sends from `sent` bytes on until the socket takes no more for now. Says how much it took.
-    ///
-    /// # Errors
-    /// When the file cannot be read; inside, when the socket is gone or the log was cut.
-    pub fn send(&self, socket: impl AsFd, sent: usize) -> Result<Result<usize, SendError>, FileError> {
-        let Some(segment) = &self.segment else { return Ok(Ok(0)) };
-        let file = segment.log.get()?;
-        let sent = segment.unless_cut(self.cuts, || self.send_from(file, socket, sent));
-        sent.unwrap_or(Ok(Err(SendError::Truncated)))
-    }
-
-    /// Reads up to `max_bytes` after the first `skipped_bytes`, regardless of batch boundaries.
-    pub(crate) fn read_part(
-        &self,
-        skipped_bytes: usize,
-        max_bytes: usize,
-    ) -> Result<Result<Bytes, SendError>, FileError> {
-        let Some(segment) = &self.segment else { return Ok(Err(SendError::Truncated)) };
-        let (file, length) =
-            (segment.log.get()?, max_bytes.min(self.size_bytes.saturating_sub(skipped_bytes)));
-        let read =
-            segment.unless_cut(self.cuts, || file.read_at(self.position + skipped_bytes as u64, length));
-        Ok(read
-            .transpose()?
-            .filter(|bytes| bytes.len() == length)
-            .map(Bytes::from)
-            .ok_or(SendError::Truncated))
-    }
-
-    fn send_from(
-        &self,
-        file: &DiskFile,
-        socket: impl AsFd,
-        sent: usize,
-    ) -> Result<Result<usize, SendError>, FileError> {
-        let mut at = self.position + sent as u64;
-        let end = self.position + self.size_bytes as u64;
-        while at < end {
-            let left_bytes = (end - at) as usize;
-            match rustix::fs::sendfile(&socket, file, Some(&mut at), left_bytes) {
-                Ok(0) => return Ok(Err(SendError::Truncated)),
-                Ok(_) | Err(Errno::INTR) => {}
-                Err(Errno::AGAIN) => break,
-                // Report the bytes already sent, or they would be sent twice. The next call gets the error.
-                Err(_) if at > self.position + sent as u64 => break,
-                Err(errno @ (Errno::IO | Errno::STALE)) => {
-                    return Err(file.error("send from", errno));
-                }
-                Err(errno) => return Ok(Err(SendError::Socket(errno.into()))),
-            }
-        }
-        Ok(Ok((at - self.position) as usize - sent))
-    }
-
-    /// Reads the batches into memory, whole ones only; none when the log was cut meanwhile.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
-    pub fn read(&self) -> Result<Bytes, FileError> {
-        let Some(segment) = &self.segment else { return Ok(Bytes::new()) };
-        let file = segment.log.get()?;
-        let read = segment.unless_cut(self.cuts, || file.read_at(self.position, self.size_bytes));
-        let bytes = Bytes::from(read.transpose()?.unwrap_or_default());
-        let mut batches = Batches::new(bytes.clone());
-        batches.by_ref().for_each(drop);
-        Ok(bytes.slice(..bytes.len() - batches.rest().len()))
-    }
 }

@@ -3,9 +3,10 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use storage::now_ms;
 use wire::ids::{LeaderEpoch, Offset};
 
-use super::{Pace, RemoteLog, now_ms};
+use super::{Pace, RemoteLog};
 use crate::layout::{SNAPSHOT, Segment, part_name};
 use crate::plan::Local;
 use crate::{Mode, Policy, RemoteError, Situation};

@@ -11,7 +11,7 @@ mod upload;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use storage::PartitionLog;
@@ -132,8 +132,4 @@ impl RemoteLog {
             Err(reason) => Err(RemoteError::damaged(path, reason)),
         }
     }
-}
-
-fn now_ms() -> i64 {
-    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64)
 }

@@ -3,15 +3,12 @@
 use std::cmp::Reverse;
 
 use storage::TimedOffset;
-use wire::batch::{Batches, Record};
+use wire::batch::Batches;
 use wire::ids::Offset;
 
 use super::RemoteLog;
 use crate::RemoteError;
 use crate::catalog::Span;
-
-/// The most that is inflated to find one record.
-const INFLATED_BYTES_MAX: usize = 128 << 20;
 
 impl RemoteLog {
     /// The first record from `timestamp_ms` on, among those before `end`, which is at most the local start.
@@ -94,19 +91,9 @@ impl RemoteLog {
             stored.truncate(block.bytes as usize);
             let damaged = |error| RemoteError::damaged(self.paths.part(segment.id, block.part), error);
             for batch in Batches::new(stored).map_while(Result::ok) {
-                if batch.header.max_timestamp_ms < timestamp_ms {
-                    continue;
-                }
-                for record in batch.read_records(INFLATED_BYTES_MAX).map_err(damaged)? {
-                    let Record { offset, timestamp_ms: found_ms, .. } = record.map_err(damaged)?;
-                    if offsets.contains(&offset) && found_ms >= timestamp_ms {
-                        let found = TimedOffset {
-                            timestamp_ms: found_ms,
-                            offset,
-                            leader_epoch: batch.header.leader_epoch,
-                        };
-                        return Ok((Some(found), offsets.end));
-                    }
+                let found = TimedOffset::first_in(&batch, offsets.clone(), |time| time >= timestamp_ms);
+                if let Some(found) = found.map_err(damaged)? {
+                    return Ok((Some(found), offsets.end));
                 }
             }
         }

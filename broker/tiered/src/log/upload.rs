@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use storage::PartitionError;
 use storage::log::ReadError;
+use storage::{PartitionError, now_ms};
 use tokio_util::task::AbortOnDropHandle;
 use wire::batch::{BatchHeader, Batches, NO_TIMESTAMP};
 use wire::ids::{LeaderEpoch, Offset};
 
-use super::{RemoteLog, now_ms};
+use super::RemoteLog;
 use crate::RemoteError;
 use crate::layout::{Intent, Segment, UploadId};
 use crate::manifest::{self, Block, Manifest};

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use kafka_protocol::ResponseError;
 use metadata::controller::Draft;
 use security::sasl::{TokenKey, TokenSettings};
+use storage::now_ms;
 
 use super::ControllerNode;
-use super::describe_quorum::now_ms;
 use crate::api::tokens::{check_sender, enabled};
 use crate::credentials::tokens::{self, TokenOperation};
 use crate::network::RequestContext;
