@@ -1,4 +1,4 @@
-//! The memory of one connection's unsent responses.
+//! The memory of one connection's unanswered requests and unsent responses.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -10,16 +10,26 @@ use super::admission::{Admission, subtract, wait_until};
 
 /// A connection's next request begins only while less than this is unsent.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
+/// A connection's next request is read only while less than this is unanswered.
+const UNANSWERED_BYTES_MAX: usize = 8 << 20;
 /// While responses exhaust their budget, each must be sent within this time plus its size at the pace below.
 const GRACE: Duration = Duration::from_secs(5);
 const PACE_BYTES_PER_S: usize = 4 << 20;
 
-/// The responses of a connection that are encoded and not yet sent.
+/// The requests of a connection that are not yet answered, and the responses that are encoded and not yet sent.
 #[derive(Debug)]
 pub(super) struct Backlog<'a> {
     admission: &'a Admission,
+    unanswered_bytes: AtomicUsize,
     unsent_bytes: AtomicUsize,
     has_room: Notify,
+}
+
+/// Counts one request as unanswered until it is dropped.
+#[derive(Debug)]
+pub(super) struct Unanswered<'a> {
+    backlog: &'a Backlog<'a>,
+    bytes: usize,
 }
 
 /// The memory of one response; released on drop.
@@ -31,7 +41,20 @@ pub(super) struct ResponseMemory<'a> {
 
 impl<'a> Backlog<'a> {
     pub(super) fn new(admission: &'a Admission) -> Self {
-        Self { admission, unsent_bytes: AtomicUsize::new(0), has_room: Notify::new() }
+        Self {
+            admission,
+            unanswered_bytes: AtomicUsize::new(0),
+            unsent_bytes: AtomicUsize::new(0),
+            has_room: Notify::new(),
+        }
+    }
+
+    /// Waits until the next request may be read, and counts it.
+    pub(super) async fn admit(&'a self, bytes: usize) -> Unanswered<'a> {
+        let has_room = || self.unanswered_bytes.load(Ordering::Acquire) < UNANSWERED_BYTES_MAX;
+        wait_until(&self.has_room, has_room).await;
+        self.unanswered_bytes.fetch_add(bytes, Ordering::AcqRel);
+        Unanswered { backlog: self, bytes }
     }
 
     pub(super) fn hold(&'a self, bytes: usize) -> ResponseMemory<'a> {
@@ -64,6 +87,12 @@ impl<'a> Backlog<'a> {
     }
 }
 
+impl Drop for Unanswered<'_> {
+    fn drop(&mut self) {
+        subtract(&self.backlog.unanswered_bytes, self.bytes, UNANSWERED_BYTES_MAX, &self.backlog.has_room);
+    }
+}
+
 impl Drop for ResponseMemory<'_> {
     fn drop(&mut self) {
         subtract(&self.backlog.unsent_bytes, self.bytes, UNSENT_BYTES_MAX, &self.backlog.has_room);
@@ -86,4 +115,27 @@ fn is_urgent(api_key: i16) -> bool {
         AlterPartition,
     ];
     known.map(|key| key as i16).contains(&api_key) || OTHERS.contains(&api_key)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures::FutureExt as _;
+
+    use super::*;
+    use crate::network::Limits;
+
+    #[test]
+    fn a_request_of_any_size_is_read_once_earlier_ones_leave_room() {
+        let admission = Admission::new(Limits::default());
+        let backlog = Backlog::new(&admission);
+        let small = backlog.admit(UNANSWERED_BYTES_MAX - 1).now_or_never().unwrap();
+        let large = backlog.admit(10 * UNANSWERED_BYTES_MAX).now_or_never().unwrap();
+        let mut next = pin!(backlog.admit(1));
+        drop(small);
+        assert!(next.as_mut().now_or_never().is_none());
+        drop(large);
+        assert!(next.now_or_never().is_some());
+    }
 }

@@ -18,7 +18,7 @@ use wire::request::{CodecError, RequestHeader, count_elements, encode_response};
 
 use super::Server;
 use super::admission::{Admission, RequestMemory};
-use super::backlog::{Backlog, ResponseMemory};
+use super::backlog::{Backlog, ResponseMemory, Unanswered};
 use super::peer::Peer;
 use super::request_errors::shortened;
 use super::sender::{SendError, Sender};
@@ -69,6 +69,7 @@ struct Begun<'a> {
     request_bytes: usize,
     since: Instant,
     _memory: RequestMemory,
+    _unanswered: Option<Unanswered<'a>>,
     _response: Option<ResponseMemory<'a>>,
 }
 
@@ -81,6 +82,7 @@ impl Begun<'_> {
             request_bytes: 0,
             since: Instant::now(),
             _memory: admission.request(),
+            _unanswered: None,
             _response: None,
         }
     }
@@ -157,6 +159,7 @@ async fn read_requests<'a, S: Service>(
             respond(refusal).await;
             return Ok(());
         }
+        let Some(unanswered) = stop.run_until_cancelled(backlog.admit(length)).await else { return Ok(()) };
         let max_wait = session.max_wait(GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S));
         let frame = timeout(max_wait, read_body(&mut frames, length, &server.admission)).await;
         let (mut frame, mut memory) = frame.map_err(|_| ConnectionError::Stalled { length })??;
@@ -208,6 +211,7 @@ async fn read_requests<'a, S: Service>(
             request_bytes: length,
             since,
             _memory: memory,
+            _unanswered: Some(unanswered),
             _response,
         };
         if begun.send(request).await.is_err() {
