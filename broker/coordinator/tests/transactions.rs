@@ -101,7 +101,7 @@ impl World {
             phase: Phase::Init,
         };
         Self {
-            now: 1_000_000,
+            now: 1_800_000_000_000,
             transactions: Transactions::new(Arc::default()),
             log: Log::default(),
             clients: (0..4).map(client).collect(),
@@ -230,7 +230,8 @@ impl World {
                 self.now += time_ms;
                 self.transactions.tick(self.now);
             }
-            Event::Move => {
+            Event::Move(skew_ms) => {
+                self.now += skew_ms;
                 self.transactions = self.log.load(Transactions::new(Arc::default()), self.now);
                 self.endings.clear();
             }
@@ -303,8 +304,8 @@ enum Event {
     Append(bool),
     Mark,
     Wait(Millis),
-    /// Another broker takes over.
-    Move,
+    /// Another broker takes over, whose clock differs by this much.
+    Move(Millis),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -316,7 +317,7 @@ fn event() -> impl Strategy<Value = Event> {
         20 => prop::bool::weighted(0.9).prop_map(Event::Append),
         8 => Just(Event::Mark),
         2 => (1..8_000i64).prop_map(Event::Wait),
-        1 => Just(Event::Move),
+        2 => prop::sample::select(&[0, 0, -3_600_000, 3_600_000]).prop_map(Event::Move),
     ]
 }
 

@@ -289,8 +289,8 @@ impl CoordinatorShard for Transactions {
     /// Nobody writes to this log in a transaction.
     fn end_transaction(&mut self, _producer: ProducerId, _committed: bool) {}
 
-    fn loaded(&mut self, _now: Millis) {
-        self.begin();
+    fn loaded(&mut self, now: Millis) {
+        self.begin(now);
     }
 
     fn tick(&mut self, now: Millis) {

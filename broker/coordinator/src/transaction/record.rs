@@ -36,7 +36,12 @@ impl Transactions {
     }
 
     /// The whole log has been replayed: what was decided continues.
-    pub(super) fn begin(&mut self) {
+    pub(super) fn begin(&mut self, now: Millis) {
+        // The previous coordinator's clock may be ahead, and deadlines must not wait for this one to catch up.
+        for Slot { transaction, .. } in self.slots.values_mut() {
+            transaction.updated_at = transaction.updated_at.min(now);
+            transaction.started_at = transaction.started_at.map(|at| at.min(now));
+        }
         for id in self.slots.keys().cloned().collect::<Vec<_>>() {
             self.endings.extend(self.slots.get(&id).and_then(|slot| slot.ending(&id)));
             self.set_alarm(&id);
