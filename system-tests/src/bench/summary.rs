@@ -95,7 +95,8 @@ pub(crate) fn markdown(figures: &[Stored]) -> String {
             if pairs.iter().all(Option::is_none) {
                 continue;
             }
-            let against = if *other == second { String::new() } else { format!(" (against the {other})") };
+            let baseline = other.trim_start_matches("a ");
+            let against = if *other == second { String::new() } else { format!(" (against the {baseline})") };
             let cells = pairs.into_iter().flat_map(|pair| {
                 pair.map(|(own, other)| [own, other, own / other].map(rounded)).unwrap_or_default()
             });
