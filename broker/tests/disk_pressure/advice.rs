@@ -36,21 +36,28 @@ async fn option(cluster: &Cluster, risk: &str, topic: &str) -> Value {
     found.unwrap()
 }
 
+/// The used bytes without the ballast, which a directory writes again when it comes back online.
+fn used_by_logs(disk: &QuotaDir) -> u64 {
+    let ballast = std::fs::metadata(disk.path().join(".plimsoll_ballast"));
+    used_bytes(disk).saturating_sub(ballast.map_or(0, |file| file.len()))
+}
+
 /// Follows one option, and returns the groups that it said would lose records.
 async fn follow(cluster: &Cluster, disk: &QuotaDir, risk: &str, topic: &str) -> Value {
     let mut option = option(cluster, risk, topic).await;
-    let (predicted, used) = (option["freed_bytes"].as_u64().unwrap(), used_bytes(disk));
+    let (predicted, used) = (option["freed_bytes"].as_u64().unwrap(), used_by_logs(disk));
     assert!(predicted > 900_000, "{option}");
     execute(cluster, option["command"].as_str().unwrap()).await;
-    let freed = || used.saturating_sub(used_bytes(disk));
+    let measure = || used.saturating_sub(used_by_logs(disk));
+    let mut freed = 0;
     until(&format!("{option} has freed its bytes"), async || {
-        let before = freed();
+        freed = measure();
         // Measuring a log waits for a deletion in progress.
         json(cluster.address(1), &["--advise"]).await;
-        before >= predicted / 10 * 9 && freed() == before
+        freed >= predicted / 10 * 9 && measure() == freed
     })
     .await;
-    assert!(freed().abs_diff(predicted) <= predicted / 10, "{} bytes were freed by {option}", freed());
+    assert!(freed.abs_diff(predicted) <= predicted / 10, "{freed} bytes were freed by {option}");
     option["unread"].take()
 }
 
