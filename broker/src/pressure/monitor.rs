@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use metadata::pressure::Level;
 use storage::{DirectoryStatus, LogManager, State, Steering};
-use wire::ids::{DirectoryId, TopicName};
+use wire::ids::DirectoryId;
 
 use super::Pressure;
 use super::report::DirectoryPressure;
-use super::trend::{Sample, Trend};
+use super::trend::{TopicBytes, Trend, Usage};
 use super::watermarks::Watermarks;
 use crate::config::PressureConfig;
 
@@ -38,16 +38,14 @@ impl Pressure {
     }
 
     fn measure(&self, config: &PressureConfig, histories: &mut HashMap<DirectoryId, History>) {
-        let mut topic_bytes = HashMap::<DirectoryId, HashMap<TopicName, u64>>::new();
-        for log in self.logs.partitions() {
-            let topics = topic_bytes.entry(log.directory()).or_default();
-            *topics.entry(log.topic_partition().topic.clone()).or_default() += log.size_bytes();
-        }
+        let mut by_directory = None;
         let mut directories = Vec::new();
         for status in self.logs.directories() {
             let is_usable = matches!(status.state, State::Online | State::Saturated) && !status.stalled;
             let Some(id) = status.id.filter(|_| is_usable) else { continue };
-            let topic_bytes = topic_bytes.remove(&id).unwrap_or_default();
+            let topic_bytes = || {
+                by_directory.get_or_insert_with(|| topic_bytes(&self.logs)).remove(&id).unwrap_or_default()
+            };
             directories.push(histories.entry(id).or_default().observe(
                 config,
                 &self.logs,
@@ -66,6 +64,15 @@ impl Pressure {
     }
 }
 
+fn topic_bytes(logs: &LogManager) -> HashMap<DirectoryId, TopicBytes> {
+    let mut by_directory = HashMap::<DirectoryId, TopicBytes>::new();
+    for log in logs.partitions() {
+        let topics = by_directory.entry(log.directory()).or_default();
+        *topics.entry(log.topic_partition().topic.clone()).or_default() += log.size_bytes();
+    }
+    by_directory
+}
+
 impl History {
     fn observe(
         &mut self,
@@ -73,7 +80,7 @@ impl History {
         logs: &LogManager,
         id: DirectoryId,
         status: DirectoryStatus,
-        topic_bytes: HashMap<TopicName, u64>,
+        topic_bytes: impl FnOnce() -> TopicBytes,
     ) -> DirectoryPressure {
         let DirectoryStatus { total_bytes, usable_bytes, ballast_bytes, .. } = status;
         let (now, is_saturated) = (Instant::now(), status.state == State::Saturated);
@@ -85,7 +92,7 @@ impl History {
         let used_bytes = total_bytes.saturating_sub(usable_bytes).saturating_sub(ballast_bytes);
         let window = Duration::from_millis(config.fill_window_ms.unsigned_abs());
         let mut forecast =
-            self.trend.observe(Sample { at: now, used_bytes, topic_bytes }, usable_bytes, window);
+            self.trend.observe(Usage { at: now, used_bytes, usable_bytes }, window, topic_bytes);
         if is_saturated {
             forecast.seconds_to_full = Some(0);
         }

@@ -11,13 +11,22 @@ const TOPICS_MAX: usize = 5;
 /// The number of samples kept per window.
 const SAMPLES: u32 = 12;
 
+/// The size of each topic's replicas in one directory.
+pub(super) type TopicBytes = HashMap<TopicName, u64>;
+
 /// The use of a directory's filesystem at one time.
-#[derive(Debug)]
-pub(super) struct Sample {
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Usage {
     pub(super) at: Instant,
     /// Includes the files of other programs, which fill the directory just as well.
     pub(super) used_bytes: u64,
-    pub(super) topic_bytes: HashMap<TopicName, u64>,
+    pub(super) usable_bytes: u64,
+}
+
+#[derive(Debug)]
+struct Sample {
+    usage: Usage,
+    topic_bytes: TopicBytes,
 }
 
 /// The estimates for one directory.
@@ -38,40 +47,61 @@ pub(crate) struct TopicGrowth {
     pub(crate) bytes_per_second: u64,
 }
 
-/// The recent samples of one directory, the oldest first.
+/// The recent history of one directory.
 #[derive(Debug, Default)]
-pub(super) struct Trend(VecDeque<Sample>);
+pub(super) struct Trend {
+    /// The oldest first.
+    samples: VecDeque<Sample>,
+    /// As of the newest sample.
+    growing_topics: Vec<TopicGrowth>,
+}
 
 impl Trend {
-    /// Compares `sample` with the one from about `window` ago.
-    pub(super) fn observe(&mut self, sample: Sample, usable_bytes: u64, window: Duration) -> Forecast {
-        while self.0.get(1).is_some_and(|second| sample.at - second.at >= window) {
-            self.0.pop_front();
+    /// Compares `usage` with that of about `window` ago. `topic_bytes` has to visit every log, so it is called
+    /// only when a sample is due.
+    pub(super) fn observe(
+        &mut self,
+        usage: Usage,
+        window: Duration,
+        topic_bytes: impl FnOnce() -> TopicBytes,
+    ) -> Forecast {
+        let (step, age) = (window / SAMPLES, |sample: &Sample| usage.at - sample.usage.at);
+        while self.samples.get(1).is_some_and(|second| age(second) >= window) {
+            self.samples.pop_front();
         }
-        let step = window / SAMPLES;
-        let oldest = self.0.front().filter(|oldest| sample.at - oldest.at >= step);
-        let forecast = oldest.map(|oldest| forecast(oldest, &sample, usable_bytes)).unwrap_or_default();
-        if self.0.back().is_none_or(|newest| sample.at - newest.at >= step) {
-            self.0.push_back(sample);
+        if self.samples.back().is_none_or(|newest| age(newest) >= step) {
+            let sample = Sample { usage, topic_bytes: topic_bytes() };
+            self.growing_topics =
+                self.samples.front().map(|oldest| growing_topics(oldest, &sample)).unwrap_or_default();
+            self.samples.push_back(sample);
         }
-        forecast
+        let Some(oldest) = self.samples.front().filter(|oldest| age(oldest) >= step) else {
+            return Forecast::default();
+        };
+        let fill = rate(oldest.usage.used_bytes, usage.used_bytes, age(oldest));
+        Forecast {
+            fill_bytes_per_second: Some(fill),
+            seconds_to_full: (fill > 0).then(|| usage.usable_bytes / fill.unsigned_abs()),
+            growing_topics: self.growing_topics.clone(),
+        }
     }
 }
 
-fn forecast(before: &Sample, now: &Sample, usable_bytes: u64) -> Forecast {
-    let seconds = (now.at - before.at).as_secs_f64();
-    let rate = |before: u64, now: u64| ((now as f64 - before as f64) / seconds).round() as i64;
+fn rate(before_bytes: u64, now_bytes: u64, elapsed: Duration) -> i64 {
+    ((now_bytes as f64 - before_bytes as f64) / elapsed.as_secs_f64()).round() as i64
+}
+
+fn growing_topics(before: &Sample, now: &Sample) -> Vec<TopicGrowth> {
     let growing = now.topic_bytes.iter().filter_map(|(topic, bytes)| {
-        let growth = rate(before.topic_bytes.get(topic).copied().unwrap_or_default(), *bytes);
+        let before_bytes = before.topic_bytes.get(topic).copied().unwrap_or_default();
+        let growth = rate(before_bytes, *bytes, now.usage.at - before.usage.at);
         (growth > 0)
             .then(|| TopicGrowth { topic: topic.to_string(), bytes_per_second: growth.unsigned_abs() })
     });
-    let mut growing_topics: Vec<_> = growing.collect();
-    growing_topics.sort_by(|a, b| b.bytes_per_second.cmp(&a.bytes_per_second).then(a.topic.cmp(&b.topic)));
-    growing_topics.truncate(TOPICS_MAX);
-    let fill = rate(before.used_bytes, now.used_bytes);
-    let seconds_to_full = (fill > 0).then(|| usable_bytes / fill.unsigned_abs());
-    Forecast { fill_bytes_per_second: Some(fill), seconds_to_full, growing_topics }
+    let mut growing: Vec<_> = growing.collect();
+    growing.sort_by(|a, b| b.bytes_per_second.cmp(&a.bytes_per_second).then(a.topic.cmp(&b.topic)));
+    growing.truncate(TOPICS_MAX);
+    growing
 }
 
 #[cfg(test)]
@@ -87,7 +117,7 @@ mod tests {
             let topic_bytes: HashMap<_, _> =
                 (0..8).map(|n| (format!("t{n}").into(), n * size(second))).collect();
             let (at, used_bytes) = (start + Duration::from_secs(second), topic_bytes.values().sum());
-            forecast = trend.observe(Sample { at, used_bytes, topic_bytes }, 28_000, WINDOW);
+            forecast = trend.observe(Usage { at, used_bytes, usable_bytes: 28_000 }, WINDOW, || topic_bytes);
         }
         (trend, forecast)
     }
@@ -100,7 +130,22 @@ mod tests {
         let topics: Vec<_> =
             forecast.growing_topics.iter().map(|it| (&*it.topic, it.bytes_per_second)).collect();
         assert_eq!(topics, [("t7", 70), ("t6", 60), ("t5", 50), ("t4", 40), ("t3", 30)]);
-        assert!(trend.0.len() <= SAMPLES as usize + 2);
+        assert!(trend.samples.len() <= SAMPLES as usize + 2);
+    }
+
+    #[test]
+    fn the_logs_are_visited_once_for_each_sample_and_the_rate_follows_every_measurement() {
+        let (start, mut trend, mut visits) = (Instant::now(), Trend::default(), 0);
+        let mut observe = |second, used_bytes| {
+            let usage = Usage { at: start + Duration::from_secs(second), used_bytes, usable_bytes: 1 };
+            trend.observe(usage, WINDOW, || {
+                visits += 1;
+                TopicBytes::new()
+            })
+        };
+        (0..=10).for_each(|second| drop(observe(second, 0)));
+        assert_eq!(observe(11, 1100).fill_bytes_per_second, Some(100));
+        assert_eq!(visits, 3);
     }
 
     #[test]
