@@ -48,11 +48,16 @@ impl EndEvidence {
         let synced = if has_garbage || self.witnessed > end { self.synced } else { end };
         Some(synced.max(self.damaged)).filter(|lost| *lost > end)
     }
+
+    /// The end of the records that were lost in the `hole` at the end of a log. `None` for a torn tail.
+    pub(super) fn damaged_end(&self, file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
+        Ok(self.lost_end(hole.offsets.start, !hole.bytes.is_empty()).max(complete_batch_end(file, hole)?))
+    }
 }
 
 /// The offset after the batch at the start of a final `hole`, if that batch was written completely: it is
 /// then damaged, not torn.
-pub(super) fn complete_batch_end(file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
+fn complete_batch_end(file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
     let mut window = Window::new(file, hole.bytes.end);
     let stored = window.get(hole.bytes.start, HEADER_BYTES)?;
     let Some(mut bytes) = stored.first_chunk::<HEADER_BYTES>().copied() else { return Ok(None) };

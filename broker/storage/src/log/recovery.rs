@@ -10,7 +10,7 @@ use wire::ids::Offset;
 use super::damage::{Damage, DamageList};
 use super::epoch_rebuild::EpochRuns;
 use super::epochs::Epochs;
-use super::evidence::{EndEvidence, complete_batch_end};
+use super::evidence::EndEvidence;
 use super::indexer::Indexer;
 use super::io::{self, DiskFile};
 use super::names::Kind;
@@ -190,10 +190,10 @@ impl Recovery<'_> {
     ) -> Result<Diagnosis, FileError> {
         let ends_file = hole.bytes.end == segment.size_bytes();
         if ends_file && later.is_empty() {
-            let mut end = self.evidence.lost_end(hole.offsets.start, !hole.bytes.is_empty());
-            if self.purpose == Purpose::Replica {
-                end = end.max(complete_batch_end(segment.log.get()?, hole)?);
-            }
+            let end = match self.purpose {
+                Purpose::Replica => self.evidence.damaged_end(segment.log.get()?, hole)?,
+                _ => self.evidence.lost_end(hole.offsets.start, !hole.bytes.is_empty()),
+            };
             return Ok(end.map_or(Diagnosis::Torn, Diagnosis::Damaged));
         }
         let is_gap = hole.fault == Fault::Missing

@@ -218,9 +218,7 @@ impl PartitionCheck<'_> {
             return Ok(true);
         }
         if is_final {
-            let lost = self.evidence.lost_end(hole.offsets.start, !hole.bytes.is_empty());
-            hole.offsets.end =
-                lost.max(evidence::complete_batch_end(file, &hole)?).unwrap_or(hole.offsets.start);
+            hole.offsets.end = self.evidence.damaged_end(file, &hole)?.unwrap_or(hole.offsets.start);
         }
         if hole.offsets.end > hole.offsets.start.max(self.last_stop.offsets.start) {
             let is_orphaned = self.listing.orphans(self.folder)?.contains(&hole.offsets.start);

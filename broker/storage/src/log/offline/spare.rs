@@ -11,7 +11,7 @@ use crate::FileError;
 use crate::log::LastStop;
 use crate::log::damage::DamageList;
 use crate::log::epochs::Epochs;
-use crate::log::evidence::{EndEvidence, complete_batch_end};
+use crate::log::evidence::EndEvidence;
 use crate::log::io::{self, DiskFile};
 use crate::log::listing::Listing;
 use crate::log::names::{CLEANED, DELETED, EPOCHS, Kind, is_temporary};
@@ -119,8 +119,7 @@ fn torn_tail(
         let Some(Entry::Hole(hole)) = last else { return Ok(None) };
         let is_torn = matches!(hole.fault, Fault::Batch(BatchError::Incomplete { .. }))
             && hole.bytes.end == bounds.size_bytes
-            && evidence.lost_end(hole.offsets.start, true).is_none()
-            && complete_batch_end(file, &hole)?.is_none();
+            && evidence.damaged_end(file, &hole)?.is_none();
         Ok(is_torn.then_some(hole.bytes.start))
     })
 }
