@@ -9,6 +9,8 @@ use std::path::Path;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, Reader, WatchFlags};
 use wire::ids::TopicPartition;
 
+use super::directory_kind::DirectoryKind;
+
 const EVENTS: WatchFlags = WatchFlags::DELETE
     .union(WatchFlags::MOVE)
     .union(WatchFlags::DELETE_SELF)
@@ -19,6 +21,8 @@ const EVENTS: WatchFlags = WatchFlags::DELETE
 #[derive(Debug, Default)]
 pub(super) struct ChangedPaths {
     pub(super) logs: HashSet<TopicPartition>,
+    /// Files of the log directory itself, such as its checkpoints.
+    pub(super) own_files: bool,
     /// Anything may have been.
     pub(super) all: bool,
 }
@@ -59,8 +63,15 @@ impl Watches {
         let mut events = Reader::new(inotify, &mut buffer);
         // It ends with an error when there are no more.
         while let Ok(event) = events.next() {
-            match self.by_number.get(&event.wd()) {
-                Some(Some(log)) => drop(changed_paths.logs.insert(log.clone())),
+            let name = event.file_name().and_then(|name| name.to_str().ok());
+            match (self.by_number.get(&event.wd()), name) {
+                (Some(Some(log)), _) => drop(changed_paths.logs.insert(log.clone())),
+                (Some(None), Some(name)) => match DirectoryKind::of(Path::new(name)) {
+                    DirectoryKind::Log(log) => drop(changed_paths.logs.insert(log)),
+                    _ => changed_paths.own_files = true,
+                },
+                // The last events of a watch that was removed.
+                (None, _) if !event.events().contains(ReadFlags::QUEUE_OVERFLOW) => {}
                 _ => changed_paths.all = true,
             }
             // A directory that has moved is another log's, or none's.
@@ -76,5 +87,37 @@ impl Watches {
             }
         }
         changed_paths
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn only_a_change_of_the_log_directory_itself_concerns_all_logs() {
+        let parent = tempfile::tempdir().unwrap();
+        let (root, mut watches) = (parent.path().join("logs"), Watches::new());
+        let [watched, unwatched] = [0, 1].map(|index| TopicPartition::new("t", index));
+        ["t-0", "t-1"].iter().for_each(|name| fs::create_dir_all(root.join(name)).unwrap());
+        watches.add(None, &root);
+        watches.add(Some(&watched), &root.join("t-0"));
+        let mut changes = || {
+            let changed = watches.changed_paths();
+            (Vec::from_iter(changed.logs), changed.own_files, changed.all)
+        };
+
+        fs::write(root.join("checkpoint.tmp"), "").unwrap();
+        fs::rename(root.join("checkpoint.tmp"), root.join("checkpoint")).unwrap();
+        assert_eq!(changes(), (vec![], true, false));
+        fs::remove_dir(root.join("t-1")).unwrap();
+        assert_eq!(changes(), (vec![unwatched], false, false));
+        fs::rename(root.join("t-0"), parent.path().join("away")).unwrap();
+        assert_eq!(changes(), (vec![watched], false, false));
+        assert_eq!(changes(), (vec![], false, false));
+        fs::rename(&root, parent.path().join("moved")).unwrap();
+        assert_eq!(changes(), (vec![], false, true));
     }
 }

@@ -69,7 +69,7 @@ impl FileWatcher {
                 self.directory.fit_ballast();
                 changed_paths.logs.extend(state.detached.iter().cloned());
             }
-            if !changed_paths.all && changed_paths.logs.is_empty() {
+            if !changed_paths.all && !changed_paths.own_files && changed_paths.logs.is_empty() {
                 continue;
             }
             // A restore in progress leaves the files consistent.
@@ -91,8 +91,10 @@ impl FileWatcher {
             Ok(Some(reason)) => return self.directory.note_path(Some(&reason)),
             Ok(None) => self.directory.note_path(None),
         }
-        if changed_paths.all {
+        if changed_paths.all || changed_paths.own_files {
             self.check_metadata_files(state);
+        }
+        if changed_paths.all {
             self.directory.measure_privileged_space();
             state.files_left = self.files_max();
         }
