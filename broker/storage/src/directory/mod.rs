@@ -72,6 +72,8 @@ pub(crate) struct LogDirectory {
     pub(crate) is_closing: AtomicBool,
     /// Whether it stays saturated although it has space.
     pub(crate) is_return_held: AtomicBool,
+    /// Whether a log with a `flush.ms` may have unsynced records. Otherwise no log is checked for that.
+    pub(crate) has_timed_flush: AtomicBool,
     /// The free space that only a privileged user can allocate.
     pub(crate) privileged_bytes: AtomicU64,
     changing: Mutex<()>,

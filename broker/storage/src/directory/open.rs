@@ -107,6 +107,7 @@ impl LogDirectory {
             is_impaired: AtomicBool::new(state != State::Online),
             is_closing: AtomicBool::new(false),
             is_return_held: AtomicBool::new(false),
+            has_timed_flush: AtomicBool::new(false),
             privileged_bytes: 0.into(),
             changing: Mutex::new(()),
             unwritten: Mutex::new(unwritten),

@@ -270,9 +270,9 @@ impl Log {
         } else if self.must_roll(size_bytes as u64, &last.header, now_ms)? {
             self.roll(now_ms)?;
         }
+        let is_wanted = origin != Origin::Replication && self.shared.read().tail_cache.wants(size_bytes);
         let size_bytes = self.write(batches, &staged.aborted)?;
-        let is_followed = origin != Origin::Replication && self.shared.read().tail_cache.is_followed();
-        let tail_cache = if is_followed { Append::new(batches, held_bytes) } else { None };
+        let tail_cache = if is_wanted { Append::new(batches, held_bytes) } else { None };
 
         self.producers.commit(staged.changes);
         let mut view = self.shared.write();

@@ -249,6 +249,14 @@ impl Log {
             || unsynced > 0 && now_ms.saturating_sub(self.unsynced_ms) >= self.config.flush_ms
     }
 
+    /// Whether a flush can become due by the passing of time alone.
+    pub(crate) fn has_timed_flush(&self) -> bool {
+        self.config.flush_ms < i64::MAX && {
+            let view = self.shared.read();
+            view.end_offset > view.recovery_point
+        }
+    }
+
     /// Makes everything survive a crash, and returns the offset up to which it does.
     ///
     /// # Errors

@@ -335,7 +335,23 @@ impl LogReader {
         upto: Offset,
         at_least_one: bool,
     ) -> Vec<Bytes> {
-        self.0.read().tail_cache.read(from, max_bytes, upto, at_least_one)
+        let view = self.0.read();
+        if from < view.start_offset {
+            return Vec::new();
+        }
+        view.tail_cache.read(from, max_bytes, upto, at_least_one)
+    }
+
+    /// Has the tail cache keep the next records if `slice` has brought its reader to `upto`.
+    pub(crate) fn note_fetched(&self, slice: &Slice, upto: Offset) {
+        if slice.next_offset == Some(upto) {
+            self.0.read().tail_cache.note_caught_up(slice.size_bytes);
+        }
+    }
+
+    /// Frees the memory that is kept for consumers, which may have left.
+    pub(crate) fn release_committed_tail(&self) {
+        self.0.write().tail_cache.release_committed();
     }
 
     /// The aborted transactions that have records from `from` up to `upto`.

@@ -1,5 +1,5 @@
-//! The last records, kept in memory until all replicas in sync have them: followers get them at once, without
-//! the directory's threads and its disk.
+//! The last records, kept in memory for followers and for consumers that have caught up. They get them without
+//! the directory's threads, so they do not wait behind readers of the disk.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,15 +14,24 @@ const KEPT_BYTES_MAX: usize = 64 << 20;
 const COPY_BYTES_MAX: usize = 256 << 10;
 /// A smaller batch is always copied, because short requests share their buffer (`wire::frame`).
 const COPY_BYTES_MIN: usize = 16 << 10;
+/// One log keeps less than this of committed records. Those are therefore copies, of whole batches.
+const COMMITTED_BYTES_MAX: usize = COPY_BYTES_MIN;
+/// No committed records are kept while all tail caches together have more.
+const KEPT_FOR_CONSUMERS_BYTES_MAX: usize = 4 << 20;
 
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// Appends that a follower may ask for next. There are some only while somebody does: the first who reads
-/// above the high watermark begins it, and what nobody has read ends it.
+/// The appends that a reader may ask for next.
 #[derive(Debug, Default)]
 pub(super) struct TailCache {
     appends: VecDeque<Append>,
+    /// The number of appends that are below the high watermark, and their size.
+    committed: usize,
+    committed_bytes: usize,
+    /// Set by a read above the high watermark, and cleared by an append that nobody has read.
     is_followed: AtomicBool,
+    /// Set by a consumer that has caught up, and cleared by [`release_committed`](Self::release_committed).
+    is_consumed: AtomicBool,
 }
 
 /// The batches of one append, as they are in the file.
@@ -85,9 +94,22 @@ fn copy(batches: &[Batch], size_bytes: usize) -> Option<Bytes> {
 }
 
 impl TailCache {
-    /// Whether somebody will ask for what is appended next.
-    pub(super) fn is_followed(&self) -> bool {
-        self.is_followed.load(Ordering::Relaxed)
+    /// Whether somebody will ask for the next append, which has `size_bytes`.
+    pub(super) fn wants(&self, size_bytes: usize) -> bool {
+        self.is_followed.load(Ordering::Relaxed) || self.keeps_committed(size_bytes)
+    }
+
+    fn keeps_committed(&self, size_bytes: usize) -> bool {
+        self.is_consumed.load(Ordering::Relaxed)
+            && size_bytes < COMMITTED_BYTES_MAX
+            && KEPT_BYTES.load(Ordering::Relaxed) <= KEPT_FOR_CONSUMERS_BYTES_MAX
+    }
+
+    /// A consumer has read the last `size_bytes` of what it may read.
+    pub(super) fn note_caught_up(&self, size_bytes: usize) {
+        if size_bytes < COMMITTED_BYTES_MAX {
+            self.is_consumed.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Somebody reads what not all replicas have.
@@ -101,21 +123,40 @@ impl TailCache {
 
     /// All replicas in sync have the records before `offset`.
     pub(super) fn release(&mut self, offset: Offset) {
-        while self.appends.front().is_some_and(|append| append.next_offset <= offset)
-            && let Some(append) = self.appends.pop_front()
-        {
+        while let Some(append) = self.appends.get(self.committed).filter(|it| it.next_offset <= offset) {
             if !append.was_read.load(Ordering::Relaxed) {
                 self.is_followed.store(false, Ordering::Relaxed);
             }
+            self.committed += 1;
+            self.committed_bytes += append.size_bytes;
+        }
+        self.trim();
+    }
+
+    /// Keeps nothing for consumers until one has caught up again.
+    pub(super) fn release_committed(&mut self) {
+        self.is_consumed.store(false, Ordering::Relaxed);
+        self.trim();
+    }
+
+    fn trim(&mut self) {
+        while self.committed > 0
+            && !self.keeps_committed(self.committed_bytes)
+            && let Some(append) = self.appends.pop_front()
+        {
+            self.committed -= 1;
+            self.committed_bytes -= append.size_bytes;
         }
     }
 
     pub(super) fn clear(&mut self) {
         self.appends.clear();
+        (self.committed, self.committed_bytes) = (0, 0);
     }
 
     /// The appends from `from` on that end by `upto` and have `max_bytes` together; none where the first of
-    /// them is not here. That may be larger with `at_least_one`.
+    /// them is not here. That may be larger with `at_least_one`. Committed ones must reach `upto`, or a
+    /// consumer with `fetch.min.bytes` would wait for records that the log has.
     pub(super) fn read(
         &self,
         from: Offset,
@@ -138,7 +179,7 @@ impl TailCache {
             append.was_read.store(true, Ordering::Relaxed);
             found.extend_from_slice(&append.pieces);
         }
-        found
+        if at < self.committed && next_offset < upto { Vec::new() } else { found }
     }
 }
 
@@ -195,13 +236,35 @@ mod tests {
     #[test]
     fn nothing_is_kept_that_nobody_reads() {
         let mut tail_cache = TailCache::default();
-        assert!(!tail_cache.is_followed());
+        assert!(!tail_cache.wants(1));
         tail_cache.follow();
         [0, 2].map(append).into_iter().for_each(|append| tail_cache.push(append));
         assert_eq!(tail_cache.read(Offset(0), 1 << 20, Offset(2), false).len(), 1);
         tail_cache.release(Offset(2));
-        assert!(tail_cache.is_followed());
+        assert!(tail_cache.wants(1 << 20));
         tail_cache.release(Offset(4));
-        assert!(!tail_cache.is_followed() && tail_cache.appends.is_empty());
+        assert!(!tail_cache.wants(1) && tail_cache.appends.is_empty());
+    }
+
+    #[test]
+    fn the_newest_committed_appends_stay_for_a_consumer_that_has_caught_up() {
+        let mut tail_cache = TailCache::default();
+        tail_cache.note_caught_up(COMMITTED_BYTES_MAX);
+        assert!(!tail_cache.wants(1));
+        tail_cache.note_caught_up(100);
+        assert!(tail_cache.wants(100) && !tail_cache.wants(COMMITTED_BYTES_MAX));
+        for offset in [0, 2, 4] {
+            tail_cache.push(Append::new(&batches(offset, &[7; 3000]), 1 << 20).unwrap());
+            tail_cache.release(Offset(offset + 2));
+        }
+        let count =
+            |cache: &TailCache, from, upto| cache.read(Offset(from), 1 << 20, Offset(upto), true).len();
+        assert_eq!([count(&tail_cache, 0, 6), count(&tail_cache, 2, 6), count(&tail_cache, 4, 6)], [0, 2, 1]);
+        assert_eq!(count(&tail_cache, 4, 8), 0, "the log has more than the cache");
+
+        tail_cache.push(append(6));
+        tail_cache.release_committed();
+        assert_eq!([count(&tail_cache, 4, 6), count(&tail_cache, 6, 8)], [0, 1]);
+        assert!(!tail_cache.wants(1));
     }
 }

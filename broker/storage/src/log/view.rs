@@ -196,6 +196,8 @@ impl View {
 
     /// Begins to write to `segment`.
     pub(super) fn push(&mut self, segment: Arc<Segment>) {
+        // Compaction and retention may change the closed segment.
+        self.tail_cache.release_committed();
         self.older.push(std::mem::replace(&mut self.active, segment));
     }
 

@@ -230,10 +230,12 @@ impl Work {
         self.remove(&mut rounds.deleted, state);
         self.logs.open_rest(&self.directory, &self.config.defaults);
         let checkpoint = rounds.checkpoint.has_passed();
+        // Syncing keeps the recovery after a crash short. An error shows in the directory's state, and the old
+        // recovery point remains.
         if checkpoint {
-            self.flush(|_| true);
-        } else if rounds.flush.has_passed() {
-            self.flush(|log| log.is_flush_due(now_ms()));
+            self.current().iter().for_each(|log| drop(log.place().flush()));
+        } else if rounds.flush.has_passed() && self.directory.has_timed_flush.swap(false, Ordering::AcqRel) {
+            self.current().iter().for_each(|log| drop(log.place().flush_if_due()));
         }
         // DeleteRecords goes by the high watermarks, also after a restart of the full broker.
         if checkpoint || has_just_filled || self.directory.has_old_checkpoints() {
@@ -245,15 +247,6 @@ impl Work {
 
     fn current(&self) -> Vec<PartitionLog> {
         self.logs.current.within(&self.directory)
-    }
-
-    /// Syncs what was written to the logs that are due, so that recovery after a crash is short.
-    fn flush(&self, is_due: impl Fn(&Log) -> bool) {
-        for place in self.current().iter().map(PartitionLog::place) {
-            let is_due = place.log().as_ref().is_some_and(&is_due);
-            // An error is told by the directory's state, and the old recovery point holds.
-            let _ = is_due.then(|| place.flush());
-        }
     }
 
     /// Uses a log on this thread; an error has had its consequence when this returns `None`.
@@ -284,10 +277,12 @@ impl Work {
         }
     }
 
-    /// Removes the files of deleted segments whose time has come; in a full directory, all of them.
+    /// Removes the files of deleted segments whose time has come; in a full directory, all of them. It also
+    /// empties the tail caches of idle logs.
     fn sweep(&self, state: State) {
         self.logs.strays.refresh(&self.directory);
         for log in self.current() {
+            log.place().reader().release_committed_tail();
             self.with(&log, |log| {
                 let delay_ms = if state == State::Saturated { 0 } else { log.config().file_delete_delay_ms };
                 log.remove_deleted(now_ms().saturating_sub(delay_ms))

@@ -339,6 +339,7 @@ impl PartitionLog {
         let log = self.clone();
         self.read_with(move |reader| {
             let slice = reader.read(from, max_bytes, upto)?;
+            reader.note_fetched(&slice, upto);
             Ok(match slice.size_bytes() {
                 size if size > max_bytes && !at_least_one => StoredRecords::default(),
                 size if size <= READ_MAX || !slice.begin_sending() => {

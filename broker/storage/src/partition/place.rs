@@ -31,6 +31,7 @@ pub(crate) struct Partition {
 
 impl Partition {
     pub(crate) fn new(directory: Arc<LogDirectory>, log: Log) -> Arc<Self> {
+        note_timed_flush(&directory, &log);
         Arc::new(Self {
             placement_guard: Mutex::new(Some(PlacementGuard::take(&directory))),
             directory,
@@ -87,6 +88,7 @@ impl Partition {
                 sort,
             )
         });
+        note_timed_flush(&self.directory, log);
         self.announce_damage();
         result?
     }
@@ -104,6 +106,15 @@ impl Partition {
         self.with(self.log().as_mut(), Access::Administer, Log::flush)
     }
 
+    /// Syncs the log if its `flush.ms` has passed.
+    pub(crate) fn flush_if_due(&self) -> Result<(), PartitionError> {
+        let is_due = self.log().as_ref().is_some_and(|log| {
+            note_timed_flush(&self.directory, log);
+            log.is_flush_due(now_ms())
+        });
+        if is_due { self.flush().map(drop) } else { Ok(()) }
+    }
+
     /// Reads the log on the current thread, which is one of its directory's.
     pub(crate) fn read<T>(
         &self,
@@ -117,6 +128,12 @@ impl Partition {
         let result = self.directory.attempt(Access::Administer, read);
         self.announce_damage();
         result?
+    }
+}
+
+fn note_timed_flush(directory: &LogDirectory, log: &Log) {
+    if log.has_timed_flush() {
+        directory.has_timed_flush.store(true, Ordering::Release);
     }
 }
 

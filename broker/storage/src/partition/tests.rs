@@ -1,31 +1,82 @@
+use std::path::Path;
+use std::time::Duration;
+
 use wire::batch::BatchBuilder;
 use wire::ids::{TopicIdPartition, TopicPartition};
 
 use super::*;
 use crate::{LogManager, Placement, StorageConfig};
 
+async fn start(folder: &Path, config: LogConfig) -> (Arc<LogManager>, PartitionLog) {
+    let storage = StorageConfig {
+        log_dirs: vec![folder.to_owned()],
+        cluster_id: Some("cluster".to_owned()),
+        ballast_bytes: 0,
+        checkpoint_interval_ms: 3_600_000,
+        ..StorageConfig::default()
+    };
+    let manager = LogManager::start(storage).await.unwrap();
+    let partition =
+        TopicIdPartition { topic_id: TopicId::random(), topic_partition: TopicPartition::new("topic", 0) };
+    let log = manager.create(&partition, Placement::Any, config).await.unwrap();
+    (manager, log)
+}
+
+async fn append(log: &PartitionLog) -> Appended {
+    let mut batch = BatchBuilder::new(Offset(0));
+    batch.append(now_ms(), None, Some(b"value"));
+    log.append_leader(batch.build(), LeaderEpoch(0), Origin::Client).await.unwrap()
+}
+
+async fn until_synced(log: &PartitionLog) {
+    let synced = async {
+        while log.place().reader().offsets().recovery_point < log.end_offset() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), synced).await.unwrap();
+}
+
 #[tokio::test]
 async fn an_internal_error_costs_no_more_than_one_operation() {
     let folder = tempfile::tempdir().unwrap();
-    let config = StorageConfig {
-        log_dirs: vec![folder.path().to_owned()],
-        cluster_id: Some("cluster".to_owned()),
-        ballast_bytes: 0,
-        ..StorageConfig::default()
-    };
-    let manager = LogManager::start(config).await.unwrap();
-    let partition =
-        TopicIdPartition { topic_id: TopicId::random(), topic_partition: TopicPartition::new("topic", 0) };
-    let log = manager.create(&partition, Placement::Any, LogConfig::default()).await.unwrap();
-    let append = || {
-        let mut batch = BatchBuilder::new(Offset(0));
-        batch.append(now_ms(), None, Some(b"value"));
-        log.append_leader(batch.build(), LeaderEpoch(0), Origin::Client)
-    };
-    append().await.unwrap();
+    let (manager, log) = start(folder.path(), LogConfig::default()).await;
+    append(&log).await;
     let failed = log.write(Access::Append, |_| -> Result<(), LogError> { panic!("as meant") }).await;
     assert!(matches!(failed, Err(PartitionError::Internal)), "{failed:?}");
-    assert_eq!(append().await.unwrap().first_offset, Offset(1));
+    assert_eq!(append(&log).await.first_offset, Offset(1));
     assert!(log.read(Offset(0), 1000, Offset(2), true).await.unwrap().end_offset() == Offset(2));
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn flush_ms_syncs_a_log_that_gets_no_further_append() {
+    let folder = tempfile::tempdir().unwrap();
+    let (manager, log) = start(folder.path(), LogConfig::default()).await;
+    append(&log).await;
+    assert!(!log.place().directory.has_timed_flush.load(Ordering::Acquire));
+    // Longer than the interval between two checks, so the first check finds nothing due.
+    log.configure(LogConfig { flush_ms: 2_500, ..LogConfig::default() }).await.unwrap();
+    until_synced(&log).await;
+    append(&log).await;
+    until_synced(&log).await;
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn a_consumer_that_has_caught_up_does_not_wait_for_the_read_threads() {
+    let folder = tempfile::tempdir().unwrap();
+    let (manager, log) = start(folder.path(), LogConfig::default()).await;
+    let find = async |from| log.find(Offset(from), 1 << 20, Offset(from + 1), true).await.unwrap();
+    append(&log).await;
+    log.set_high_watermark(Offset(1));
+    let size_bytes = find(0).await.size_bytes();
+    append(&log).await;
+    log.set_high_watermark(Offset(2));
+    let stored = log.read(Offset(1), 1 << 20, Offset(2), true).await.unwrap().into_bytes();
+
+    log.place().directory.reads.close();
+    let StoredRecords::Read(pieces) = find(1).await else { panic!("the records are not in memory") };
+    assert_eq!((pieces.concat(), stored.len()), (stored.to_vec(), size_bytes));
     manager.stop(None).await;
 }

@@ -45,8 +45,8 @@ fn each_fault_has_kafka_s_error() {
 
     let hour_ms = 60 * 60 * 1000;
     assert_eq!(refusal(config(), record(NOW_MS + hour_ms + 1, None)), ResponseError::InvalidTimestamp);
-    let tail_cache = LogConfig { message_timestamp_before_max_ms: 10, ..config() };
-    assert_eq!(refusal(tail_cache, record(NOW_MS - 11, None)), ResponseError::InvalidTimestamp);
+    let recent_only = LogConfig { message_timestamp_before_max_ms: 10, ..config() };
+    assert_eq!(refusal(recent_only, record(NOW_MS - 11, None)), ResponseError::InvalidTimestamp);
     let compacted = LogConfig { compact: true, ..config() };
     assert_eq!(refusal(compacted, record(NOW_MS, None)), ResponseError::InvalidRecord);
 
