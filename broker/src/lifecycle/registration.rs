@@ -1,6 +1,6 @@
 //! Registers the broker and keeps it registered: heartbeats, directories that fill and come back, and leave.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -202,18 +202,17 @@ impl Registrar {
             return Ok(());
         }
         let me = self.config.node_id;
-        let vacant = metadata.image.topics().filter_map(|topic| {
-            let partitions = topic.partitions.iter();
-            let is_here = |partition: &PartitionImage| {
-                (partition.isr.contains(&me) || partition.eligible.contains(&me))
-                    && partition
-                        .directory_of(me)
-                        .is_some_and(|directory| self.registered.contains(&directory))
-            };
-            let vacant = partitions.filter(|(_, partition)| partition.leader.is_none() && is_here(partition));
-            let vacant: Vec<i32> = vacant.map(|(index, _)| *index).collect();
-            let name = TopicName(StrBytes::from_string(topic.name.to_string()));
-            (!vacant.is_empty()).then(|| TopicPartitions::default().with_topic(name).with_partitions(vacant))
+        let is_here = |partition: &PartitionImage| {
+            (partition.isr.contains(&me) || partition.eligible.contains(&me))
+                && partition.directory_of(me).is_some_and(|directory| self.registered.contains(&directory))
+        };
+        let mut vacant = BTreeMap::<&str, Vec<i32>>::new();
+        for (topic, index, _) in metadata.image.leaderless_partitions_of(me).filter(|(.., it)| is_here(it)) {
+            vacant.entry(topic.name.as_str()).or_default().push(index);
+        }
+        let vacant = vacant.into_iter().map(|(name, indexes)| {
+            let name = TopicName(StrBytes::from_string(name.to_owned()));
+            TopicPartitions::default().with_topic(name).with_partitions(indexes)
         });
         let vacant: Vec<TopicPartitions> = vacant.collect();
         self.has_vacancies = !vacant.is_empty();

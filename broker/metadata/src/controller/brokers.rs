@@ -328,9 +328,9 @@ impl Draft<'_> {
 
     /// Elects leaders where there is none, now that a broker or a directory of it is back.
     fn fill_vacancies(&mut self, id: BrokerId) {
-        let is_vacant =
-            |partition: &PartitionImage| partition.leader.is_none() && partition.replicas.contains(&id);
-        for (topic, index) in self.broker_partitions_where(id, is_vacant) {
+        let vacant = self.image().leaderless_partitions_of(id).filter(|(.., it)| it.replicas.contains(&id));
+        let vacant: Vec<_> = vacant.map(|(topic, index, _)| (topic.id, index)).collect();
+        for (topic, index) in vacant {
             self.change_partition(topic, index, Election::Needed, |_| {});
         }
     }

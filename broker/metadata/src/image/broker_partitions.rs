@@ -5,21 +5,49 @@ use wire::ids::{BrokerId, TopicName};
 
 use super::PartitionImage;
 
+/// The partitions of each broker.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct BrokerPartitions {
+    pub(super) all: Index,
+    /// Brokers look for these with every heartbeat and every metadata change.
+    pub(super) leaderless: Index,
+}
+
 /// The partition indexes by broker and topic. It has no empty sets, so equal images have equal indexes.
 #[derive(Clone, Default, PartialEq)]
-pub(super) struct BrokerPartitions(OrdMap<(BrokerId, TopicName), OrdSet<i32>>);
+pub(super) struct Index(OrdMap<(BrokerId, TopicName), OrdSet<i32>>);
 
-/// The brokers that a partition names. Imported metadata may name some that are not among its replicas.
-pub(super) fn brokers_of(partition: &PartitionImage) -> Vec<BrokerId> {
-    let mut brokers = partition.replicas.clone();
-    let others = partition.isr.iter().chain(&partition.eligible).chain(&partition.leader);
-    brokers.extend(others.filter(|broker| !partition.replicas.contains(broker)));
-    brokers
+/// The facts about a partition that decide its index entries. The default stands for no partition.
+#[derive(Default)]
+pub(super) struct Membership {
+    brokers: Vec<BrokerId>,
+    is_leaderless: bool,
+}
+
+impl Membership {
+    /// Imported metadata may name brokers that are not among the replicas.
+    pub(super) fn of(partition: &PartitionImage) -> Self {
+        let mut brokers = partition.replicas.clone();
+        let others = partition.isr.iter().chain(&partition.eligible).chain(&partition.leader);
+        brokers.extend(others.filter(|broker| !partition.replicas.contains(broker)));
+        Self { brokers, is_leaderless: partition.leader.is_none() }
+    }
+
+    fn leaderless(&self) -> &[BrokerId] {
+        if self.is_leaderless { &self.brokers } else { &[] }
+    }
 }
 
 impl BrokerPartitions {
+    pub(super) fn update(&mut self, topic: &TopicName, index: i32, before: &Membership, after: &Membership) {
+        self.all.update(topic, index, &before.brokers, &after.brokers);
+        self.leaderless.update(topic, index, before.leaderless(), after.leaderless());
+    }
+}
+
+impl Index {
     /// Moves a partition from the brokers `before` to the brokers `after`.
-    pub(super) fn update(&mut self, topic: &TopicName, index: i32, before: &[BrokerId], after: &[BrokerId]) {
+    fn update(&mut self, topic: &TopicName, index: i32, before: &[BrokerId], after: &[BrokerId]) {
         for broker in before.iter().filter(|broker| !after.contains(broker)) {
             let key = (*broker, topic.clone());
             let Some(indexes) = self.0.get_mut(&key) else { continue };
@@ -55,7 +83,7 @@ mod tests {
 
     fn record() -> impl Strategy<Value = MetadataRecord> {
         let brokers = || prop::collection::vec((0..5).prop_map(BrokerId), 0..3);
-        (0..12, 1..4_u128, 0..3, brokers(), brokers()).prop_map(|(kind, id, partition_id, replicas, isr)| {
+        (0..14, 1..4_u128, 0..3, brokers(), brokers()).prop_map(|(kind, id, partition_id, replicas, isr)| {
             let (topic_id, name) = (TopicId(Uuid::from_u128(id)), TopicName::from(&*format!("t{id}")));
             let change = PartitionChangeRecord { topic_id, partition_id, ..Default::default() };
             match kind {
@@ -65,6 +93,9 @@ mod tests {
                 4 | 5 => PartitionChangeRecord { replicas: Some(replicas), ..change }.into(),
                 6 => PartitionChangeRecord { eligible_leader_replicas: Some(isr), ..change }.into(),
                 7 => PartitionChangeRecord { isr: Some(isr), ..change }.into(),
+                8 | 9 => {
+                    PartitionChangeRecord { leader: *isr.first().unwrap_or(&BrokerId(-1)), ..change }.into()
+                }
                 _ => PartitionRecord { topic_id, partition_id, replicas, isr, ..Default::default() }.into(),
             }
         })
@@ -82,11 +113,13 @@ mod tests {
             }
             for broker in (0..5).map(BrokerId) {
                 let scanned = image.topics().flat_map(|topic| {
-                    let own = topic.partitions.iter().filter(|(_, it)| brokers_of(it).contains(&broker));
+                    let own = topic.partitions.iter().filter(|(_, it)| Membership::of(it).brokers.contains(&broker));
                     own.map(|(index, _)| (&topic.name, *index))
                 });
                 let indexed = image.partitions_of(broker).map(|(topic, index, _)| (&topic.name, index));
                 prop_assert_eq!(Vec::from_iter(indexed), Vec::from_iter(scanned));
+                let scanned = image.partitions_of(broker).filter(|(_, _, it)| it.leader.is_none());
+                prop_assert!(image.leaderless_partitions_of(broker).eq(scanned));
             }
             let mut copy = MetadataImage::default();
             image.to_records().for_each(|record| copy.apply(record));

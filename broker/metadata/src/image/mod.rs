@@ -21,7 +21,7 @@ use wire::records::metadata::{
 };
 
 pub use broker::BrokerImage;
-use broker_partitions::{BrokerPartitions, brokers_of};
+use broker_partitions::{BrokerPartitions, Index, Membership};
 pub use builder::ImageBuilder;
 pub use config::ConfigResource;
 pub use removals::Removals;
@@ -90,7 +90,23 @@ impl MetadataImage {
         &self,
         broker: BrokerId,
     ) -> impl Iterator<Item = (&TopicImage, i32, &PartitionImage)> {
-        let topics = self.broker_partitions.of(broker);
+        self.indexed(&self.broker_partitions.all, broker)
+    }
+
+    /// Those of [`partitions_of`](Self::partitions_of) that have no leader. The cost depends on these alone.
+    pub fn leaderless_partitions_of(
+        &self,
+        broker: BrokerId,
+    ) -> impl Iterator<Item = (&TopicImage, i32, &PartitionImage)> {
+        self.indexed(&self.broker_partitions.leaderless, broker)
+    }
+
+    fn indexed<'a>(
+        &'a self,
+        index: &'a Index,
+        broker: BrokerId,
+    ) -> impl Iterator<Item = (&'a TopicImage, i32, &'a PartitionImage)> {
+        let topics = index.of(broker);
         topics.filter_map(|(name, indexes)| Some((self.topic(name.as_str())?, indexes))).flat_map(
             |(topic, indexes)| {
                 indexes
@@ -280,18 +296,24 @@ impl MetadataImage {
     /// Changes one partition of a topic, and the index with it.
     fn change_topic(&mut self, id: TopicId, index: i32, change: impl FnOnce(&mut TopicImage)) {
         if let Some(topic) = self.topic_names.get(&id).and_then(|name| self.topics.get_mut(name)) {
-            let brokers =
-                |topic: &TopicImage| topic.partitions.get(&index).map_or_else(Vec::new, |it| brokers_of(it));
-            let before = brokers(topic);
+            let membership = |topic: &TopicImage| {
+                topic.partitions.get(&index).map(|it| Membership::of(it)).unwrap_or_default()
+            };
+            let before = membership(topic);
             change(Arc::make_mut(topic));
-            self.broker_partitions.update(&topic.name, index, &before, &brokers(topic));
+            self.broker_partitions.update(&topic.name, index, &before, &membership(topic));
         }
     }
 
     fn unindex(&mut self, topic: Option<Arc<TopicImage>>) {
         let Some(topic) = topic else { return };
         for (index, partition) in &topic.partitions {
-            self.broker_partitions.update(&topic.name, *index, &brokers_of(partition), &[]);
+            self.broker_partitions.update(
+                &topic.name,
+                *index,
+                &Membership::of(partition),
+                &Membership::default(),
+            );
         }
     }
 

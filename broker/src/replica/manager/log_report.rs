@@ -1,13 +1,12 @@
 //! Reports missing logs and log ends to the controller, so that it does not elect a replica that has lost
 //! records.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use metadata::controller::{LogEnd, LogReport, LogState};
-use metadata::{MetadataImage, PartitionImage};
+use metadata::{MetadataImage, PartitionImage, TopicImage};
 use storage::{DirectoryStatus, PartitionLog, State, Stray};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -43,7 +42,8 @@ pub(in crate::replica) fn missing(
     let is_counted_on = |partition: &PartitionImage| {
         [&partition.isr, &partition.eligible, &partition.last_eligible].iter().any(|set| set.contains(&me))
     };
-    collect(image, me, is_counted_on, |id, assigned| {
+    let counted_on = image.partitions_of(me).filter(|(.., partition)| is_counted_on(partition));
+    collect(counted_on, me, |id, assigned| {
         logs.state(id, assigned).filter(|state| *state == LogState::Missing)
     })
 }
@@ -58,49 +58,39 @@ pub(in crate::replica) fn leaderless(
         LogState::Missing => logs.resolve_missing(id),
         state => Some(state),
     };
-    collect(image, me, |partition| needs_report(partition, me), state)
+    collect(needing_reports(image, me), me, state)
 }
 
-fn needs_report(partition: &PartitionImage, me: BrokerId) -> bool {
-    partition.leader.is_none() && partition.replicas.len() > 1 && partition.replicas.contains(&me)
+type Listed<'a> = (&'a TopicImage, i32, &'a PartitionImage);
+
+fn needing_reports(image: &MetadataImage, me: BrokerId) -> impl Iterator<Item = Listed<'_>> {
+    let leaderless = image.leaderless_partitions_of(me);
+    leaderless.filter(move |(.., it)| it.replicas.len() > 1 && it.replicas.contains(&me))
 }
 
-fn collect(
-    image: &MetadataImage,
+fn collect<'a>(
+    partitions: impl Iterator<Item = Listed<'a>>,
     me: BrokerId,
-    which: impl Fn(&PartitionImage) -> bool,
     state: impl Fn(&TopicIdPartition, DirectoryId) -> Option<LogState>,
 ) -> Vec<LogReport> {
-    let mut reports = Vec::new();
-    for topic in image.topics() {
-        let partitions = topic.partitions.iter().filter(|(_, partition)| which(partition));
-        reports.extend(partitions.filter_map(|(index, partition)| {
-            let topic_partition = TopicPartition { topic: topic.name.clone(), partition: *index };
-            let id = TopicIdPartition { topic_id: topic.id, topic_partition };
-            let state = state(&id, partition.directory_of(me)?)?;
-            Some(LogReport {
-                topic: topic.id,
-                partition: *index,
-                leader_epoch: partition.leader_epoch,
-                state,
-            })
-        }));
-    }
-    reports
+    let report = |(topic, index, partition): Listed<'_>| {
+        let topic_partition = TopicPartition { topic: topic.name.clone(), partition: index };
+        let id = TopicIdPartition { topic_id: topic.id, topic_partition };
+        let state = state(&id, partition.directory_of(me)?)?;
+        Some(LogReport { topic: topic.id, partition: index, leader_epoch: partition.leader_epoch, state })
+    };
+    partitions.filter_map(report).collect()
 }
 
 /// The logs in this broker's directories.
 struct StoredLogs<'a> {
     manager: &'a ReplicaManager,
-    /// Includes the logs that could not be opened.
-    names: HashSet<TopicPartition>,
     directories: Vec<DirectoryStatus>,
 }
 
 impl<'a> StoredLogs<'a> {
     fn new(manager: &'a ReplicaManager) -> Self {
-        let (names, directories) = (manager.logs.names().into_iter().collect(), manager.logs.directories());
-        Self { manager, names, directories }
+        Self { manager, directories: manager.logs.directories() }
     }
 
     /// Whether the log is this broker's replica, even if its `partition.metadata` needs repair.
@@ -137,9 +127,11 @@ impl LocalLogs for StoredLogs<'_> {
         if replica.is_some_and(|replica| replica.following().is_some() || replica.leading(|_| ()).is_some()) {
             return None;
         }
+        // Read first, so that a log that is opened meanwhile is not missed.
+        let exists = self.manager.logs.contains(name);
         Some(match self.manager.logs.get(name) {
             Some(log) if self.is_replica(&log) => LogState::Open(log_end(&log)),
-            None if self.names.contains(name) || self.may_be_offline(assigned) => LogState::Unreadable,
+            None if exists || self.may_be_offline(assigned) => LogState::Unreadable,
             _ if self.may_be_stray(id, assigned) => LogState::Unreadable,
             _ => LogState::Missing,
         })
@@ -212,7 +204,7 @@ impl LogReporter {
         let (mut sent, mut sent_at) = (Vec::new(), Instant::now());
         loop {
             let image = Arc::clone(&metadata.borrow_and_update().image);
-            if image.partitions_of(me).any(|(_, _, partition)| needs_report(partition, me)) {
+            if needing_reports(&image, me).next().is_some() {
                 let reports = leaderless(&image, me, &StoredLogs::new(&self.manager));
                 if (reports != sent || sent_at.elapsed() >= REPEAT) && self.send(reports.clone()).await {
                     (sent, sent_at) = (reports, Instant::now());

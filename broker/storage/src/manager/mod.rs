@@ -83,6 +83,13 @@ impl LogManager {
         self.logs.current.read().keys().cloned().chain(unopened).collect()
     }
 
+    /// Whether a partition is among the [`names`](Self::names).
+    #[must_use]
+    pub fn contains(&self, partition: &TopicPartition) -> bool {
+        // In this order, a log that is opened meanwhile is not missed.
+        self.logs.unopened_log(partition).is_some() || self.logs.current.read().contains_key(partition)
+    }
+
     /// Every log directory as it is now.
     #[must_use]
     pub fn directories(&self) -> Vec<DirectoryStatus> {
