@@ -314,6 +314,11 @@ impl Leadership {
         self.isr.committed()
     }
 
+    /// Whether a replica is in the ISR, or proposed for it.
+    pub(crate) fn may_be_in_isr(&self, replica: BrokerId) -> bool {
+        self.isr.may_hold(replica)
+    }
+
     /// Whether enough replicas are in sync for `acks=all`.
     pub(crate) fn has_min_isr(&self) -> bool {
         self.isr.committed().len() >= self.min_isr

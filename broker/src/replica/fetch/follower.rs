@@ -1,7 +1,7 @@
 //! Fetches of followers. A follower names its partitions once (KIP-227); from then on a fetch looks only at
 //! those that have changed, so that it costs by what happens and not by how many partitions there are.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,6 +53,21 @@ struct State {
     next_place: u64,
     /// The partitions to look at, those first that were served least lately.
     pending: VecDeque<u64>,
+    /// Whether the controller would let the follower join an ISR, as of its current request.
+    is_eligible: bool,
+    /// The partitions that are looked at again once it would.
+    awaiting_eligibility: HashSet<u64>,
+}
+
+/// The progress of a follower in one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    Behind,
+    /// It has every record, and is not in the ISR.
+    OutOfIsr,
+    /// It has every record, and is in the ISR or proposed for it. The end of a proposal marks the partition as
+    /// changed.
+    InIsr,
 }
 
 #[derive(Debug)]
@@ -186,8 +201,7 @@ impl State {
         dirty_partitions.take().into_iter().for_each(|place| self.pend(place));
     }
 
-    /// Notes how far the follower is: it has all before the offset that it asks from. Those that are out of
-    /// sync are noted each time, as what keeps them out may pass.
+    /// Notes how far the follower is: it has all before the offset that it asks from.
     fn note(
         &mut self,
         replicas: &ReplicaManager,
@@ -195,6 +209,10 @@ impl State {
         dirty_partitions: &Arc<DirtyPartitions>,
     ) {
         let eligible = replicas.may_join(follower.id, follower.epoch);
+        self.is_eligible = eligible;
+        if eligible {
+            std::mem::take(&mut self.awaiting_eligibility).into_iter().for_each(|place| self.pend(place));
+        }
         for place in &self.pending {
             if let Some(wanted) = self.wanted.get_mut(place) {
                 wanted.find(replicas, dirty_partitions, *place);
@@ -217,7 +235,15 @@ impl State {
             let told = Some((answer.high_watermark, answer.log_start_offset));
             let failed = answer.error_code != 0 || answer.diverging_epoch.end_offset >= 0;
             let has_changed = failed || records.size_bytes() > 0 || wanted.told != told;
-            wanted.is_pending = has_changed || !wanted.is_caught_up(follower);
+            wanted.is_pending = has_changed
+                || match wanted.progress(follower) {
+                    Progress::InIsr => false,
+                    Progress::OutOfIsr if !self.is_eligible => {
+                        self.awaiting_eligibility.insert(*place);
+                        false
+                    }
+                    Progress::OutOfIsr | Progress::Behind => true,
+                };
             if has_changed {
                 responses.push((
                     wanted.key.clone(),
@@ -307,11 +333,14 @@ impl Wanted {
         answer
     }
 
-    /// Whether nothing is left to do for the follower until the partition changes.
-    fn is_caught_up(&self, follower: Follower) -> bool {
-        self.replica.as_ref().is_some_and(|Watched { partition, .. }| {
-            Offset(self.asked.fetch_offset) >= partition.log().end_offset()
-                && partition.leading(|leader| leader.isr().contains(&follower.id)).unwrap_or_default()
-        })
+    fn progress(&self, follower: Follower) -> Progress {
+        let Some(Watched { partition, .. }) = &self.replica else { return Progress::Behind };
+        if Offset(self.asked.fetch_offset) < partition.log().end_offset() {
+            return Progress::Behind;
+        }
+        match partition.leading(|leader| leader.may_be_in_isr(follower.id)) {
+            Some(true) => Progress::InIsr,
+            _ => Progress::OutOfIsr,
+        }
     }
 }
