@@ -4,6 +4,7 @@ pub mod controller;
 mod features;
 mod hold;
 pub mod image;
+pub mod long_work;
 pub mod pressure;
 pub mod quorum;
 pub mod quota;

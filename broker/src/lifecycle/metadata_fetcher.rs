@@ -235,7 +235,7 @@ impl MetadataFetcher {
     /// Begins again from a snapshot. It is shown with the next answer, which says what follows it: replicas
     /// of topics that are not in it yet would be taken for deleted.
     fn load(&mut self, snapshot: Bytes, at: Position) -> Result<(), ReplayError> {
-        self.replay.load(snapshot, at)
+        metadata::long_work::over_records(snapshot.len(), || self.replay.load(snapshot, at))
     }
 
     /// Applies what is committed, and shows it. A response with an error, or of a controller that has only

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use metadata::MetadataImage;
 use metadata::image::ImageBuilder;
+use metadata::long_work;
 use wire::batch::{Batch, BatchError, Batches, RecordError};
 use wire::ids::{LeaderEpoch, Offset};
 use wire::records::metadata::{MetadataRecord, VotersRecord};
@@ -85,7 +86,7 @@ impl Replay {
         while self.pending.front().is_some_and(is_committed)
             && let Some(batch) = self.pending.pop_front()
         {
-            self.apply(&batch)?;
+            long_work::over_records(batch.bytes.len(), || self.apply(&batch))?;
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
@@ -44,6 +44,8 @@ const BUSY_WAIT: Duration = Duration::from_millis(20);
 const BUSY: Duration = Duration::from_secs(1);
 /// The interval at which partitions that no longer follow this leader are removed.
 const SWEEP: Duration = Duration::from_secs(1);
+/// The partitions of one response that are appended to at the same time, which bounds their memory.
+const APPENDS_MAX: usize = 256;
 
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
@@ -301,7 +303,7 @@ impl Fetcher {
         self.session.fill(request)
     }
 
-    /// Appends what came, to all partitions at once.
+    /// Appends the records of a response.
     async fn take(&mut self, response: FetchResponse, leader: &Arc<Client>) {
         let responses = response.responses.into_iter().flat_map(|topic| {
             let id = topic.topic_id;
@@ -323,7 +325,14 @@ impl Fetcher {
                 }
             })
         });
-        for outcome in join_all(appends.collect::<Vec<_>>()).await {
+        let mut appends = appends.fuse();
+        let (mut running, mut outcomes) = (FuturesUnordered::new(), Vec::new());
+        loop {
+            running.extend(appends.by_ref().take(APPENDS_MAX - running.len()));
+            let Some(outcome) = running.next().await else { break };
+            outcomes.push(outcome);
+        }
+        for outcome in outcomes {
             match outcome {
                 Ok((fetch_state, taken)) => self.reschedule(fetch_state, taken),
                 Err((key, append)) => {

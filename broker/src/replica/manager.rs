@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::image::ConfigResource;
-use metadata::{MetadataImage, PartitionImage};
+use metadata::{MetadataImage, PartitionImage, long_work};
 use parking_lot::{Mutex, RwLock};
 use storage::{LogConfig, LogManager, State};
 use tokio::sync::{mpsc, watch};
@@ -63,6 +63,8 @@ pub struct ReplicaManager {
     partitions: RwLock<HashMap<TopicName, HashMap<i32, Arc<Partition>>>>,
     /// The partitions being reconciled, and whether each needs another pass.
     reconciling: Mutex<HashMap<TopicPartition, bool>>,
+    /// Those whose task has not started. Each is in it at most once.
+    to_reconcile: mpsc::UnboundedSender<TopicPartition>,
     reconciled: watch::Sender<usize>,
     proposals: mpsc::UnboundedSender<Proposal>,
     placed: mpsc::UnboundedSender<Placed>,
@@ -87,6 +89,7 @@ impl ReplicaManager {
     ) -> Arc<Self> {
         let (proposals, proposed) = mpsc::unbounded_channel();
         let (placed, to_tell) = mpsc::unbounded_channel();
+        let (to_reconcile, unreconciled) = mpsc::unbounded_channel();
         let (me, tasks) = (config.node_id, TaskTracker::new());
         let broker_status = lifecycle.broker_status();
         let isr_changer = isr_changer::run(me, lifecycle.controllers(), broker_status.clone(), proposed);
@@ -107,6 +110,7 @@ impl ReplicaManager {
             metadata: lifecycle.metadata(),
             partitions: RwLock::default(),
             reconciling: Mutex::default(),
+            to_reconcile,
             reconciled: watch::Sender::new(0),
             proposals,
             placed,
@@ -124,6 +128,7 @@ impl ReplicaManager {
             broker_status: lifecycle.broker_status(),
         };
         manager.spawn(Arc::clone(&manager).run(reporter));
+        manager.spawn(Arc::clone(&manager).start_reconciliations(unreconciled));
         manager.spawn(Arc::clone(&manager).tick());
         manager.spawn(Arc::clone(&manager).follow_log_starts());
         manager
@@ -208,7 +213,7 @@ impl ReplicaManager {
         }
         let mut applied = Arc::clone(&metadata.borrow_and_update().image);
         self.warn_of_ignored_min_isr(&applied);
-        self.reconcile_all(&applied);
+        long_work::over_partitions(&applied, || self.reconcile_all(&applied));
         self.spawn(reporter.run());
         self.spawn(Arc::clone(&self).report_ready());
         loop {
@@ -216,13 +221,13 @@ impl ReplicaManager {
                 changed = metadata.changed() => {
                     if changed.is_err() { return }
                     let image = Arc::clone(&metadata.borrow_and_update().image);
-                    self.reconcile_changed(&applied, &image);
+                    long_work::over_partitions(&image, || self.reconcile_changed(&applied, &image));
                     applied = image;
                 }
                 changed = directories.changed() => {
                     if changed.is_err() { return }
                     self.impair();
-                    self.reconcile_all(&applied);
+                    long_work::over_partitions(&applied, || self.reconcile_all(&applied));
                 }
             }
         }

@@ -16,6 +16,7 @@ use wire::records::metadata::{MetadataRecord, ProducerIdsRecord};
 use super::draft::{Draft, Rules};
 use super::features::bootstrap_with;
 use super::sessions::Sessions;
+use crate::long_work;
 use crate::quorum::{Leadership, Member, Proposal, ProposeError};
 
 /// Requests that wait for the batch before them. Further ones wait to get in.
@@ -207,18 +208,21 @@ impl Active {
             let (image, base) = {
                 let committed = self.member.log().committed();
                 let committed = committed.borrow();
-                (committed.image.as_ref().clone(), committed.end)
+                (Arc::clone(&committed.image), committed.end)
             };
             let followed = std::mem::take(&mut *self.followed.lock());
             followed.into_iter().for_each(|(broker, applied)| self.sessions.note_applied(broker, applied));
-            let mut draft = Draft::new(image, base, &mut self.sessions, &*self.rules, self.began.elapsed());
-            let mut replies = Vec::new();
-            while draft.records().len() < BATCH_RECORDS
-                && let Some(request) = requests.next()
-            {
-                replies.push(request(&mut draft));
-            }
-            let proposal = proposal(base, draft.records());
+            let (mut replies, now) = (Vec::new(), self.began.elapsed());
+            let proposal = long_work::over_partitions(&image, || {
+                let mut draft =
+                    Draft::new(image.as_ref().clone(), base, &mut self.sessions, &*self.rules, now);
+                while draft.records().len() < BATCH_RECORDS
+                    && let Some(request) = requests.next()
+                {
+                    replies.push(request(&mut draft));
+                }
+                proposal(base, draft.records())
+            });
             let committed = match proposal {
                 Some(proposal) => self.member.propose(proposal).await.map(|_| ()),
                 None => Ok(()),

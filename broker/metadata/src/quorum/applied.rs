@@ -13,6 +13,7 @@ use super::metadata_log::SnapshotId;
 use super::voters::voters_records;
 use super::{ApplyResult, Entry, Voter};
 use crate::image::MetadataImage;
+use crate::long_work;
 
 /// No batch of metadata inflates to more: ours are not compressed.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
@@ -32,7 +33,9 @@ impl AppliedState {
         Self {
             last: meta.last_log_id,
             membership: meta.last_membership,
-            image: Arc::new(snapshot_image(stored.bytes.clone())),
+            image: Arc::new(long_work::over_records(stored.bytes.len(), || {
+                snapshot_image(stored.bytes.clone())
+            })),
             end: SnapshotId { end: Offset(stored.end), epoch: LeaderEpoch(stored.epoch) },
         }
     }
@@ -54,7 +57,7 @@ impl AppliedState {
         let epoch = LeaderEpoch(i32::try_from(entry.log_id.leader_id.term).unwrap_or(i32::MAX));
         batch.stamp(self.end.end, epoch, None);
         let image = Arc::make_mut(&mut self.image);
-        records(&batch).for_each(|record| image.apply(record));
+        long_work::over_records(batch.bytes.len(), || records(&batch).for_each(|record| image.apply(record)));
         self.end = SnapshotId { end: batch.header.next_offset(), epoch };
         (ApplyResult::Committed(self.end.end.0), Some(batch))
     }

@@ -1,5 +1,7 @@
 //! Brings the log on disk in line with the metadata, before its replica takes a role.
 
+use std::collections::HashMap;
+
 use metadata::{MetadataImage, PartitionImage};
 use storage::{DirectoryUnavailable, Stray};
 use wire::ids::{DirectoryId, TopicIdPartition, TopicPartition};
@@ -44,7 +46,9 @@ impl ReplicaManager {
         let removed = {
             let mut partitions = self.partitions.write();
             let removed = partitions.get_mut(&name.topic).and_then(|topic| topic.remove(&name.partition));
-            partitions.retain(|_, topic| !topic.is_empty());
+            if partitions.get(&name.topic).is_some_and(HashMap::is_empty) {
+                partitions.remove(&name.topic);
+            }
             removed
         };
         if let Some(partition) = removed {

@@ -9,6 +9,8 @@ use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage, TopicImage};
 use parking_lot::MutexGuard;
 use storage::{CreateError, LogConfig, Placement, State};
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc::UnboundedReceiver;
 use wire::ids::{DirectoryId, TopicIdPartition, TopicPartition};
 
 use super::damage::Fitness;
@@ -21,6 +23,8 @@ use crate::replica::saturation::{ReplicaView, has_reserve};
 
 /// Before a log is made again that could not be, though its directory is well.
 const AGAIN: Duration = Duration::from_secs(1);
+/// The tasks that may wait for their first turn. Those that wait for a disk do not count.
+const UNSTARTED_MAX: usize = 64;
 
 impl ReplicaManager {
     pub(super) fn reconcile_all(self: &Arc<Self>, image: &MetadataImage) {
@@ -87,22 +91,34 @@ impl ReplicaManager {
             }
             Entry::Vacant(entry) => {
                 entry.insert(false);
-                let manager = Arc::clone(self);
-                self.spawn(async move { manager.reconcile_until_done(partition).await });
+                // Sending fails only when the broker stops.
+                let _ = self.to_reconcile.send(partition);
             }
+        }
+    }
+
+    /// Starts the tasks as fast as the runtime gets to them. All at once, they would delay heartbeats and
+    /// requests, and each would take memory while it waits.
+    pub(super) async fn start_reconciliations(self: Arc<Self>, mut queue: UnboundedReceiver<TopicPartition>) {
+        let unstarted = Arc::new(Semaphore::new(UNSTARTED_MAX));
+        while let Some(partition) = queue.recv().await {
+            let (permit, manager) = (Arc::clone(&unstarted).acquire_owned().await, Arc::clone(&self));
+            self.spawn(async move {
+                drop(permit);
+                manager.reconcile_until_done(partition).await;
+            });
         }
     }
 
     async fn reconcile_until_done(self: Arc<Self>, partition: TopicPartition) {
         loop {
+            // This pass covers every change so far.
+            self.reconciling().insert(partition.clone(), false);
             self.reconcile_once(&partition).await;
             let mut reconciling = self.reconciling();
-            match reconciling.get_mut(&partition) {
-                Some(again) if *again => *again = false,
-                _ => {
-                    reconciling.remove(&partition);
-                    break;
-                }
+            if reconciling.get(&partition) != Some(&true) {
+                reconciling.remove(&partition);
+                break;
             }
         }
         self.reconciled.send_modify(|reconciled| *reconciled += 1);
