@@ -12,8 +12,8 @@ const NODES: u8 = 3;
 const TOPIC_PARTITIONS_MAX: u16 = 5_000;
 /// The duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
-/// To ask about thousands of partitions takes the processors from what is measured.
-const PROBE_PAUSE: Duration = Duration::from_millis(200);
+/// Listing all logs takes CPU time from what is measured, so a pause of this many times its duration follows.
+const PROBE_PAUSE_FACTOR: u32 = 5;
 
 pub(super) fn layout() -> Layout {
     Layout { plain: true, quick: false, ..Layout::new(NODES, 1) }
@@ -64,10 +64,11 @@ fn create(cluster: &Cluster, partitions: u32) -> anyhow::Result<Vec<String>> {
     }
     for node in cluster.nodes() {
         wait::until(TIMEOUT, || {
+            let began = Instant::now();
             let logs: usize =
                 operator.log_dirs(node.id)?.iter().map(|directory| directory.replicas.len()).sum();
             Ok(Probe::holds(logs >= partitions as usize, || {
-                wait::pause(PROBE_PAUSE);
+                wait::pause(began.elapsed() * PROBE_PAUSE_FACTOR);
                 format!("node {} has {logs} logs", node.id)
             }))
         })?;
