@@ -83,6 +83,24 @@ impl Client {
         Ok(())
     }
 
+    /// Waits until the broker serves the partitions of `names` that it leads. Plimsoll creates each log on its
+    /// own, so a slow disk can delay one beyond later metadata changes.
+    pub(super) fn await_leadership(&mut self, names: &[Value]) -> anyhow::Result<()> {
+        let topics = select(&self.call("Metadata", 4, &json!({"Topics": null}))?, "Topics.*");
+        let marker = topics.iter().find(|topic| select(topic, "Name") == [self.marker_topic.as_str()]);
+        let node = marker.map(|topic| select(topic, "Partitions.0.LeaderId")).unwrap_or_default();
+        let listing = |topic: &Value| {
+            let led = select(topic, "Partitions.*").into_iter().filter(|it| select(it, "LeaderId") == node);
+            let led = led.map(|it| json!({"PartitionIndex": it.get("PartitionIndex"), "Timestamp": -2}));
+            json!({"Name": topic.get("Name"), "Partitions": Vec::from_iter(led)})
+        };
+        let named = topics.iter().filter(|topic| topic.get("Name").is_some_and(|name| names.contains(name)));
+        let request = json!({"ReplicaId": -1, "Topics": Vec::from_iter(named.map(listing))});
+        self.call_until("ListOffsets", 4, &request, |response| {
+            !errors(response).contains(&"NotLeaderOrFollower")
+        })
+    }
+
     /// Waits until the markers of an ended transaction are written.
     pub(super) fn await_transaction(&mut self, id: &Value) -> anyhow::Result<()> {
         self.call_until("DescribeTransactions", 0, &json!({"TransactionalIds": [id]}), |response| {

@@ -26,9 +26,10 @@ const CHANGING_METADATA: [&str; 12] = [
 pub(super) fn wait(client: &mut Client, request: &Request, fields: &Value) -> anyhow::Result<()> {
     if CHANGING_METADATA.contains(&request.api.name) && fields.get("ValidateOnly") != Some(&Value::Bool(true))
     {
-        return client.await_metadata();
+        client.await_metadata()?;
     }
     match (request.api.name, fields.get("TransactionalId")) {
+        ("CreateTopics" | "CreatePartitions", _) => client.await_leadership(&select(fields, "Topics.*.Name")),
         ("EndTxn" | "InitProducerId", Some(id @ Value::String(_))) => client.await_transaction(id),
         _ => Ok(()),
     }
