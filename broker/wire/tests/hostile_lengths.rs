@@ -16,7 +16,7 @@ use wire::messages::{
     OffsetCommitRequest, OffsetFetchRequest, ReadShareGroupStateSummaryRequest, ShareAcknowledgeRequest,
     ShareFetchRequest, TxnOffsetCommitRequest, WriteShareGroupStateRequest, WriteTxnMarkersRequest,
 };
-use wire::request::{RequestHeader, decode, decode_response};
+use wire::request::{RequestHeader, decode, decode_response, encode};
 
 /// Reads `bytes` as every version of one request, and of its response.
 fn read_as<R: Request>(bytes: &Bytes) {
@@ -64,6 +64,17 @@ fn peak_bytes() -> u64 {
 fn four_bytes_cannot_ask_for_150_gigabytes() {
     read_as::<MetadataRequest>(&Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff]));
     read_as_everything(&Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff]));
+}
+
+#[test]
+fn only_a_tag_that_can_be_written_again_is_accepted() {
+    // No tags in the header, no filters, and one empty tagged field.
+    let request = |last| Bytes::from(vec![0, 1, 1, 0xff, 0xff, 0xff, 0xff, last, 0]);
+    let largest = decode::<DeleteAclsRequest>(request(0x07), 2).unwrap();
+    let header = RequestHeader { api_key: 31, api_version: 2, correlation_id: 0, client_id: None };
+    assert!(encode(&header, &largest).unwrap().ends_with(&request(0x07)));
+    let error = decode::<DeleteAclsRequest>(request(0x0f), 2).unwrap_err();
+    assert!(error.to_string().contains("the tag 4294967295"), "{error}");
 }
 
 #[test]

@@ -29,6 +29,8 @@ pub(crate) enum ShapeError {
     Length,
     #[error("the size of tagged field {0} is not that of its value")]
     TagSize(u32),
+    #[error("it has the tag {0}, and at most {max} is allowed", max = i32::MAX)]
+    Tag(u32),
     #[error("a nullable struct begins with {0}, and -1 or 1 is expected")]
     Presence(i8),
 }
@@ -102,6 +104,8 @@ impl Walk {
         self.count(tagged as usize)?;
         for _ in 0..tagged {
             let (tag, mut bytes) = get_tagged(input)?;
+            // kafka-protocol would count such a field without writing it when the request is forwarded.
+            i32::try_from(tag).map_err(|_| ShapeError::Tag(tag))?;
             let Some(field) = fields.iter().find(|field| field.tag == Some(tag)) else { continue };
             self.value(&field.kind, &mut bytes)?;
             // kafka-protocol ignores the size of a field that it knows.
