@@ -69,7 +69,7 @@ async fn a_lone_broker_says_what_to_do_and_goes_on_after_it() {
     // The same after a restart: the broker comes up although its disk is full.
     cluster.stop_member(1).await;
     cluster.start_member(1).await;
-    let refused = cluster.produce("kept", "refused", MIB / 2).await.unwrap_err();
+    let refused = cluster.produce_to_new_leader("kept", "refused", MIB / 2).await.unwrap_err();
     assert_eq!(refused.error, ResponseError::KafkaStorageError);
     assert_eq!(cluster.read_all("kept").await, ["first"]);
 
@@ -144,7 +144,7 @@ async fn a_full_replica_stays_in_sync_where_it_is_needed_but_copies_no_new_recor
     cluster.produce("t", "refused", MIB / 2).await.unwrap_err();
     let is_handed_over = |it: &MetadataResponsePartition| it.leader_id.0 == 1 && it.isr_nodes.len() == 2;
     cluster.until_partition("the replica with space leads", "t", is_handed_over).await;
-    let refused = cluster.produce("t", "refused", 100).await.unwrap_err();
+    let refused = cluster.produce_to_new_leader("t", "refused", 100).await.unwrap_err();
     assert_eq!(refused.error, ResponseError::NotEnoughReplicas);
     assert_eq!(cluster.read_all("t").await, ["first"]);
 

@@ -19,7 +19,7 @@ use kafka_protocol::messages::{
     self, AlterShareGroupOffsetsRequest, DescribeConfigsRequest, DescribeConfigsResponse,
     IncrementalAlterConfigsRequest, ProduceRequest, ShareGroupHeartbeatRequest,
 };
-use one_node::{ask, create, format, locate, start, text};
+use one_node::{ask, await_leader, create, format, locate, start, text};
 use uuid::Uuid;
 use wire::batch::BatchBuilder;
 use wire::client::Client;
@@ -178,6 +178,7 @@ async fn records_go_to_one_member_until_they_are_finished() {
     node.stop().await;
 
     let (node, client) = start(directory.path()).await;
+    await_leader(&client, TOPIC).await;
     produce(&client, 1).await;
     let mut last = Member::join(&node, "last").await;
     let mut left = Vec::new();

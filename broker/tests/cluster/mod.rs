@@ -257,6 +257,22 @@ impl Cluster {
         }
     }
 
+    /// As [`produce`](Self::produce), after a restart or an election: waits for the new leader to take its role.
+    pub async fn produce_to_new_leader(
+        &self,
+        topic: &str,
+        value: &str,
+        bytes: usize,
+    ) -> Result<i64, Refused> {
+        const NO_LEADER: [ResponseError; 2] =
+            [ResponseError::LeaderNotAvailable, ResponseError::NotLeaderOrFollower];
+        wait::until_some("a leader responds", async || match self.produce(topic, value, bytes).await {
+            Err(refused) if NO_LEADER.contains(&refused.error) => None,
+            result => Some(result),
+        })
+        .await
+    }
+
     /// Sends a batch again and again, as a producer does, until it is accepted.
     pub async fn produce_until_accepted(&self, topic: &str, value: &str, bytes: usize) {
         until(&format!("{value} is accepted"), async || match self.produce(topic, value, bytes).await {

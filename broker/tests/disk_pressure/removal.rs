@@ -69,7 +69,7 @@ async fn a_confirmed_removal_releases_exactly_the_removed_segments() {
         let kept: Vec<_> = (0..17).filter(|offset| !removed.contains(&(offset / 4))).collect();
         assert_eq!(consume(&cluster, "t").await, kept, "{result}");
         restart(&mut cluster).await;
-        assert_eq!(cluster.produce("t", "17", 1).await.unwrap(), 17, "no offset is used twice");
+        assert_eq!(cluster.produce_to_new_leader("t", "17", 1).await.unwrap(), 17, "no offset is used twice");
         assert_eq!(consume(&cluster, "t").await, [kept, vec![17]].concat());
         cluster.stop().await;
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use broker::config::Properties;
 use broker::node::Node;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, FindCoordinatorRequest, MetadataRequest};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{CreateTopicsRequest, FindCoordinatorRequest, ListOffsetsRequest};
 use kafka_protocol::protocol::{Request, StrBytes};
 use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId, TopicId};
@@ -58,16 +58,24 @@ pub(crate) async fn start_with(directory: &Path, extra: &[(&str, &str)]) -> (Nod
     (node, client)
 }
 
-/// Creates a topic with one partition, and waits until the broker's metadata has it.
+/// Creates a topic with one partition, and waits until the broker leads it.
 pub(crate) async fn create(client: &Client, topic: &'static str) -> TopicId {
-    let topic =
+    let created =
         CreatableTopic::default().with_name(text(topic)).with_num_partitions(1).with_replication_factor(1);
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000);
+    let request = CreateTopicsRequest::default().with_topics(vec![created]).with_timeout_ms(60_000);
     let id = ask(client, request, |response| response.topics[0].error_code).await.topics[0].topic_id;
-    let known = MetadataRequestTopic::default().with_topic_id(id).with_name(None);
-    let known = MetadataRequest::default().with_topics(Some(vec![known]));
-    ask(client, known, |response| response.topics[0].error_code).await;
+    await_leader(client, topic).await;
     TopicId(id)
+}
+
+/// Waits until the broker serves a topic's first partition. As in Kafka, that is a moment after its metadata
+/// names it the leader.
+pub(crate) async fn await_leader(client: &Client, topic: &'static str) {
+    const EARLIEST: i64 = -2;
+    let partition = ListOffsetsPartition::default().with_timestamp(EARLIEST);
+    let topic = ListOffsetsTopic::default().with_name(text(topic)).with_partitions(vec![partition]);
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+    ask(client, request, |response| response.topics[0].partitions[0].error_code).await;
 }
 
 /// Looks for the coordinator of a group (0) or a transactional id (1), whose topic is made then.
