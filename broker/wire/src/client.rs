@@ -15,6 +15,7 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::frame::FrameReader;
+use crate::reply;
 use crate::request::{CodecError, RequestHeader, decode_response, encode};
 use login::Session;
 pub use login::{Login, LoginChannel};
@@ -157,7 +158,7 @@ impl Client {
         let session = self.valid_session().await?;
         let response = self.queue(request, version).await?;
         drop(session);
-        receive::<R>(response, version).await
+        Ok(decode_response::<R>(self.receive(response).await?, version)?)
     }
 
     async fn queue<R: Request>(
@@ -169,6 +170,10 @@ impl Client {
         let frame = encode(&self.header(R::KEY, version), &request)?;
         self.outgoing.send(Outgoing { frame, answer: Some(answer) }).await.map_err(|_| CallError::Closed)?;
         Ok(response)
+    }
+
+    async fn receive(&self, response: oneshot::Receiver<Bytes>) -> Result<Bytes, CallError> {
+        reply::receive(response, &self.outgoing).await.ok_or(CallError::Closed)
     }
 
     /// Sends a request that has no response: Produce with `acks=0`.
@@ -191,13 +196,6 @@ impl Client {
         let correlation_id = self.correlation_id.fetch_add(1, Ordering::Relaxed);
         RequestHeader { api_key, api_version, correlation_id, client_id: self.client_id.clone() }
     }
-}
-
-async fn receive<R: Request>(
-    response: oneshot::Receiver<Bytes>,
-    version: i16,
-) -> Result<R::Response, CallError> {
-    Ok(decode_response::<R>(response.await.map_err(|_| CallError::Closed)?, version)?)
 }
 
 async fn write_requests(

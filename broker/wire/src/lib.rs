@@ -10,6 +10,7 @@ pub mod ids;
 pub mod messages;
 pub mod properties;
 pub mod records;
+pub mod reply;
 pub mod request;
 pub mod shape;
 pub mod share;

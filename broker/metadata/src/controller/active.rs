@@ -108,7 +108,7 @@ impl Controller {
             Box::new(move |committed| drop(reply.send(committed.map(|()| answer))))
         });
         self.requests.send(request).await.map_err(|_| NotController)?;
-        answer.await.map_err(|_| NotController)?.map_err(|_| NotController)
+        wire::reply::receive(answer, &self.requests).await.ok_or(NotController)?.map_err(|_| NotController)
     }
 
     /// Stops processing requests. Waiting callers get NOT_CONTROLLER.

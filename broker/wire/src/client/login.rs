@@ -8,7 +8,8 @@ use kafka_protocol::protocol::Request;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-use super::{CallError, Client, receive};
+use super::{CallError, Client};
+use crate::request::decode_response;
 
 /// An authentication exchange that can be repeated.
 pub trait Login: fmt::Debug + Send + Sync {
@@ -30,7 +31,8 @@ impl LoginChannel<'_> {
     /// See [`CallError`].
     pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, CallError> {
         let version = self.0.version::<R>()?;
-        receive::<R>(self.0.queue(request, version).await?, version).await
+        let response = self.0.queue(request, version).await?;
+        Ok(decode_response::<R>(self.0.receive(response).await?, version)?)
     }
 }
 
