@@ -291,6 +291,16 @@ impl Groups {
         }
     }
 
+    /// Kafka's error message for describing a group that is missing, or is not of the type `kind`.
+    #[must_use]
+    pub fn not_found_message(&self, group_id: &StrBytes, kind: &str) -> String {
+        if self.groups.contains_key(group_id) {
+            format!("Group {group_id} is not a {kind} group.")
+        } else {
+            format!("Group {group_id} not found.")
+        }
+    }
+
     /// ListGroups.
     pub fn list(&self) -> impl Iterator<Item = ListedGroup> {
         self.groups.values().map(Group::list)

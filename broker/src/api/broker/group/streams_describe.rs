@@ -40,10 +40,9 @@ fn describe(
 ) -> Result<DescribedGroup, StreamsError> {
     require_streams_groups(broker)?;
     require_group_id(group_id)?;
-    let described = broker
-        .coordinators
-        .with_groups(group_id, |groups, _| groups.describe_streams_group(group_id, with_description))?;
-    described.ok_or_else(|| {
-        StreamsError::new(ResponseError::GroupIdNotFound, "There is no streams group with this id.")
-    })
+    let described = broker.coordinators.with_groups(group_id, |groups, _| {
+        let described = groups.describe_streams_group(group_id, with_description);
+        described.ok_or_else(|| groups.not_found_message(group_id, "streams"))
+    })?;
+    described.map_err(|message| StreamsError::new(ResponseError::GroupIdNotFound, message))
 }

@@ -18,14 +18,18 @@ pub(in crate::api::broker) async fn handle(
     let operations = authorized_operations(request.include_authorized_operations);
     let describe = |group_id: GroupId| {
         let described = require_group_id(&group_id).and_then(|()| {
-            broker.coordinators.with_groups(&group_id, |groups, _| groups.describe_share_group(&group_id))
+            broker.coordinators.with_groups(&group_id, |groups, _| {
+                groups
+                    .describe_share_group(&group_id)
+                    .ok_or_else(|| groups.not_found_message(&group_id, "share"))
+            })
         });
         let nothing = DescribedGroup::default().with_group_id(group_id);
         match described {
-            Ok(Some(group)) => group.with_authorized_operations(operations),
-            Ok(None) => nothing
+            Ok(Ok(group)) => group.with_authorized_operations(operations),
+            Ok(Err(message)) => nothing
                 .with_error_code(ResponseError::GroupIdNotFound.code())
-                .with_error_message(Some("There is no share group with this id.".into())),
+                .with_error_message(Some(message.into())),
             Err(error) => nothing.with_error_code(error.code()),
         }
     };
