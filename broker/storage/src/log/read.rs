@@ -342,16 +342,18 @@ impl LogReader {
         view.tail_cache.read(from, max_bytes, upto, at_least_one)
     }
 
-    /// Has the tail cache keep the next records if `slice` has brought its reader to `upto`.
+    /// Has the tail cache keep the next records if `slice` has brought a consumer to `upto`. Only followers
+    /// read above the high watermark.
     pub(crate) fn note_fetched(&self, slice: &Slice, upto: Offset) {
-        if slice.next_offset == Some(upto) {
-            self.0.read().tail_cache.note_caught_up(slice.size_bytes);
+        let view = self.0.read();
+        if slice.next_offset == Some(upto) && upto <= view.high_watermark {
+            view.tail_cache.note_caught_up(slice.size_bytes);
         }
     }
 
     /// Frees the memory that is kept for consumers, which may have left.
-    pub(crate) fn release_committed_tail(&self) {
-        self.0.write().tail_cache.release_committed();
+    pub(crate) fn sweep_tail_cache(&self) {
+        self.0.write().tail_cache.sweep();
     }
 
     /// The aborted transactions that have records from `from` up to `upto`.

@@ -32,6 +32,8 @@ pub(super) struct TailCache {
     is_followed: AtomicBool,
     /// Set by a consumer that has caught up, and cleared by [`release_committed`](Self::release_committed).
     is_consumed: AtomicBool,
+    /// Whether a consumer has read since the last [`sweep`](Self::sweep).
+    was_consumed_recently: AtomicBool,
 }
 
 /// The batches of one append, as they are in the file.
@@ -109,6 +111,7 @@ impl TailCache {
     pub(super) fn note_caught_up(&self, size_bytes: usize) {
         if size_bytes < COMMITTED_BYTES_MAX {
             self.is_consumed.store(true, Ordering::Relaxed);
+            self.was_consumed_recently.store(true, Ordering::Relaxed);
         }
     }
 
@@ -137,6 +140,12 @@ impl TailCache {
     pub(super) fn release_committed(&mut self) {
         self.is_consumed.store(false, Ordering::Relaxed);
         self.trim();
+    }
+
+    /// Frees the committed appends. The next ones are kept if a consumer has read since the last call.
+    pub(super) fn sweep(&mut self) {
+        self.release_committed();
+        *self.is_consumed.get_mut() = self.was_consumed_recently.swap(false, Ordering::Relaxed);
     }
 
     fn trim(&mut self) {
@@ -179,7 +188,13 @@ impl TailCache {
             append.was_read.store(true, Ordering::Relaxed);
             found.extend_from_slice(&append.pieces);
         }
-        if at < self.committed && next_offset < upto { Vec::new() } else { found }
+        if at < self.committed {
+            if next_offset < upto {
+                return Vec::new();
+            }
+            self.was_consumed_recently.store(true, Ordering::Relaxed);
+        }
+        found
     }
 }
 
@@ -266,5 +281,20 @@ mod tests {
         tail_cache.release_committed();
         assert_eq!([count(&tail_cache, 4, 6), count(&tail_cache, 6, 8)], [0, 1]);
         assert!(!tail_cache.wants(1));
+    }
+
+    #[test]
+    fn a_sweep_frees_committed_appends_and_forgets_only_idle_consumers() {
+        let mut tail_cache = TailCache::default();
+        tail_cache.note_caught_up(100);
+        for offset in [0, 2, 4] {
+            tail_cache.sweep();
+            assert!(tail_cache.wants(100) && tail_cache.appends.is_empty());
+            tail_cache.push(append(offset));
+            tail_cache.release(Offset(offset + 2));
+            assert_eq!(tail_cache.read(Offset(offset), 1 << 20, Offset(offset + 2), true).len(), 1);
+        }
+        (0..2).for_each(|_| tail_cache.sweep());
+        assert!(!tail_cache.wants(100));
     }
 }

@@ -278,11 +278,11 @@ impl Work {
     }
 
     /// Removes the files of deleted segments whose time has come; in a full directory, all of them. It also
-    /// empties the tail caches of idle logs.
+    /// frees the committed records in the tail caches.
     fn sweep(&self, state: State) {
         self.logs.strays.refresh(&self.directory);
         for log in self.current() {
-            log.place().reader().release_committed_tail();
+            log.place().reader().sweep_tail_cache();
             self.with(&log, |log| {
                 let delay_ms = if state == State::Saturated { 0 } else { log.config().file_delete_delay_ms };
                 log.remove_deleted(now_ms().saturating_sub(delay_ms))

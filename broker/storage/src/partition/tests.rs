@@ -64,6 +64,18 @@ async fn flush_ms_syncs_a_log_that_gets_no_further_append() {
 }
 
 #[tokio::test]
+async fn committed_records_are_not_kept_for_a_follower() {
+    let folder = tempfile::tempdir().unwrap();
+    let (manager, log) = start(folder.path(), LogConfig::default()).await;
+    append(&log).await;
+    assert_ne!(log.find(Offset(0), 1 << 20, Offset(1), true).await.unwrap().size_bytes(), 0);
+    append(&log).await;
+    log.set_high_watermark(Offset(2));
+    assert!(log.place().reader().read_recent(Offset(1), 1 << 20, Offset(2), true).is_empty());
+    manager.stop(None).await;
+}
+
+#[tokio::test]
 async fn a_consumer_that_has_caught_up_does_not_wait_for_the_read_threads() {
     let folder = tempfile::tempdir().unwrap();
     let (manager, log) = start(folder.path(), LogConfig::default()).await;
