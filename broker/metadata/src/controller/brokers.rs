@@ -17,7 +17,7 @@ use super::draft::{ApiError, Draft};
 use super::eligibility::Loss;
 use super::partition::Election;
 use crate::features::{CORDON_LEVEL, METADATA_VERSION};
-use crate::image::{BrokerImage, PartitionImage};
+use crate::image::{BrokerImage, PartitionImage, TopicImage};
 
 /// The lowest ids stand for states such as unassigned and lost (KIP-858).
 const RESERVED_DIRECTORY_IDS: u128 = 100;
@@ -319,7 +319,7 @@ impl Draft<'_> {
                 partition.isr.contains(&id) || (lost.is_some() && partition.eligible.contains(&id));
             (is_whole || partition.leader == Some(id)) && which(partition)
         };
-        for (topic, index) in self.broker_partitions_where(id, is_in) {
+        for (topic, index) in ids_where(self.image().partitions_of(id), is_in) {
             self.change_losing(topic, index, Election::Needed, lost, |partition| {
                 partition.isr.retain(|broker| *broker != id);
             });
@@ -328,31 +328,25 @@ impl Draft<'_> {
 
     /// Elects leaders where there is none, now that a broker or a directory of it is back.
     fn fill_vacancies(&mut self, id: BrokerId) {
-        let vacant = self.image().leaderless_partitions_of(id).filter(|(.., it)| it.replicas.contains(&id));
-        let vacant: Vec<_> = vacant.map(|(topic, index, _)| (topic.id, index)).collect();
+        let vacant = ids_where(self.image().leaderless_partitions_of(id), |it| it.replicas.contains(&id));
         for (topic, index) in vacant {
             self.change_partition(topic, index, Election::Needed, |_| {});
         }
     }
 
-    /// The partitions of one broker that `which` picks.
-    fn broker_partitions_where(
-        &self,
-        id: BrokerId,
-        which: impl Fn(&PartitionImage) -> bool,
-    ) -> Vec<(TopicId, i32)> {
-        let picked = self.image().partitions_of(id).filter(|(_, _, partition)| which(partition));
-        picked.map(|(topic, index, _)| (topic.id, index)).collect()
-    }
-
     /// The partitions that `which` picks.
     pub(super) fn partitions_where(&self, which: impl Fn(&PartitionImage) -> bool) -> Vec<(TopicId, i32)> {
         let partitions = self.image().topics().flat_map(|topic| {
-            topic.partitions.iter().map(|(index, partition)| (topic.id, *index, partition))
+            topic.partitions.iter().map(move |(index, partition)| (topic, *index, partition.as_ref()))
         });
-        partitions
-            .filter(|(_, _, partition)| which(partition))
-            .map(|(topic, index, _)| (topic, index))
-            .collect()
+        ids_where(partitions, which)
     }
+}
+
+fn ids_where<'a>(
+    partitions: impl Iterator<Item = (&'a TopicImage, i32, &'a PartitionImage)>,
+    which: impl Fn(&PartitionImage) -> bool,
+) -> Vec<(TopicId, i32)> {
+    let picked = partitions.filter(|(.., partition)| which(partition));
+    picked.map(|(topic, index, _)| (topic.id, index)).collect()
 }

@@ -243,18 +243,19 @@ impl Log {
     /// Whether more is not synced yet than `flush.messages` and `flush.ms` allow.
     #[must_use]
     pub fn is_flush_due(&self, now_ms: i64) -> bool {
-        let view = self.shared.read();
-        let unsynced = view.end_offset.0 - view.recovery_point.0;
+        let unsynced = self.unsynced_records();
         unsynced >= self.config.flush_messages
             || unsynced > 0 && now_ms.saturating_sub(self.unsynced_ms) >= self.config.flush_ms
     }
 
     /// Whether a flush can become due by the passing of time alone.
     pub(crate) fn has_timed_flush(&self) -> bool {
-        self.config.flush_ms < i64::MAX && {
-            let view = self.shared.read();
-            view.end_offset > view.recovery_point
-        }
+        self.config.flush_ms < i64::MAX && self.unsynced_records() > 0
+    }
+
+    fn unsynced_records(&self) -> i64 {
+        let view = self.shared.read();
+        view.end_offset.0 - view.recovery_point.0
     }
 
     /// Makes everything survive a crash, and returns the offset up to which it does.

@@ -87,7 +87,8 @@ impl LogManager {
     #[must_use]
     pub fn contains(&self, partition: &TopicPartition) -> bool {
         // In this order, a log that is opened meanwhile is not missed.
-        self.logs.unopened_log(partition).is_some() || self.logs.current.read().contains_key(partition)
+        let is_unopened = self.logs.unopened().iter().any(|log| log.partition == *partition);
+        is_unopened || self.logs.current.read().contains_key(partition)
     }
 
     /// Every log directory as it is now.
