@@ -72,9 +72,9 @@ impl Probe<()> {
 /// a request.
 ///
 /// # Errors
-/// When it does not within `patience` or cannot at all, or the run is interrupted.
+/// When it does not within `timeout` or cannot at all, or the run is interrupted.
 pub fn until<T>(
-    patience: Duration,
+    timeout: Duration,
     mut probe: impl FnMut() -> anyhow::Result<Probe<T>>,
 ) -> Result<T, WaitError> {
     let started = Instant::now();
@@ -85,8 +85,8 @@ pub fn until<T>(
             Ok(Probe::NotYet(found)) => found,
             Err(error) => format!("{error:#}"),
         };
-        if started.elapsed() >= patience {
-            return Err(WaitError::TimedOut { patience, last });
+        if started.elapsed() >= timeout {
+            return Err(WaitError::TimedOut { patience: timeout, last });
         }
         if is_interrupted() {
             return Err(WaitError::Interrupted);

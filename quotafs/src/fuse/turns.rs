@@ -153,9 +153,9 @@ impl Turns {
         !matches!(poll(&mut [PollFd::new(device, PollFlags::IN)], Some(&at_once)), Ok(0))
     }
 
-    fn busy_poll(&self, patience: Duration) -> bool {
+    fn busy_poll(&self, timeout: Duration) -> bool {
         let began = Instant::now();
-        while began.elapsed() < patience {
+        while began.elapsed() < timeout {
             if self.is_pending() {
                 return true;
             }

@@ -90,7 +90,7 @@ impl Injector<'_> {
 
     /// Removes a disk's rules and limits, and gives it at least its initial size.
     pub(super) fn reset(&self, id: i32, disk: &Disk) -> anyhow::Result<()> {
-        disk.mend()?;
+        disk.repair()?;
         apply(&DiskAction::Free, disk)?;
         disk.resize(self.initial_size(id, disk)?.max(disk.usage()?.size_bytes))
     }
@@ -116,7 +116,7 @@ fn apply(action: &DiskAction, disk: &Disk) -> anyhow::Result<()> {
             rules.push(Rule::clone(rule));
             disk.set_faults(rules)
         }
-        DiskAction::Repair => disk.mend(),
+        DiskAction::Repair => disk.repair(),
         DiskAction::DeleteFiles => disk.clear(),
         DiskAction::Corrupt | DiskAction::Wipe => {
             bail!("{} applies to a node's disks together", action.name())

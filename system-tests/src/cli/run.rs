@@ -45,8 +45,8 @@ pub(super) struct Arguments {
     #[arg(long)]
     seed: Option<u64>,
     /// The timeout for each awaited condition, such as 30s.
-    #[arg(long = "timeout", alias = "patience", value_name = "DURATION", value_parser = super::duration)]
-    patience: Option<Duration>,
+    #[arg(long, alias = "patience", value_name = "DURATION", value_parser = super::duration)]
+    timeout: Option<Duration>,
     /// Write run.json, report.html, junit.xml and the nodes' logs into this directory.
     #[arg(long)]
     report: Option<PathBuf>,
@@ -76,7 +76,7 @@ impl Arguments {
             .collect::<anyhow::Result<Vec<_>>>()?;
         let seed = self.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
         let cast = casts.first().context("no target is chosen")?.clone();
-        let patience = self.patience.unwrap_or(wait::TIMEOUT);
+        let patience = self.timeout.unwrap_or(wait::TIMEOUT);
         let options = Options { cast, seed, patience, report: self.report.clone(), view };
         let mut suite = Suite::new(options)?;
         if self.secure {

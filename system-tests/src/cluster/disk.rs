@@ -137,7 +137,7 @@ impl Disk {
         Ok(Some(Suspension { disk: self, rules }))
     }
 
-    /// Has every write to the disk fail with EIO, as a broken one does, until [`Self::mend`].
+    /// Has every write to the disk fail with EIO, as a broken one does, until [`Self::repair`].
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -147,7 +147,7 @@ impl Disk {
         self.set_faults([Rule::new("broken", broken).on(writes)])
     }
 
-    /// Blocks all reads and changes until [`Self::mend`].
+    /// Blocks all reads and changes until [`Self::repair`].
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -157,7 +157,7 @@ impl Disk {
         self.set_faults([Rule::new("hangs", Effect::Hang).on(all)])
     }
 
-    /// Lets all reads and writes together carry no more than this, until [`Self::mend`].
+    /// Lets all reads and writes together carry no more than this, until [`Self::repair`].
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -169,8 +169,17 @@ impl Disk {
     ///
     /// # Errors
     /// When the filesystem refuses.
-    pub fn mend(&self) -> anyhow::Result<()> {
+    pub fn repair(&self) -> anyhow::Result<()> {
         self.set_faults([])
+    }
+
+    /// The former name of [`repair`](Self::repair).
+    ///
+    /// # Errors
+    /// As `repair`.
+    #[deprecated(note = "renamed to `repair`")]
+    pub fn mend(&self) -> anyhow::Result<()> {
+        self.repair()
     }
 
     /// Loses the power: what was not synced is gone. The node has to be killed before.

@@ -306,11 +306,11 @@ impl Cluster {
     ///
     /// # Errors
     /// When one does not end in time.
-    pub fn stop(&mut self, patience: Duration) -> anyhow::Result<()> {
+    pub fn stop(&mut self, timeout: Duration) -> anyhow::Result<()> {
         for node in &mut self.nodes {
             node.signal(rustix::process::Signal::TERM);
         }
-        self.nodes.iter_mut().try_for_each(|node| node.stop(patience).map(drop))
+        self.nodes.iter_mut().try_for_each(|node| node.stop(timeout).map(drop))
     }
 }
 
@@ -318,7 +318,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         // Nobody can be killed who waits for a disk.
         for disk in self.nodes.iter().flat_map(Node::disks) {
-            let _ = disk.mend();
+            let _ = disk.repair();
         }
     }
 }

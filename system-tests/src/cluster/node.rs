@@ -170,8 +170,8 @@ impl Node {
     /// Asks the process to end and waits for it.
     ///
     /// # Errors
-    /// When it has not exited within `patience`; it is then killed.
-    pub fn stop(&mut self, patience: Duration) -> anyhow::Result<Option<ExitStatus>> {
+    /// When it has not exited within `timeout`; it is then killed.
+    pub fn stop(&mut self, timeout: Duration) -> anyhow::Result<Option<ExitStatus>> {
         if self.process.is_none() {
             return Ok(None);
         }
@@ -179,7 +179,7 @@ impl Node {
         // A paused process handles no signal.
         self.signal(Signal::CONT);
         let asked = Instant::now();
-        while self.is_running() && asked.elapsed() < patience && !wait::is_interrupted() {
+        while self.is_running() && asked.elapsed() < timeout && !wait::is_interrupted() {
             std::thread::sleep(END_INTERVAL);
         }
         let status = self.ended();
@@ -187,7 +187,7 @@ impl Node {
         if status.is_none() && wait::is_interrupted() {
             return Err(WaitError::Interrupted.into());
         }
-        let (id, timeout_s) = (self.id, patience.as_secs());
+        let (id, timeout_s) = (self.id, timeout.as_secs());
         ensure!(status.is_some(), "node {id} did not exit within {timeout_s} s of SIGTERM, and was killed");
         Ok(status)
     }
@@ -196,8 +196,8 @@ impl Node {
     ///
     /// # Errors
     /// When it does not end in time, or the new one cannot be run.
-    pub fn upgrade(&mut self, patience: Duration) -> anyhow::Result<()> {
-        self.stop(patience)?;
+    pub fn upgrade(&mut self, timeout: Duration) -> anyhow::Result<()> {
+        self.stop(timeout)?;
         if let Some(next) = &self.next {
             self.target = Arc::clone(next);
         }

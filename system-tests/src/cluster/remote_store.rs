@@ -86,7 +86,7 @@ impl RemoteStore {
         match (&self.server, is_hung) {
             (Some((server, _)), _) => server.signal(if is_hung { Signal::STOP } else { Signal::CONT }),
             (None, true) => self.disk.hang()?,
-            (None, false) => self.disk.mend()?,
+            (None, false) => self.disk.repair()?,
         }
         Ok(())
     }

@@ -26,7 +26,7 @@ pub struct TestContext {
     pub(super) cast: ClusterSpec,
     pub(super) folder: PathBuf,
     pub(super) recorder: Arc<Recorder>,
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
     pub(super) secure: bool,
     /// Repeats the scenario's choices.
     pub seed: u64,
@@ -39,7 +39,7 @@ impl TestContext {
         let cast = ClusterSpec { brokers, controller: None, next: None, backend: Arc::new(Loopback) };
         let recorder = Arc::new(Recorder::new(Clock::start(), View::lines(), ScenarioRecord::default()));
         cluster.record(&recorder);
-        Ok(Self { cast, folder: PathBuf::new(), recorder, patience: wait::TIMEOUT, secure: false, seed: 0 })
+        Ok(Self { cast, folder: PathBuf::new(), recorder, timeout: wait::TIMEOUT, secure: false, seed: 0 })
     }
 
     pub(crate) fn recorder(&self) -> &Recorder {
@@ -100,7 +100,7 @@ impl TestContext {
         condition: &str,
         probe: impl FnMut() -> anyhow::Result<Probe<T>>,
     ) -> anyhow::Result<T> {
-        self.step(condition, || Ok(wait::until(self.patience, probe)?))
+        self.step(condition, || Ok(wait::until(self.timeout, probe)?))
     }
 
     /// Makes a topic, as soon as the cluster takes it: brokers that come back are not yet all there.
@@ -155,8 +155,15 @@ impl TestContext {
 
     /// The timeout for each awaited condition.
     #[must_use]
+    pub const fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// The former name of [`timeout`](Self::timeout).
+    #[deprecated(note = "renamed to `timeout`")]
+    #[must_use]
     pub const fn patience(&self) -> Duration {
-        self.patience
+        self.timeout
     }
 
     /// Waits until every log directory of the cluster holds less than `bytes` (the ballast, where there is

@@ -114,7 +114,7 @@ impl Suite {
             recorder: Arc::clone(&recorder),
             seed: self.options.seed,
             secure: self.secure,
-            patience: self.options.patience,
+            timeout: self.options.patience,
         };
         let result = self.supervise(&context, play);
         let is_interruption =
@@ -151,7 +151,7 @@ impl Suite {
         std::thread::scope(|scope| {
             let (_running, receiver) = mpsc::sync_channel(0);
             scope.spawn(move || {
-                if let Some(failure) = watchdog::watch(&context.recorder, context.patience, &receiver) {
+                if let Some(failure) = watchdog::watch(&context.recorder, context.timeout, &receiver) {
                     self.abort(context, failure);
                 }
             });

@@ -36,7 +36,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         let led = led()?;
         Ok(crate::wait::Probe::holds(led == 1, || format!("{led} have one")))
     })?;
-    context.step("the disk is repaired", || disk.mend())?;
+    context.step("the disk is repaired", || disk.repair())?;
     context.progress("the other partition continues", &orders, 400)?;
     ensure!(led()? == 1, "the directory came back without a restart");
 

@@ -54,8 +54,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let expected = invoices(&history);
     let ends = (0..PARTITIONS).map(|partition| (partition, 0)).collect();
     context.until("every order has its invoice", || {
-        let patience = Duration::from_secs(60);
-        let found = read_all(&cluster.bootstrap(), "invoices", &ends, context.clock(), patience)?.read.len();
+        let timeout = Duration::from_secs(60);
+        let found = read_all(&cluster.bootstrap(), "invoices", &ends, context.clock(), timeout)?.read.len();
         let wanted = expected.sent.len();
         Ok(Probe::holds(found >= wanted, || format!("there are {found} of {wanted} invoices")))
     })?;

@@ -28,7 +28,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("its disk hangs", || disk.hang())?;
     // More than all threads that a broker has for requests.
     context.progress("the other directory continues", &calm, 1_000)?;
-    context.step("the disk responds", || disk.mend())?;
+    context.step("the disk responds", || disk.repair())?;
     context.progress("the partition that was stuck continues", &stuck, 200)?;
     context.partitions("it is led", &cluster, "stuck", PartitionView::is_whole)?;
     context.verify(&cluster, calm.stop(), Vec::new())?;

@@ -31,7 +31,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         node.kill();
         let before = node.log().len();
         node.start()?;
-        crate::wait::until(context.patience(), || {
+        crate::wait::until(context.timeout(), || {
             Ok(Probe::holds(node.log().len() > before, || "it has logged nothing".into()))
         })?;
         node.kill();

@@ -31,7 +31,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("records are written", &orders, 300)?;
     context.step("node 1 is killed, its disk fault removed, and started", || {
         cluster.node(1)?.kill();
-        cluster.disk(1, 0)?.mend()?;
+        cluster.disk(1, 0)?.repair()?;
         cluster.node(1)?.start()?;
         cluster.wait_until_ready()
     })?;

@@ -41,7 +41,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         })?;
         serves(&cluster)?;
         context.step("stop it and start it", || {
-            cluster.node(1)?.stop(context.patience())?;
+            cluster.node(1)?.stop(context.timeout())?;
             cluster.revive()
         })?;
         serves(&cluster)?;

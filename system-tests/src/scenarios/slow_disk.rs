@@ -25,7 +25,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         partition.is_led() && !partition.in_sync.contains(&1)
     })?;
     context.progress("the producers continue", &orders, 500)?;
-    context.step("the disk is fast again", || disk.mend())?;
+    context.step("the disk is fast again", || disk.repair())?;
     context.partitions("node 1 has caught up", &cluster, "orders", PartitionView::is_whole)?;
     context.verify(&cluster, orders.stop(), Vec::new()).map(drop)
 }

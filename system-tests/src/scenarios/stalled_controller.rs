@@ -26,7 +26,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.progress("the producers continue", &orders, 300)?;
     context.create(&cluster, &NewTopic::new("meanwhile", vec![vec![node % 3 + 1]]))?;
-    context.step("the disks respond", || cluster.node(node)?.disks().try_for_each(|disk| disk.mend()))?;
+    context.step("the disks respond", || cluster.node(node)?.disks().try_for_each(|disk| disk.repair()))?;
     context.quorum_in_sync(&cluster)?;
     context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
     context.verify_from_zero(&cluster, orders.stop())

@@ -25,7 +25,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         partition.is_led() && !partition.in_sync.contains(&node)
     })?;
     context.progress("the producers continue", &orders, 300)?;
-    context.step("the disk responds", || cluster.disk(node, 0)?.mend())?;
+    context.step("the disk responds", || cluster.disk(node, 0)?.repair())?;
     context.directory_state(&mut cluster, node, "online")?;
     context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
     context.verify_from_zero(&cluster, orders.stop())

@@ -60,7 +60,7 @@ impl<'a> Session<'a> {
             outputs: context.directory().into(),
         };
         let injector =
-            Injector::new(cluster, plan.topics.clone(), plan.timeout.unwrap_or(context.patience()))?;
+            Injector::new(cluster, plan.topics.clone(), plan.timeout.unwrap_or(context.timeout()))?;
         let (producers, groups, applications, expected_exits) = Default::default();
         let mut session = Self {
             context,
@@ -122,7 +122,7 @@ impl<'a> Session<'a> {
     }
 
     fn timeout(&self) -> Duration {
-        self.plan.timeout.unwrap_or(self.context.patience())
+        self.plan.timeout.unwrap_or(self.context.timeout())
     }
 
     fn run_step(&mut self, step: &PlanStep) -> anyhow::Result<()> {

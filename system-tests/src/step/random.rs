@@ -20,7 +20,7 @@ enum NodeState {
     /// Writes to this directory fail.
     Broken(usize),
     /// It has given up a directory that is sound again.
-    Mended,
+    Repaired,
 }
 
 /// The steps that a seed stands for, for a cluster of one layout.
@@ -70,11 +70,11 @@ impl Iterator for Steps {
                 (Step::Mend(Place { directory, ..place }), NodeState::Running)
             }
             NodeState::Broken(directory) if choice < 16 => {
-                (Step::Mend(Place { directory, ..place }), NodeState::Mended)
+                (Step::Mend(Place { directory, ..place }), NodeState::Repaired)
             }
             // Any access to the disk would block.
             NodeState::Hanging(_) => (Step::Relieve, *state),
-            NodeState::Mended => (Step::Kill(*node), NodeState::Down),
+            NodeState::Repaired => (Step::Kill(*node), NodeState::Down),
             state => (fill_or_free(place, choice, self.directory_bytes), state),
         };
         *state = next;

@@ -39,7 +39,7 @@ pub fn read_all(
     topic: &str,
     ends: &BTreeMap<i32, i64>,
     clock: Clock,
-    patience: Duration,
+    timeout: Duration,
 ) -> anyhow::Result<Contents> {
     let consumer: BaseConsumer = client(bootstrap)
         .set("group.id", "reader")
@@ -56,7 +56,7 @@ pub fn read_all(
     let started = Instant::now();
     let mut contents = Contents { unfinished: ends.keys().copied().collect(), ..Contents::default() };
     let mut next = BTreeMap::new();
-    while !contents.unfinished.is_empty() && started.elapsed() < patience {
+    while !contents.unfinished.is_empty() && started.elapsed() < timeout {
         if wait::is_interrupted() {
             return Err(WaitError::Interrupted.into());
         }
@@ -87,8 +87,8 @@ pub fn read_all(
     // On the same connection a fetch that waits for records would block each question.
     consumer.unassign().context("ending the fetches")?;
     for partition in ends.keys().filter(|partition| !contents.unfinished.contains(partition)) {
-        let start = start_offset(&consumer, topic, *partition, patience)
-            .context("asking where a partition begins")?;
+        let start =
+            start_offset(&consumer, topic, *partition, timeout).context("asking where a partition begins")?;
         contents.starts.insert(*partition, start);
     }
     Ok(contents)

@@ -102,19 +102,28 @@ impl Folder {
     ///
     /// # Errors
     /// When one cannot be written.
-    pub fn mend(&self) -> io::Result<Vec<PathBuf>> {
+    pub fn restore(&self) -> io::Result<Vec<PathBuf>> {
         let files: Vec<_> = {
             let mut files = self.files.lock();
             files.retain(|file| file.strong_count() > 0);
             files.iter().filter_map(Weak::upgrade).collect()
         };
-        let mut mended = Vec::new();
+        let mut restored = Vec::new();
         for file in files {
-            if file.mend()? {
-                mended.push(file.path.clone());
+            if file.restore()? {
+                restored.push(file.path.clone());
             }
         }
-        Ok(mended)
+        Ok(restored)
+    }
+
+    /// The former name of [`restore`](Self::restore).
+    ///
+    /// # Errors
+    /// As `restore`.
+    #[deprecated(note = "renamed to `restore`")]
+    pub fn mend(&self) -> io::Result<Vec<PathBuf>> {
+        self.restore()
     }
 }
 
@@ -200,7 +209,7 @@ impl NamedFile {
 
     /// Gives the content its name again, if that is gone or stands for another file. Says whether there was
     /// need.
-    fn mend(&self) -> io::Result<bool> {
+    fn restore(&self) -> io::Result<bool> {
         if !self.is_displaced(&self.file())? {
             return Ok(false);
         }
@@ -268,13 +277,13 @@ mod tests {
         let (vote, log) = (folder.open("vote").unwrap(), folder.open("log").unwrap());
         vote.write_at(b"mine", 0).unwrap();
         log.write_at(b"entries", 0).unwrap();
-        assert_eq!(folder.mend().unwrap(), [""; 0].map(PathBuf::from));
+        assert_eq!(folder.restore().unwrap(), [""; 0].map(PathBuf::from));
         std::fs::remove_dir_all(&path).unwrap();
-        assert_eq!(folder.mend().unwrap(), ["vote", "log"].map(|name| path.join(name)));
+        assert_eq!(folder.restore().unwrap(), ["vote", "log"].map(|name| path.join(name)));
         // Another file of the same name is no vote of this member.
         std::fs::remove_file(path.join("vote")).unwrap();
         std::fs::write(path.join("vote"), "another").unwrap();
-        assert_eq!(folder.mend().unwrap(), [path.join("vote")]);
+        assert_eq!(folder.restore().unwrap(), [path.join("vote")]);
         vote.write_at(b"M", 0).unwrap();
         vote.sync().unwrap();
         assert_eq!(std::fs::read(path.join("vote")).unwrap(), b"Mine");

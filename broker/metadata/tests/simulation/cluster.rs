@@ -23,7 +23,7 @@ pub(crate) const IDS: RangeInclusive<i32> = 1..=5;
 const FILE_BYTES: u64 = 32 << 10;
 const HEARTBEAT: Duration = Duration::from_millis(100);
 /// A controller may wait half a minute before it tries its disk again.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 struct NoRules;
 
@@ -221,7 +221,7 @@ impl Cluster {
 
     /// Somebody leads again, and all voters come to its log.
     pub(crate) async fn agree(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !self.write("last".to_owned()).await {
             assert!(Instant::now() < deadline, "nobody leads though nothing is wrong any more:{self}");
             sleep(HEARTBEAT).await;

@@ -286,22 +286,22 @@ impl std::fmt::Debug for ControllerNode {
 /// Restores the quorum's files if they are deleted.
 async fn guard(folder: Folder) {
     const INTERVAL: Duration = Duration::from_secs(1);
-    let mut is_told = false;
+    let mut is_logged = false;
     loop {
         tokio::time::sleep(INTERVAL).await;
         let folder = folder.clone();
         // It panics on no path.
-        let Ok(mended) = tokio::task::spawn_blocking(move || folder.mend()).await else { return };
-        match &mended {
-            Ok(mended) if !mended.is_empty() => {
-                tracing::warn!(?mended, "rewrote quorum files that were deleted");
+        let Ok(restored) = tokio::task::spawn_blocking(move || folder.restore()).await else { return };
+        match &restored {
+            Ok(restored) if !restored.is_empty() => {
+                tracing::warn!(?restored, "rewrote quorum files that were deleted");
             }
-            Err(error) if !is_told => {
+            Err(error) if !is_logged => {
                 tracing::error!(%error, "quorum files were deleted and cannot be rewritten yet: do not stop this controller");
             }
             _ => {}
         }
-        is_told = mended.is_err();
+        is_logged = restored.is_err();
     }
 }
 

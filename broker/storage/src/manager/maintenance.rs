@@ -78,18 +78,18 @@ impl MaintenanceWorker {
             mailbox: Arc::clone(&mailbox),
         };
         threads.push(named("scrubber").spawn(|| scrubber.run())?);
-        let guard = FileWatcher {
+        let watcher = FileWatcher {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
             mailbox: Arc::clone(&mailbox),
             directories: config.log_dirs.len(),
         };
-        threads.push(named("guard").spawn(|| guard.run())?);
+        threads.push(named("file-watcher").spawn(|| watcher.run())?);
         let (watched, timer) = (Arc::clone(&directory), Arc::clone(&mailbox));
         threads
             .push(named("stall-detector").spawn(move || watched.detect_stalls(|pause| timer.rest(pause)))?);
         let work = Work { directory: Arc::clone(&directory), logs, config, mailbox: Arc::clone(&mailbox) };
-        threads.push(named("keeper").spawn(|| work.run())?);
+        threads.push(named("maintenance").spawn(|| work.run())?);
         Ok(Self { mailbox, directory, threads: Mutex::new(threads) })
     }
 

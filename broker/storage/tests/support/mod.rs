@@ -43,7 +43,7 @@ pub async fn start_with(config: StorageConfig) -> Arc<LogManager> {
             }
         }
     };
-    tokio::time::timeout(DEADLINE, starting).await.expect("the directories are let go in time")
+    tokio::time::timeout(DEADLINE, starting).await.expect("the directories are unlocked in time")
 }
 
 pub fn partition(topic: &str) -> TopicIdPartition {

@@ -45,9 +45,9 @@ pub(crate) struct Matches {
 /// | from | at | to |
 /// |---|---|---|
 /// | any | the target takes partitions away that it has | `Revoking`, in its present epoch |
-/// | `Revoking` | it has let go of them | `Stable` or `Waiting`, in the group's epoch |
+/// | `Revoking` | it has revoked them | `Stable` or `Waiting`, in the group's epoch |
 /// | any | others still have partitions that it is to get | `Waiting` |
-/// | `Waiting` | they have let go | `Stable` |
+/// | `Waiting` | they have revoked them | `Stable` |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum MemberState {
     /// Has all of its target.

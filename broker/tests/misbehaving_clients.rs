@@ -25,7 +25,7 @@ use wire::shape::{REQUEST_ELEMENTS_MAX, STRING_BYTES_MAX};
 const CROWD: usize = 10_000;
 /// The descriptors that this process needs besides one per connection.
 const OWN_FILES: usize = 200;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// `plimsoll dev`, in a process whose memory is nobody else's.
 struct Broker {
@@ -78,7 +78,7 @@ const QUESTION: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
 /// One of the crowd, each fifth of its own kind.
 fn join_crowd(address: SocketAddr, number: usize) -> TcpStream {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     match number % 5 {
         0 => {}
         1 => stream.write_all(&[0, 0]).unwrap(),
@@ -171,7 +171,7 @@ fn is_answered(address: SocketAddr, api_key: i16, version: i16, body: &[u8]) -> 
     let header = [api_key.to_be_bytes(), version.to_be_bytes(), [0, 0], [0, 1], [0xff, 0xff]].concat();
     let length = (header.len() + body.len()) as u32;
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(&[&length.to_be_bytes(), &header[..], body].concat()).unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
     stream.read(&mut [0]).unwrap() > 0

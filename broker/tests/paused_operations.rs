@@ -1,4 +1,4 @@
-//! A cluster that was told to hold still does, also under the next controller.
+//! Paused automatic operations stay paused, also under the next controller.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod cluster;
