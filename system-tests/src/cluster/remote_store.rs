@@ -67,9 +67,8 @@ impl RemoteStore {
     /// Has the nodes use this store, with short intervals, unless the layout turns tiered storage off.
     pub(crate) fn attach(&self, mut layout: Layout) -> Layout {
         layout.properties.entry("remote.log.storage.system.enable".into()).or_insert("true".into());
-        let layout = layout
-            .property("remote.log.manager.task.interval.ms", 200)
-            .property("remote.log.storage.request.timeout.ms", 5000);
+        layout.properties.entry("remote.log.storage.request.timeout.ms".into()).or_insert("5000".into());
+        let layout = layout.property("remote.log.manager.task.interval.ms", 200);
         let Some((_, address)) = &self.server else {
             return layout.property("remote.log.storage.url", self.disk.path().join(BUCKET).display());
         };

@@ -24,8 +24,10 @@ pub(crate) const S3: Scenario = Scenario {
 const ENABLE: &str = "remote.log.storage.system.enable";
 
 fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
-    let tiered = &mut context
-        .tiered_cluster(Layout::new(3, 1).directory_bytes(40 * MIB).property(ENABLE, false), kind)?;
+    // Three nodes upload their whole logs at once, which a busy machine does not do within the usual timeout.
+    let layout = Layout::new(3, 1).property("remote.log.storage.request.timeout.ms", 30_000);
+    let tiered =
+        &mut context.tiered_cluster(layout.directory_bytes(40 * MIB).property(ENABLE, false), kind)?;
     let TieredCluster { cluster, .. } = tiered;
     context.create(cluster, &NewTopic::on_three_nodes("orders").config("segment.bytes", 1024 * MIB))?;
     let load = Load { records_per_second: Some(600), ..Load::new("orders", 3) };
