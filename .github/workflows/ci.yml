@@ -13,11 +13,16 @@ permissions:
 
 jobs:
   checks:
-    name: ${{ matrix.script }}
+    name: ${{ matrix.script }} ${{ matrix.shard }}
     strategy:
       fail-fast: false
       matrix:
-        script: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["test"]' || '["test", "nightly"]') }}
+        # A job may take six hours, which is too close to the time of the whole nightly run.
+        include: >-
+          ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[{"script": "test"}]' ||
+          '[{"script": "test"}, {"script": "nightly", "shard": "1/2"}, {"script": "nightly", "shard": "2/2"}]') }}
+    env:
+      SHARD: ${{ matrix.shard }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.script == 'test' && 90 || 360 }}
     steps:
@@ -35,7 +40,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: ${{ matrix.script }}-reports
+          name: ${{ matrix.script }}-${{ strategy.job-index }}-reports
           path: |
             target/main-job
             target/nextest
