@@ -1,6 +1,7 @@
 //! A broker's connection to remote storage, and the limits that all its partitions share.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -31,6 +32,8 @@ pub struct Tier {
     upload_permits: Mutex<usize>,
     /// One permit for each read that waits for the store.
     pub(crate) reads: Arc<Semaphore>,
+    /// Whether the staging files of an earlier process's probes are deleted.
+    is_probe_clean: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -65,6 +68,7 @@ impl Tier {
             uploads: Arc::new(Semaphore::new(1)),
             upload_permits: Mutex::new(1),
             reads: Arc::new(Semaphore::new(reads_max)),
+            is_probe_clean: AtomicBool::new(false),
         }))
     }
 
@@ -108,7 +112,12 @@ impl Tier {
     pub async fn probe(&self, broker: BrokerId) -> Result<(), RemoteError> {
         let path = format!("probes/{broker}");
         self.store.put_verified(&path, vec![Bytes::from_static(b"probe\n")]).await?;
-        self.store.delete(&path).await
+        self.store.delete(&path).await?;
+        if !self.is_probe_clean.load(Ordering::Relaxed) {
+            self.store.delete_staged_of(&path).await?;
+            self.is_probe_clean.store(true, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     /// The topics that have objects in the store.

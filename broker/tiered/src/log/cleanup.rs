@@ -12,10 +12,14 @@ use super::maintain::Progress;
 use crate::catalog::Catalog;
 use crate::layout::{Intent, Segment};
 use crate::manifest::{self, Start};
+use crate::store::StagedFile;
 use crate::{Mode, RemoteError, Situation};
 
 /// The interval at which the leader looks for uploads that its followers abandoned.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
+/// A new leader looks a second time after this delay, because the previous one may begin an upload before it
+/// learns of the change.
+const SECOND_CLEANUP_DELAY: Duration = Duration::from_secs(10);
 const DELETIONS_AT_ONCE: usize = 8;
 
 impl RemoteLog {
@@ -76,6 +80,22 @@ impl RemoteLog {
         Ok(intents)
     }
 
+    /// The staging files of intents and manifests, each with the upload that it belongs to. They are found by
+    /// their own names, because an intent's staging file has no intent, and a manifest's may outlive it.
+    async fn staged_uploads(&self, situation: &Situation) -> Result<Vec<(Intent, StagedFile)>, RemoteError> {
+        let mut uploads = Vec::new();
+        for file in self.tier.store.list_staged(&self.paths.intents()).await? {
+            uploads.extend(Intent::parse(&file.object).map(|intent| (intent, file)));
+        }
+        for file in self.tier.store.list_staged(&self.paths.manifests()).await? {
+            if let Some(Segment { base, end, id, .. }) = Segment::parse(&file.object) {
+                uploads.push((Intent { base, end, id }, file));
+            }
+        }
+        uploads.retain(|(intent, _)| intent.id.epoch <= situation.leader_epoch);
+        Ok(uploads)
+    }
+
     /// Deletes the unfinished uploads whose records are deleted or have another copy. Age is no evidence: a
     /// slow upload may still finish, and a replica may then rely on it.
     pub(super) async fn delete_abandoned(
@@ -83,27 +103,51 @@ impl RemoteLog {
         situation: &Situation,
         progress: &mut Progress,
     ) -> Result<(), RemoteError> {
-        if !situation.is_leader || progress.cleaned_at.is_some_and(|at| at.elapsed() < CLEANUP_INTERVAL) {
+        if !situation.is_leader || progress.next_cleanup.is_some_and(|at| Instant::now() < at) {
             return Ok(());
         }
+        let staged = self.staged_uploads(situation).await?;
         let intents = self.intents(situation).await?;
-        if let Some(first) = intents.iter().map(|intent| intent.base).min() {
+        let uploads = intents.iter().chain(staged.iter().map(|(intent, _)| intent));
+        if let Some(first) = uploads.map(|intent| intent.base).min() {
             self.list_from(first).await?;
         }
-        let (history, mut is_clean) = (self.log.history(), true);
-        for intent in intents {
-            let (is_finished, is_replaced) = {
-                let catalog = self.catalog.read();
-                let is_finished = catalog.ending_from(intent.base).any(|segment| segment.id == intent.id);
-                (is_finished, catalog.copied_end(intent.base.max(history.start), &history) >= intent.end)
-            };
-            match (is_finished, is_replaced) {
-                (true, _) => self.tier.store.delete(&self.paths.intent(&intent)).await?,
-                (false, true) => self.discard(&intent).await?,
-                (false, false) => is_clean = false,
+
+        let history = self.log.history();
+        let is_replaced = |intent: &Intent| {
+            self.catalog.read().copied_end(intent.base.max(history.start), &history) >= intent.end
+        };
+        let mut is_clean = true;
+
+        // These go first: without its staging file, a manifest cannot appear after its data is deleted.
+        for (intent, file) in staged {
+            if is_replaced(&intent) {
+                self.tier.store.delete_staged(file).await?;
+            } else {
+                is_clean = false;
             }
         }
-        progress.cleaned_at = is_clean.then(Instant::now);
+        for intent in intents {
+            let is_finished = self.catalog.read().ending_from(intent.base).any(|it| it.id == intent.id);
+            if is_finished {
+                self.tier.store.delete(&self.paths.intent(&intent)).await?;
+            } else if is_replaced(&intent) {
+                self.discard(&intent).await?;
+            } else {
+                is_clean = false;
+            }
+        }
+        // Until the start is recorded, a follower may be writing it.
+        if self.catalog.read().recorded_start.is_some() {
+            self.tier.store.delete_staged_of(&self.paths.start()).await?;
+        }
+
+        if is_clean {
+            let is_first =
+                progress.cleaned_in.replace(situation.leader_epoch) != Some(situation.leader_epoch);
+            let delay = if is_first { SECOND_CLEANUP_DELAY } else { CLEANUP_INTERVAL };
+            progress.next_cleanup = Some(Instant::now() + delay);
+        }
         Ok(())
     }
 
@@ -125,9 +169,13 @@ impl RemoteLog {
                 self.record_start(self.log.start_offset()).await?;
             }
             self.delete_segments(listed, situation).await?;
+            for (_, file) in self.staged_uploads(situation).await? {
+                self.tier.store.delete_staged(file).await?;
+            }
             for intent in self.intents(situation).await? {
                 self.discard(&intent).await?;
             }
+            self.tier.store.delete_staged_of(&self.paths.start()).await?;
             progress.is_emptied = true;
         }
         self.is_listed.store(false, Ordering::Release);

@@ -23,8 +23,10 @@ pub(super) struct Progress {
     listed_in: Option<LeaderEpoch>,
     /// The offset that another replica is expected to copy, and since when.
     awaited: Option<(Offset, Instant)>,
-    /// The last time that no abandoned upload was left.
-    pub(super) cleaned_at: Option<Instant>,
+    /// When to look for abandoned uploads again; `None` while one may be left.
+    pub(super) next_cleanup: Option<Instant>,
+    /// The last epoch in which this replica, as the leader, found no abandoned upload left.
+    pub(super) cleaned_in: Option<LeaderEpoch>,
     /// Whether the remote records were deleted since tiering was disabled.
     pub(super) is_emptied: bool,
 }
@@ -91,7 +93,8 @@ impl RemoteLog {
         progress.is_emptied = false;
         if situation.is_leader && progress.listed_in != Some(situation.leader_epoch) {
             self.list_all(Duration::ZERO).await?;
-            (progress.listed_in, progress.cleaned_at) = (Some(situation.leader_epoch), None);
+            progress.listed_in = Some(situation.leader_epoch);
+            progress.next_cleanup = None;
         }
         self.ensure_listed().await?;
         self.expire(policy.mode).await;
@@ -126,9 +129,9 @@ impl RemoteLog {
                 self.record_start(self.log.start_offset()).await?;
             }
             // This round may be cancelled during the upload.
-            let cleaned_at = progress.cleaned_at.take();
+            let next_cleanup = progress.next_cleanup.take();
             self.upload(offsets, situation.leader_epoch, pace).await?;
-            progress.cleaned_at = cleaned_at;
+            progress.next_cleanup = next_cleanup;
             self.expire(policy.mode).await;
         }
     }

@@ -4,6 +4,7 @@
 mod buffers;
 mod config;
 mod health;
+mod staged;
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -21,6 +22,7 @@ use buffers::BufferPool;
 pub use config::{StoreConfig, StoreConfigError};
 use health::{Failure, Health};
 pub use health::{Operation, OperationCounts};
+pub(crate) use staged::StagedFile;
 
 use crate::RemoteError;
 
