@@ -90,6 +90,12 @@ impl Arguments {
         if !self.summarize.is_empty() {
             return self.summarize();
         }
+        if cfg!(debug_assertions) {
+            eprintln!(
+                "warning: this is an unoptimized build, so its figures say nothing about speed; \
+                 use `cargo run --release -- bench`"
+            );
+        }
         let view = View::new();
         let casts = self.target.iter().map(|name| cast(*name, &view)).collect::<anyhow::Result<Vec<_>>>()?;
         let plan = Plan {

@@ -4,6 +4,8 @@ mod bench;
 mod chaos;
 mod conformance;
 mod files;
+mod jobs;
+mod progress;
 mod run;
 mod soak;
 mod up;

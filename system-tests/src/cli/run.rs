@@ -2,20 +2,21 @@
 
 use std::collections::BTreeSet;
 use std::iter;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 
-use super::{BackendName, Machines, TargetName, files, verdict};
+use super::progress::Progress;
+use super::{BackendName, Machines, TargetName, files, jobs, verdict};
 use crate::plan::Plan;
-use crate::report;
 use crate::sabotage::Sabotage;
-use crate::scenario::{self, Options, Scenario, Suite, Tier};
-use crate::target::{ApacheKafka, ClusterSpec, Plimsoll};
-use crate::view::View;
-use crate::wait;
+use crate::scenario::{self, Job, Options, Scenario, Suite, TestContext, Tier};
+use crate::target::{self, ApacheKafka, ClusterSpec, Plimsoll};
+use crate::view::{Overview, View};
+use crate::{session, wait};
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
@@ -50,6 +51,13 @@ pub(super) struct Arguments {
     /// Write run.json, report.html, junit.xml and the nodes' logs into this directory.
     #[arg(long)]
     report: Option<PathBuf>,
+    /// The number of scenarios that run at the same time [default: three for each CPU, as far as memory allows;
+    /// one with scenario files, --hosts or Apache Kafka].
+    #[arg(long, short, value_name = "N")]
+    jobs: Option<NonZeroUsize>,
+    /// Print every step, not only those of failed scenarios. A single scenario file always does.
+    #[arg(long, short)]
+    verbose: bool,
 }
 
 impl Arguments {
@@ -60,8 +68,9 @@ impl Arguments {
             !self.secure || self.machines.backend == BackendName::Loopback,
             "--secure needs the loopback backend"
         );
-        let view = View::new();
-        let names = if self.target.is_empty() { vec![TargetName::Plimsoll] } else { self.target };
+        let at_once = self.jobs(&scenarios)?;
+        let view = View::lines();
+        let names = if self.target.is_empty() { vec![TargetName::Plimsoll] } else { self.target.clone() };
         let next = self.upgrade_to.map(|name| cast(name, &view)).transpose()?.map(|cast| cast.brokers);
         let casts = names
             .iter()
@@ -84,25 +93,58 @@ impl Arguments {
         }
         let started_at_ms = suite.record().started_at_ms;
         suite.report_failures_in(std::env::temp_dir().join(format!("plimsoll-failed-{started_at_ms}")));
-        for scenario in &scenarios {
-            for cast in &casts {
-                if !wait::is_interrupted() {
-                    suite.switch_to(cast);
-                    match scenario {
-                        Chosen::BuiltIn(scenario) => suite.run(scenario)?,
-                        Chosen::File(plan) => files::run(&mut suite, plan)?,
-                    };
-                }
-            }
-        }
-        if let Some(folder) = &self.report {
-            report::write(folder, suite.record())?;
-        }
-        println!("\n{}", verdict::table(suite.record()));
+
+        self.run_all(&mut suite, &scenarios, &casts, at_once)?;
+        println!("{}", verdict::footer(suite.record()));
+        write_report(&suite)?;
         if wait::is_interrupted() {
             bail!("interrupted");
         }
         Ok(suite.record().scenarios.iter().all(|scenario| scenario.verdict.failure().is_none()))
+    }
+
+    /// Runs each scenario on each target, and prints the result table.
+    fn run_all(
+        &self,
+        suite: &mut Suite,
+        scenarios: &[Chosen],
+        specs: &[ClusterSpec],
+        at_once: NonZeroUsize,
+    ) -> anyhow::Result<()> {
+        let jobs: Vec<_> = scenarios.iter().flat_map(|it| specs.iter().map(|spec| it.job(spec))).collect();
+        let is_verbose = self.verbose || matches!(scenarios, [Chosen::File(_)]);
+        if is_verbose && (jobs.len() == 1 || at_once == NonZeroUsize::MIN) {
+            suite.run_all(jobs, NonZeroUsize::MIN, &View::new())?;
+        } else {
+            let has_one_target = specs.len() == 1;
+            if let [spec] = specs {
+                println!("{}", verdict::heading([spec.name().as_str()]));
+            }
+            let progress = Progress { overview: Overview::new(jobs.len(), is_verbose), has_one_target };
+            suite.run_all(jobs, at_once, &progress)?;
+            if has_one_target {
+                return Ok(());
+            }
+        }
+        println!("\n{}", verdict::table(suite.record()));
+        Ok(())
+    }
+
+    /// The number of scenarios that run at the same time.
+    fn jobs(&self, scenarios: &[Chosen]) -> anyhow::Result<NonZeroUsize> {
+        if !self.machines.hosts.is_empty() {
+            ensure!(
+                self.jobs.is_none_or(|jobs| jobs == NonZeroUsize::MIN),
+                "--jobs must be 1 with --hosts, because all clusters use the same ports there"
+            );
+            return Ok(NonZeroUsize::MIN);
+        }
+        // A file's applications may use fixed ports or paths, and Java's start-up needs the CPUs.
+        let has_file = scenarios.iter().any(|scenario| matches!(scenario, Chosen::File(_)));
+        let has_java = self.target.iter().chain(&self.upgrade_to).any(|name| *name != TargetName::Plimsoll);
+        Ok(self
+            .jobs
+            .unwrap_or_else(|| if has_file || has_java { NonZeroUsize::MIN } else { jobs::default() }))
     }
 
     /// Reads every file now, so that a mistake in the last one does not show after the others have run.
@@ -133,6 +175,44 @@ impl Arguments {
 enum Chosen {
     BuiltIn(&'static Scenario),
     File(Box<Plan>),
+}
+
+impl Chosen {
+    fn job<'a>(
+        &'a self,
+        spec: &'a ClusterSpec,
+    ) -> Job<'a, impl FnOnce(&TestContext) -> anyhow::Result<()> + Send> {
+        let (name, shows) = match self {
+            Self::BuiltIn(scenario) => (scenario.name, scenario.shows),
+            Self::File(plan) => (plan.name.as_str(), plan.description.as_str()),
+        };
+        let play = move |context: &TestContext| match self {
+            Self::BuiltIn(scenario) => (scenario.play)(context),
+            Self::File(plan) => session::run(context, plan),
+        };
+        Job { name, shows, spec, play }
+    }
+}
+
+/// Completes the report, and prints its path. A run that has neither `--report` nor a failure replaces the
+/// report of the previous such run, so that reports do not pile up.
+fn write_report(suite: &Suite) -> anyhow::Result<()> {
+    let directory = match suite.report_directory() {
+        Some(directory) => {
+            suite.write_report(directory)?;
+            directory.to_owned()
+        }
+        None => {
+            let directory = target::cargo_target_directory().unwrap_or_else(target::cache_dir).join("report");
+            if let Err(error) = suite.write_report(&directory) {
+                eprintln!("warning: there is no report, see --report: {error:#}");
+                return Ok(());
+            }
+            directory
+        }
+    };
+    println!("report: {}", directory.join("report.html").display());
+    Ok(())
 }
 
 /// Prepares the brokers that a name stands for.

@@ -4,12 +4,23 @@ use std::fmt::Write as _;
 
 use crate::report::{RunRecord, ScenarioRecord, TestOutcome};
 
-/// A row for each scenario with a column for each target, then the reasons for failures and skips.
-pub(super) fn table(run: &RunRecord) -> String {
+/// The first line of a table with these targets.
+pub(super) fn heading<'a>(targets: impl IntoIterator<Item = &'a str>) -> String {
     let mut text = format!("{:26}", "scenario");
-    for target in run.targets() {
+    for target in targets {
         let _ = write!(text, "{target:22}");
     }
+    text
+}
+
+/// A scenario's row in a table with one target.
+pub(super) fn row(label: &str, scenario: &ScenarioRecord) -> String {
+    format!("{label:25} {}", cell(scenario))
+}
+
+/// A row for each scenario, with a column for each target.
+pub(super) fn table(run: &RunRecord) -> String {
+    let mut text = heading(run.targets());
     for name in run.names() {
         let _ = write!(text, "\n{name:25} ");
         for target in run.targets() {
@@ -17,7 +28,12 @@ pub(super) fn table(run: &RunRecord) -> String {
             let _ = write!(text, "{:22}", played.unwrap_or_default());
         }
     }
-    text.push('\n');
+    text
+}
+
+/// The text below the table: the reasons for failures and skips, and the seed.
+pub(super) fn footer(run: &RunRecord) -> String {
+    let mut text = String::new();
     for note in notes(run) {
         let _ = write!(text, "\n{note}");
     }

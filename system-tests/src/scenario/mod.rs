@@ -2,7 +2,9 @@
 
 mod context;
 mod full;
+mod job;
 mod orders;
+mod results;
 mod steps;
 mod suite;
 mod tiered;
@@ -12,6 +14,7 @@ use crate::scenarios;
 
 pub use context::TestContext;
 pub(crate) use full::PADDING;
+pub(crate) use job::{Job, Observer};
 pub use orders::{ORDERS, Orders};
 pub use suite::{Options, Suite};
 pub(crate) use tiered::TieredCluster;
@@ -38,7 +41,7 @@ pub enum Tier {
     Long,
 }
 
-/// Every scenario, in the order in which they run.
+/// Every scenario, in the order in which they start.
 pub const ALL: &[Scenario] = &[
     scenarios::one_directory_fills::SCENARIO,
     scenarios::every_directory_fills::SCENARIO,

@@ -1,22 +1,22 @@
-//! Runs scenarios one after the other.
+//! A run: its options, its directory and its scenarios, one after the other or side by side.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::collections::VecDeque;
+use std::num::NonZeroUsize;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 
-use super::{Scenario, TestContext, watchdog};
-use crate::backend::Skip;
+use super::job::{Job, JobRunner, Observer};
+use super::results::Results;
+use super::{Scenario, TestContext};
 use crate::cluster::RunFolder;
-use crate::report::{self, Recorder, RunRecord, ScenarioRecord, TestOutcome};
+use crate::report::RunRecord;
 use crate::target::ClusterSpec;
 use crate::view::View;
-use crate::wait::WaitError;
-use crate::workload::Clock;
+use crate::wait;
 
 /// The options of a run.
 #[derive(Debug)]
@@ -38,8 +38,7 @@ pub struct Options {
 pub struct Suite {
     options: Options,
     folder: RunFolder,
-    record: RunRecord,
-    failure_report: Option<PathBuf>,
+    results: Results,
     secure: bool,
 }
 
@@ -56,7 +55,8 @@ impl Suite {
             seed: options.seed,
             scenarios: Vec::new(),
         };
-        Ok(Self { options, folder, record, failure_report: None, secure: false })
+        let results = Results::new(record, options.report.clone());
+        Ok(Self { options, folder, results, secure: false })
     }
 
     /// Gives every cluster from now on SASL_SSL listeners and ACLs.
@@ -67,7 +67,7 @@ impl Suite {
     /// Names the directory that receives the report and logs once a scenario fails, unless
     /// [`Options::report`] is set.
     pub fn report_failures_in(&mut self, directory: PathBuf) {
-        self.failure_report = Some(directory);
+        self.results.failure_report = Some(directory);
     }
 
     /// Runs a scenario; whether it held, or could not be run here.
@@ -97,37 +97,10 @@ impl Suite {
         shows: &str,
         play: impl FnOnce(&TestContext) -> anyhow::Result<()>,
     ) -> anyhow::Result<bool> {
-        let view = &self.options.view;
-        view.say(&format!("{name}: {shows}"));
-        let record = ScenarioRecord {
-            name: name.into(),
-            shows: shows.into(),
-            target: self.options.cast.name(),
-            ..ScenarioRecord::default()
-        };
-        let folder = self.folder.path().join(name);
-        fs::create_dir_all(&folder).with_context(|| format!("creating {}", folder.display()))?;
-        let recorder = Arc::new(Recorder::new(Clock::start(), view.clone(), record));
-        let context = TestContext {
-            cast: self.options.cast.clone(),
-            folder: folder.clone(),
-            recorder: Arc::clone(&recorder),
-            seed: self.options.seed,
-            secure: self.secure,
-            timeout: self.options.patience,
-        };
-        let result = self.supervise(&context, play);
-        let is_interruption =
-            |error: &anyhow::Error| matches!(error.downcast_ref(), Some(WaitError::Interrupted));
-        let interrupted = result.as_ref().is_err_and(is_interruption);
-        let verdict = verdict(result);
-        let passed = verdict.failure().is_none();
-        if !passed && !interrupted {
-            self.enable_report();
-        }
-        self.conclude(&context, verdict)?;
-        fs::remove_dir_all(&folder).with_context(|| format!("removing {}", folder.display()))?;
-        Ok(passed)
+        let spec = self.options.cast.clone();
+        let view = self.options.view.clone();
+        let position = self.results.next_position();
+        self.runner(&view).run(position, Job { name, shows, spec: &spec, play })
     }
 
     /// The former name of [`run_as`](Self::run_as).
@@ -141,59 +114,54 @@ impl Suite {
         self.run_as(name, shows, play)
     }
 
-    /// Runs a scenario beside its watchdog. It stays on this thread, which owns its processes and network
-    /// namespace.
-    fn supervise(
+    /// Runs up to `at_once` jobs at a time, until all have ended or the run is interrupted. They are recorded
+    /// in the given order.
+    pub(crate) fn run_all<F>(
         &mut self,
-        context: &TestContext,
-        play: impl FnOnce(&TestContext) -> anyhow::Result<()>,
-    ) -> anyhow::Result<()> {
+        jobs: Vec<Job<'_, F>>,
+        at_once: NonZeroUsize,
+        observer: &dyn Observer,
+    ) -> anyhow::Result<()>
+    where
+        F: FnOnce(&TestContext) -> anyhow::Result<()> + Send,
+    {
+        let workers = at_once.get().min(jobs.len());
+        let queue = Mutex::new(VecDeque::from_iter((self.results.next_position()..).zip(jobs)));
+        let runner = self.runner(observer);
+        let next = || queue.lock().pop_front().filter(|_| !wait::is_interrupted());
+        let work = || {
+            while let Some((position, job)) = next() {
+                runner.run(position, job).inspect_err(|_| queue.lock().clear())?;
+            }
+            Ok(())
+        };
         std::thread::scope(|scope| {
-            let (_running, receiver) = mpsc::sync_channel(0);
-            scope.spawn(move || {
-                if let Some(failure) = watchdog::watch(&context.recorder, context.timeout, &receiver) {
-                    self.abort(context, failure);
-                }
-            });
-            // A scenario that panics has failed, and the others still run.
-            catch_unwind(AssertUnwindSafe(|| play(context)))
-                .unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_text(panic.as_ref()))))
+            let workers: Vec<_> = (0..workers).map(|_| scope.spawn(work)).collect();
+            workers
+                .into_iter()
+                .try_for_each(|worker| worker.join().unwrap_or_else(|panic| resume_unwind(panic)))
         })
     }
 
-    /// Reports a blocked scenario and exits. Nodes and mounts end with the process; the next run removes the
-    /// files.
-    fn abort(&mut self, context: &TestContext, failure: String) -> ! {
-        self.enable_report();
-        if let Err(error) = self.conclude(context, TestOutcome::Failed(failure)) {
-            eprintln!("error: {error:#}");
+    fn runner<'a>(&'a mut self, observer: &'a dyn Observer) -> JobRunner<'a> {
+        JobRunner {
+            directory: self.folder.path(),
+            seed: self.options.seed,
+            timeout: self.options.patience,
+            secure: self.secure,
+            observer,
+            results: Mutex::new(&mut self.results),
         }
-        eprintln!("FAILED: the scenario is blocked, so the run ends here (seed {})", context.seed);
-        std::process::exit(1)
     }
 
-    fn enable_report(&mut self) {
-        self.options.report = self.options.report.take().or(self.failure_report.take());
+    /// The directory that has the report and the logs: the one of the options, or of a failure.
+    pub(crate) fn report_directory(&self) -> Option<&Path> {
+        self.results.report.as_deref()
     }
 
-    /// Records a verdict and updates the report, so that it survives whatever happens to later scenarios.
-    fn conclude(&mut self, context: &TestContext, verdict: TestOutcome) -> anyhow::Result<()> {
-        let view = &self.options.view;
-        if let TestOutcome::Skipped(reason) | TestOutcome::Failed(reason) = &verdict {
-            view.say(&format!("  {reason}"));
-        }
-        view.clear();
-        let failed = verdict.failure().is_some();
-        let scenario = context.recorder.finish(verdict);
-        let logs = format!("logs/{}-{}", scenario.name, scenario.target.replace(' ', "-"));
-        self.record.scenarios.push(scenario);
-        let Some(directory) = &self.options.report else { return Ok(()) };
-        report::write(directory, &self.record)?;
-        keep(&context.folder, &context.recorder.last_metrics(), &directory.join(logs))?;
-        if failed {
-            view.say(&format!("  report and logs: {}", directory.display()));
-        }
-        Ok(())
+    /// Writes the report so far, without logs.
+    pub(crate) fn write_report(&self, directory: &Path) -> anyhow::Result<()> {
+        self.results.write(directory)
     }
 
     /// Runs what follows on other brokers.
@@ -204,36 +172,6 @@ impl Suite {
     /// The results of the run.
     #[must_use]
     pub const fn record(&self) -> &RunRecord {
-        &self.record
+        &self.results.record
     }
-}
-
-fn verdict(result: anyhow::Result<()>) -> TestOutcome {
-    let Err(error) = result else { return TestOutcome::Held };
-    match error.chain().find_map(|cause| cause.downcast_ref::<Skip>()) {
-        Some(unable) => TestOutcome::Skipped(unable.to_string()),
-        None => TestOutcome::Failed(format!("{error:#}")),
-    }
-}
-
-/// Copies the logs of nodes and applications out of the run's directory, and adds each node's last metrics.
-fn keep(folder: &Path, metrics: &BTreeMap<i32, String>, kept: &Path) -> anyhow::Result<()> {
-    fs::create_dir_all(kept).with_context(|| format!("creating {}", kept.display()))?;
-    for node in fs::read_dir(folder).with_context(|| format!("listing {}", folder.display()))?.flatten() {
-        let logs = ["server.log", "output.log"].map(|name| node.path().join(name));
-        if let Some(log) = logs.into_iter().find(|log| log.exists()) {
-            let copy = kept.join(format!("{}.log", node.file_name().display()));
-            fs::copy(&log, &copy).with_context(|| format!("writing {}", copy.display()))?;
-        }
-    }
-    for (node, metrics) in metrics {
-        let file = kept.join(format!("node-{node}.metrics"));
-        fs::write(&file, metrics).with_context(|| format!("writing {}", file.display()))?;
-    }
-    Ok(())
-}
-
-fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
-    let text = panic.downcast_ref::<&str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("without a word")
 }

@@ -98,7 +98,8 @@ fn fetch(cache: &Path, libs: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn cache_dir() -> PathBuf {
+/// The directory for what the runner keeps between runs.
+pub(crate) fn cache_dir() -> PathBuf {
     std::env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)
         .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))

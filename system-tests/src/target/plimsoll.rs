@@ -65,6 +65,13 @@ impl Plimsoll {
     }
 }
 
+/// Cargo's target directory, if the running executable is still where cargo put it.
+pub(crate) fn cargo_target_directory() -> Option<PathBuf> {
+    let executable = std::env::current_exe().ok()?;
+    let profile = executable.parent().filter(|folder| is_cargo_target(folder))?;
+    profile.parent().map(Path::to_owned)
+}
+
 /// Cargo keeps a lock in each directory that it puts binaries into.
 fn is_cargo_target(folder: &Path) -> bool {
     folder.join(".cargo-lock").exists()

@@ -1,5 +1,7 @@
 //! Progress output: bars in a terminal, plain lines elsewhere.
 
+mod overview;
+
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::sync::Arc;
@@ -7,6 +9,9 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
+
+pub(crate) use overview::Overview;
+use overview::Row;
 
 /// Shows progress; cheap to clone.
 #[derive(Clone, Debug)]
@@ -16,6 +21,7 @@ pub struct View(Arc<Kind>);
 enum Kind {
     Bars { all: MultiProgress, step: ProgressBar, disks: Mutex<BTreeMap<String, ProgressBar>> },
     Lines,
+    Row(Row),
     Silent,
 }
 
@@ -49,22 +55,32 @@ impl View {
         match &*self.0 {
             Kind::Bars { all, .. } => all.suspend(|| eprintln!("{line}")),
             Kind::Lines => eprintln!("{line}"),
+            Kind::Row(row) => row.say(line),
             Kind::Silent => {}
         }
     }
 
+    /// The latest lines that an overview has held back.
+    pub(crate) fn take_held_lines(&self) -> Vec<String> {
+        if let Kind::Row(row) = &*self.0 { row.take_lines() } else { Vec::new() }
+    }
+
     /// Takes the bars away.
     pub fn clear(&self) {
-        if let Kind::Bars { all, step, disks } = &*self.0 {
-            step.set_message("");
-            disks.lock().clear();
-            // It fails only where the terminal is gone.
-            let _ = all.clear();
+        match &*self.0 {
+            Kind::Bars { all, step, disks } => {
+                step.set_message("");
+                disks.lock().clear();
+                // It fails only where the terminal is gone.
+                let _ = all.clear();
+            }
+            Kind::Row(row) => row.clear(),
+            Kind::Lines | Kind::Silent => {}
         }
     }
 
     pub(crate) fn step_begins(&self, name: &str) {
-        if let Kind::Bars { step, .. } = &*self.0 {
+        if let Kind::Bars { step, .. } | Kind::Row(Row { bar: step, .. }) = &*self.0 {
             step.set_message(name.to_owned());
             step.reset_elapsed();
         }

@@ -1,0 +1,40 @@
+//! The output of `system-tests run` while scenarios run.
+
+use super::verdict;
+use crate::report::ScenarioRecord;
+use crate::scenario::Observer;
+use crate::target::ClusterSpec;
+use crate::view::{Overview, View};
+
+/// Prints a line for each scenario as it ends, and its steps if it failed.
+pub(super) struct Progress {
+    pub(super) overview: Overview,
+    /// With one target, the lines are the rows of the result table. With several, the table follows them.
+    pub(super) has_one_target: bool,
+}
+
+impl Progress {
+    fn label(&self, name: &str, target: &str) -> String {
+        if self.has_one_target { name.to_owned() } else { format!("{name} on {target}") }
+    }
+}
+
+impl Observer for Progress {
+    fn begin(&self, name: &str, spec: &ClusterSpec) -> View {
+        self.overview.begin(&self.label(name, &spec.name()))
+    }
+
+    fn end(&self, view: &View, scenario: &ScenarioRecord) {
+        let row = verdict::row(&self.label(&scenario.name, &scenario.target), scenario);
+        self.overview.end(|| {
+            if self.has_one_target {
+                println!("{row}");
+            } else {
+                eprintln!("{row}");
+            }
+            if scenario.verdict.failure().is_some() {
+                view.take_held_lines().iter().for_each(|line| eprintln!("  {line}"));
+            }
+        });
+    }
+}

@@ -1,0 +1,183 @@
+//! Runs one scenario beside its watchdog, and records the verdict.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use parking_lot::Mutex;
+
+use super::results::Results;
+use super::{TestContext, watchdog};
+use crate::backend::Skip;
+use crate::report::{Recorder, ScenarioRecord, TestOutcome};
+use crate::target::ClusterSpec;
+use crate::view::View;
+use crate::wait::WaitError;
+use crate::workload::Clock;
+
+/// A scenario on one target.
+pub(crate) struct Job<'a, F> {
+    pub(crate) name: &'a str,
+    pub(crate) shows: &'a str,
+    pub(crate) spec: &'a ClusterSpec,
+    pub(crate) play: F,
+}
+
+/// Shows the progress of jobs, which may run at the same time.
+pub(crate) trait Observer: Sync {
+    /// The view for the steps of a job that begins.
+    fn begin(&self, name: &str, spec: &ClusterSpec) -> View;
+
+    /// Called once the job's view has had its last line.
+    fn end(&self, view: &View, scenario: &ScenarioRecord);
+}
+
+/// Shows jobs one after the other, with all their steps.
+impl Observer for View {
+    fn begin(&self, _: &str, _: &ClusterSpec) -> View {
+        self.clone()
+    }
+
+    fn end(&self, _: &View, _: &ScenarioRecord) {}
+}
+
+/// What the jobs of a run share.
+pub(super) struct JobRunner<'a> {
+    pub(super) directory: &'a Path,
+    pub(super) seed: u64,
+    pub(super) timeout: Duration,
+    pub(super) secure: bool,
+    pub(super) observer: &'a dyn Observer,
+    pub(super) results: Mutex<&'a mut Results>,
+}
+
+impl JobRunner<'_> {
+    /// Returns whether the scenario passed or was skipped. It stays on this thread, which owns its processes
+    /// and network namespace.
+    pub(super) fn run(
+        &self,
+        position: usize,
+        job: Job<'_, impl FnOnce(&TestContext) -> anyhow::Result<()>>,
+    ) -> anyhow::Result<bool> {
+        let Job { name, shows, spec, play } = job;
+        let folder = create_unique(self.directory, name)?;
+        let view = self.observer.begin(name, spec);
+        view.say(&format!("{name}: {shows}"));
+
+        let record = ScenarioRecord {
+            name: name.into(),
+            shows: shows.into(),
+            target: spec.name(),
+            ..ScenarioRecord::default()
+        };
+        let context = TestContext {
+            cast: spec.clone(),
+            folder: folder.clone(),
+            recorder: Arc::new(Recorder::new(Clock::start(), view.clone(), record)),
+            seed: self.seed,
+            secure: self.secure,
+            timeout: self.timeout,
+        };
+        let result = supervise(&context, play, |failure| self.abort(position, &context, &view, failure));
+
+        let is_interrupted =
+            result.as_ref().is_err_and(|error| matches!(error.downcast_ref(), Some(WaitError::Interrupted)));
+        let verdict = verdict(result);
+        let passed = verdict.failure().is_none();
+        if !passed && !is_interrupted {
+            self.results.lock().enable_report();
+        }
+        self.conclude(position, &context, &view, verdict)?;
+
+        fs::remove_dir_all(&folder).with_context(|| format!("removing {}", folder.display()))?;
+        Ok(passed)
+    }
+
+    /// Reports a blocked scenario and exits. Nodes and mounts end with the process; the next run removes the
+    /// files.
+    fn abort(&self, position: usize, context: &TestContext, view: &View, failure: String) -> ! {
+        self.results.lock().enable_report();
+        if let Err(error) = self.conclude(position, context, view, TestOutcome::Failed(failure)) {
+            eprintln!("error: {error:#}");
+        }
+        eprintln!("FAILED: the scenario is blocked, so the run ends here (seed {})", self.seed);
+
+        // No other job may be in the middle of writing the report.
+        let _results = self.results.lock();
+        std::process::exit(1)
+    }
+
+    fn conclude(
+        &self,
+        position: usize,
+        context: &TestContext,
+        view: &View,
+        verdict: TestOutcome,
+    ) -> anyhow::Result<()> {
+        if let TestOutcome::Skipped(reason) | TestOutcome::Failed(reason) = &verdict {
+            view.say(&format!("  {reason}"));
+        }
+        view.clear();
+        let scenario = context.recorder.finish(verdict);
+
+        let mut results = self.results.lock();
+        let added = results.add(position, scenario.clone(), context);
+        if let (Ok(()), Some(_), Some(directory)) = (&added, scenario.verdict.failure(), &results.report) {
+            view.say(&format!("  report and logs: {}", directory.display()));
+        }
+        self.observer.end(view, &scenario);
+        added
+    }
+}
+
+/// Creates a directory called `name`, with a number if the same scenario is running already.
+fn create_unique(parent: &Path, name: &str) -> anyhow::Result<PathBuf> {
+    let mut path = parent.join(name);
+    let mut number = 1;
+    loop {
+        match fs::create_dir(&path) {
+            Ok(()) => return Ok(path),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                number += 1;
+                path = parent.join(format!("{name}.{number}"));
+            }
+            Err(error) => return Err(error).with_context(|| format!("creating {}", path.display())),
+        }
+    }
+}
+
+/// Runs `play`, and calls `on_blocked` from another thread if it misses a deadline.
+fn supervise(
+    context: &TestContext,
+    play: impl FnOnce(&TestContext) -> anyhow::Result<()>,
+    on_blocked: impl FnOnce(String) + Send,
+) -> anyhow::Result<()> {
+    std::thread::scope(|scope| {
+        let (_running, receiver) = mpsc::sync_channel(0);
+        scope.spawn(move || {
+            if let Some(failure) = watchdog::watch(&context.recorder, context.timeout, &receiver) {
+                on_blocked(failure);
+            }
+        });
+        // A scenario that panics has failed, and the others still run.
+        catch_unwind(AssertUnwindSafe(|| play(context)))
+            .unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_text(panic.as_ref()))))
+    })
+}
+
+fn verdict(result: anyhow::Result<()>) -> TestOutcome {
+    let Err(error) = result else { return TestOutcome::Held };
+    match error.chain().find_map(|cause| cause.downcast_ref::<Skip>()) {
+        Some(unable) => TestOutcome::Skipped(unable.to_string()),
+        None => TestOutcome::Failed(format!("{error:#}")),
+    }
+}
+
+fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("without a word")
+}

@@ -1,0 +1,74 @@
+//! The verdicts of a run so far, and the report that is kept up to date with them.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+
+use super::TestContext;
+use crate::report::{self, RunRecord, ScenarioRecord};
+
+#[derive(Debug)]
+pub(super) struct Results {
+    pub(super) record: RunRecord,
+    /// The position in the run of each scenario of `record`. Scenarios may end in another order.
+    positions: Vec<usize>,
+    /// The directory of the report, once there is to be one.
+    pub(super) report: Option<PathBuf>,
+    /// The directory of the report if a scenario fails and `report` is not set.
+    pub(super) failure_report: Option<PathBuf>,
+}
+
+impl Results {
+    pub(super) const fn new(record: RunRecord, report: Option<PathBuf>) -> Self {
+        Self { record, positions: Vec::new(), report, failure_report: None }
+    }
+
+    /// A position after those of all recorded scenarios.
+    pub(super) fn next_position(&self) -> usize {
+        self.positions.last().map_or(0, |last| last + 1)
+    }
+
+    pub(super) fn enable_report(&mut self) {
+        self.report = self.report.take().or(self.failure_report.take());
+    }
+
+    /// Records a scenario and updates the report, so that it survives whatever happens to later scenarios.
+    pub(super) fn add(
+        &mut self,
+        position: usize,
+        scenario: ScenarioRecord,
+        context: &TestContext,
+    ) -> anyhow::Result<()> {
+        let logs = format!("logs/{}-{}", scenario.name, scenario.target.replace(' ', "-"));
+        let index = self.positions.partition_point(|other| *other < position);
+        self.positions.insert(index, position);
+        self.record.scenarios.insert(index, scenario);
+
+        let Some(directory) = &self.report else { return Ok(()) };
+        self.write(directory)?;
+        keep(&context.folder, &context.recorder.last_metrics(), &directory.join(logs))
+    }
+
+    pub(super) fn write(&self, directory: &Path) -> anyhow::Result<()> {
+        report::write(directory, &self.record)
+    }
+}
+
+/// Copies the logs of nodes and applications out of the run's directory, and adds each node's last metrics.
+fn keep(folder: &Path, metrics: &BTreeMap<i32, String>, kept: &Path) -> anyhow::Result<()> {
+    fs::create_dir_all(kept).with_context(|| format!("creating {}", kept.display()))?;
+    for node in fs::read_dir(folder).with_context(|| format!("listing {}", folder.display()))?.flatten() {
+        let logs = ["server.log", "output.log"].map(|name| node.path().join(name));
+        if let Some(log) = logs.into_iter().find(|log| log.exists()) {
+            let copy = kept.join(format!("{}.log", node.file_name().display()));
+            fs::copy(&log, &copy).with_context(|| format!("writing {}", copy.display()))?;
+        }
+    }
+    for (node, metrics) in metrics {
+        let file = kept.join(format!("node-{node}.metrics"));
+        fs::write(&file, metrics).with_context(|| format!("writing {}", file.display()))?;
+    }
+    Ok(())
+}
