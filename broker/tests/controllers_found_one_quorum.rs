@@ -1,15 +1,12 @@
 //! Controllers that only know each other by `plimsoll format --initial-controllers` found one quorum, and
 //! another one joins when it is added, not before. One that moves is found again.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-mod cluster;
 
 use std::path::Path;
 use std::process::Command;
 
+use crate::cluster::until;
 use broker::config;
 use broker::node::Node;
-use cluster::until;
 use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::{AddRaftVoterRequest, DescribeClusterRequest};
 use kafka_protocol::protocol::StrBytes;

@@ -1,9 +1,6 @@
 //! Committed offsets, also transactional ones, and producer ids survive a restart.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-mod one_node;
-
+use crate::one_node::{ask, create, format, locate, start, text};
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -13,7 +10,6 @@ use kafka_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use kafka_protocol::messages::*;
-use one_node::{ask, create, format, locate, start, text};
 use wire::client::Client;
 
 const TOPIC: &str = "t";

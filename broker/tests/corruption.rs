@@ -1,15 +1,12 @@
 //! Damaged replicas are repaired from each other, and only an operator gives records up.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-mod cluster;
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::cluster::{Cluster, fetch, until};
 use broker::api::broker::log_dirs::{Damaged, DropDamagedRequest, Dropped, LogDirsReportRequest};
-use cluster::{Cluster, fetch, until};
 use kafka_protocol::ResponseError;
 use serde_json::{Value, json};
 

@@ -1,10 +1,7 @@
 //! Someone deletes a replica's files under a running broker.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
-mod cluster;
-
+use crate::cluster::{Cluster, until};
 use broker::api::broker::log_dirs::RestoreLogDirsRequest;
-use cluster::{Cluster, until};
 
 async fn in_sync(cluster: &Cluster, replicas: usize) {
     until(&format!("{replicas} replicas are in sync"), async || {

@@ -1,8 +1,6 @@
 //! A deletion reaches every broker, also one that was down.
 
-mod cluster;
-
-use cluster::{Cluster, until};
+use crate::cluster::{Cluster, until};
 
 /// It deletes its replica as soon as it is back.
 #[tokio::test(flavor = "multi_thread")]

@@ -1,8 +1,6 @@
 //! Leader elections after brokers were down.
 
-mod cluster;
-
-use cluster::Cluster;
+use crate::cluster::Cluster;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_goes_back_to_the_preferred_replica_by_itself() {

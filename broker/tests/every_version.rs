@@ -1,8 +1,6 @@
 //! Every version of every API that a node advertises gets a response that can be read.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-mod one_node;
-
+use crate::one_node;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 

@@ -1,8 +1,6 @@
 //! A log directory fills: what producers, operators and the other brokers see of it.
 
-mod cluster;
-
-use cluster::{Cluster, until};
+use crate::cluster::{Cluster, until};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};

@@ -1,5 +1,4 @@
 //! The modules of `broker/src` depend on each other in one direction only.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,6 @@
 //! The reference pages are generated from the code's tables. `UPDATE_DOCS=1` rewrites them.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
-mod cluster;
-
+use crate::cluster;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +15,7 @@ use broker::network::{Api, Service as _};
 use regex::Regex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-const UPDATE: &str = "UPDATE_DOCS=1 cargo nextest run --workspace --test manual";
+const UPDATE: &str = "UPDATE_DOCS=1 cargo nextest run --workspace manual::";
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

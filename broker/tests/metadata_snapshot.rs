@@ -1,9 +1,6 @@
 //! A snapshot takes the place of the metadata log's beginning.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
-mod cluster;
-
-use cluster::{Cluster, until};
+use crate::cluster::{Cluster, until};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use wire::client::Client;

@@ -1,6 +1,5 @@
 //! Thousands of clients that are silent, slow, half gone or hostile take little memory, and a good one
 //! notices nothing.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};

@@ -1,13 +1,9 @@
 //! A deleted topic's committed offsets never apply to a new topic of the same name.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-mod one_node;
-
+use crate::one_node::{ask, create, format, locate, start, text};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponsePartitions;
-use one_node::{ask, create, format, locate, start, text};
 use wire::client::Client;
 use wire::ids::{Offset, TopicId};
 use wire::messages::*;

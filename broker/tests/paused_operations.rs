@@ -1,9 +1,6 @@
 //! Paused automatic operations stay paused, also under the next controller.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
-mod cluster;
-
-use cluster::{Cluster, until};
+use crate::cluster::{Cluster, until};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};

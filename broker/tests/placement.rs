@@ -1,8 +1,6 @@
 //! Which brokers get the replicas of a new topic.
 
-mod cluster;
-
-use cluster::Cluster;
+use crate::cluster::Cluster;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_lie_in_different_racks() {

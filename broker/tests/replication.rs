@@ -1,10 +1,7 @@
 //! Copies of a partition on several brokers: who may be read, how copying is held back, and what a dead
 //! broker costs.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-mod cluster;
-
-use cluster::{Cluster, until};
+use crate::cluster::{Cluster, until};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{FetchRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;

@@ -1,12 +1,9 @@
 //! Members of a share group on a running node: what one finishes, releases, rejects or leaves behind, and
 //! what is known of it after a restart.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-mod one_node;
-
 use std::time::{Duration, UNIX_EPOCH};
 
+use crate::one_node::{ask, await_leader, create, format, locate, start, text};
 use broker::node::Node;
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
@@ -19,7 +16,6 @@ use kafka_protocol::messages::{
     self, AlterShareGroupOffsetsRequest, DescribeConfigsRequest, DescribeConfigsResponse,
     IncrementalAlterConfigsRequest, ProduceRequest, ShareGroupHeartbeatRequest,
 };
-use one_node::{ask, await_leader, create, format, locate, start, text};
 use uuid::Uuid;
 use wire::batch::BatchBuilder;
 use wire::client::Client;

@@ -1,12 +1,9 @@
 //! A disk that does not respond gives up its leaders, and delays no other directory.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-mod cluster;
 
 use std::time::Duration;
 
+use crate::cluster::{Cluster, until};
 use broker::api::broker::log_dirs::LogDirsReportRequest;
-use cluster::{Cluster, until};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{FetchRequest, TopicName};
 use quotafs::QuotaDir;

@@ -1,12 +1,9 @@
 //! A log is deleted only on evidence. Any other is kept as a stray, which an operator can adopt or delete.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-mod cluster;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cluster::{Cluster, until};
+use crate::cluster::{Cluster, until};
 
 /// Runs a command against a broker. Returns its output, or its error output if it fails.
 async fn plimsoll(cluster: &Cluster, broker: i32, arguments: &[&str]) -> Result<String, String> {

@@ -1,13 +1,10 @@
 //! Controllers are added and removed through any broker, and no mistake in that stops the quorum.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-mod cluster;
 
 use std::process::Command;
 
+use crate::cluster::{Cluster, until};
 use broker::config;
 use broker::node::Node;
-use cluster::{Cluster, until};
 use kafka_protocol::ResponseError::{self, InconsistentClusterId, InvalidRequest, RequestTimedOut};
 use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};

@@ -1,7 +1,5 @@
 //! Every pair of conditions, on several operations, against a model.
 
-#![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
-
 use std::path::PathBuf;
 
 use quotafs::fault::{Call, Effect, Faults, Kind, Operation, Rule, Subject};

@@ -1,12 +1,5 @@
 //! Directories in a mount have quotas of their own, each like a disk.
 
-#![allow(
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "a test that fails may panic"
-)]
-
 use std::path::Path;
 
 use quotafs::quota::{Limits, WhenFull};

@@ -1,13 +1,6 @@
 //! Random operations on quotafs and on a tmpfs of the same size: each answers the same, with the same
 //! error, and leaves the same space. Afterwards every account is exact.
 
-#![allow(
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "a test that fails may panic"
-)]
-
 use std::ffi::CString;
 use std::os::fd::{AsFd, AsRawFd as _, OwnedFd};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,5 @@
 //! A process ends, or is killed, while it uses a disk of its own.
 
-#![allow(clippy::panic, clippy::unwrap_used, reason = "a test that fails may panic")]
-
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::os::fd::OwnedFd;
@@ -70,7 +68,7 @@ fn a_process_that_leaves_a_file_open_on_its_own_disk_ends() {
 /// One of these tests, in a process of its own.
 fn again(test: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--nocapture", "--exact", test]);
+    command.args(["--nocapture", "--exact", &format!("killed_inside::{test}")]);
     command
 }
 

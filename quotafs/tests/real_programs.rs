@@ -1,12 +1,5 @@
 //! Programs that promise durability keep it, and those that do not are caught.
 
-#![allow(
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "a test that fails may panic"
-)]
-
 use std::fs::File;
 
 use quotafs::QuotaDir;

@@ -1,7 +1,5 @@
 //! Data that did not fit is absent, also from the kernel's cache.
 
-#![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
-
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 

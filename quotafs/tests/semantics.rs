@@ -1,12 +1,5 @@
 //! SEMANTICS.md claims nothing that no test holds.
 
-#![allow(
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "a test that fails may panic"
-)]
-
 use std::collections::BTreeSet;
 use std::path::Path;
 

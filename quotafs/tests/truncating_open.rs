@@ -1,7 +1,5 @@
 //! `open(2)` with `O_TRUNC` is one step: it empties the file, or fails and leaves it.
 
-#![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
-
 use std::process::{Command, Stdio};
 
 use quotafs::{MIB, QuotaDir};

@@ -11,7 +11,10 @@ fn bench(folder: &Path, arguments: &str) -> anyhow::Result<String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_system-tests"));
     let output = command.arg("bench").args(arguments.split_whitespace()).current_dir(folder).output()?;
     let stdout = String::from_utf8(output.stdout)?;
-    ensure!(output.status.success(), "{stdout}{}", String::from_utf8_lossy(&output.stderr));
+    let stderr = String::from_utf8(output.stderr)?;
+    ensure!(output.status.success(), "{stdout}{stderr}");
+    let must_warn = cfg!(debug_assertions) && !arguments.contains("--summarize");
+    ensure!(stderr.contains("this is an unoptimized build") == must_warn, "{stderr}");
     Ok(stdout)
 }
 

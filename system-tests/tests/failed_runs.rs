@@ -27,7 +27,7 @@ fn blocked_teardown_has_a_deadline() -> anyhow::Result<()> {
     for (cause, expected) in [("failure", "check: on purpose"), ("signal", "interrupted after step")] {
         let directory = tempfile::tempdir()?;
         let child = Command::new(std::env::current_exe()?)
-            .args(["--exact", "blocked_teardown_has_a_deadline"])
+            .args(["--exact", "failed_runs::blocked_teardown_has_a_deadline"])
             .env(BLOCK_AFTER, cause)
             .env("TMPDIR", directory.path())
             .spawn()?;
@@ -66,7 +66,7 @@ fn sigterm_ends_a_run_and_leaves_only_the_report() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let report = directory.path().join("report");
     let mut runner = Command::new(RUNNER)
-        .args(["exactly-once", "--report"])
+        .args(["exactly-once", "--verbose", "--report"])
         .arg(&report)
         .env("TMPDIR", directory.path())
         .stderr(Stdio::piped())

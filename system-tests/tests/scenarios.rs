@@ -1,10 +1,11 @@
-//! Every scenario as a test: those named `soak_…` in the soak profile, the others always.
+//! Every scenario as a test: those named `soak_…` in the soak profile, the others always. `ci/test` also runs
+//! the default scenarios, so their tests are in the soak profile.
 
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use system_tests::report::TestOutcome;
-use system_tests::scenario::{self, Options, Suite};
+use system_tests::scenario::{self, Options, Suite, Tier};
 use system_tests::target::{ClusterSpec, Plimsoll};
 use system_tests::view::View;
 use system_tests::wait::TIMEOUT;
@@ -24,11 +25,19 @@ macro_rules! scenarios {
             let listed: Vec<_> = scenario::ALL.iter().map(|scenario| scenario.name).collect();
             assert_eq!(listed, [$($name),*]);
         }
+
+        #[test]
+        fn no_scenario_runs_twice() {
+            for (test, name) in [$((stringify!($test), $name)),*] {
+                let is_default = scenario::find(name).is_some_and(|it| it.tier == Tier::Default);
+                assert!(!is_default || test.starts_with("soak_"), "{name} is in the default run too");
+            }
+        }
     };
 }
 
 scenarios! {
-    one_directory_fills: "one-directory-fills",
+    soak_one_directory_fills: "one-directory-fills",
     soak_every_directory_fills: "every-directory-fills",
     soak_every_broker_fills: "every-broker-fills",
     soak_full_cluster_drains: "full-cluster-drains",
@@ -73,17 +82,17 @@ scenarios! {
     soak_transactions_survive: "transactions-survive",
     soak_rolling_upgrade: "rolling-upgrade",
     soak_exactly_once: "exactly-once",
-    unknown_directories: "unknown-directories",
-    lost_metadata: "lost-metadata",
+    soak_unknown_directories: "unknown-directories",
+    soak_lost_metadata: "lost-metadata",
     damaged_metadata: "damaged-metadata",
-    damaged_segment: "damaged-segment",
+    soak_damaged_segment: "damaged-segment",
     wiped_disk: "wiped-disk",
     retargeted_reassignment: "retargeted-reassignment",
     min_isr_changes: "min-isr-changes",
     stalled_leader: "stalled-leader",
     stalled_controller: "stalled-controller",
     slow_quorum: "slow-quorum",
-    refused_starts: "refused-starts",
+    soak_refused_starts: "refused-starts",
     group_coordinator_dies: "group-coordinator-dies",
     upgrade_under_load: "upgrade-under-load",
     soak_tiering_outgrows_disk: "tiering-outgrows-disk",

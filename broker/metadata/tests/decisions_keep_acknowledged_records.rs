@@ -1,6 +1,5 @@
 //! Whatever happens to brokers and directories, in whatever order: a partition is led by a living replica
 //! that has every acknowledged record, and the partition's state makes sense.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test may panic")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

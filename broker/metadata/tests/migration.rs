@@ -1,5 +1,4 @@
 //! Reading Apache Kafka's metadata log, and choosing among the logs of a quorum.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,5 +1,4 @@
 //! openraft's own test suite passes on the log, the vote and the snapshots.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test may panic")]
 
 use metadata::quorum::{Folder, LogStore, MetadataLog, StateMachine, Types};
 use openraft::StorageError;

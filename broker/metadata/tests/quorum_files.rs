@@ -2,7 +2,6 @@
 //!
 //! Each fixture is a sole voter that was killed. It has the topic `before` in its snapshot, and `after` and
 //! `last` in its log. The preallocated zeros and the outdated entries were cut off.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,13 +1,10 @@
 //! Logs with `cleanup.policy=compact` are compacted by themselves.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-mod support;
 
 use std::collections::BTreeMap;
 
+use crate::support::*;
 use bytes::Bytes;
 use storage::{LogConfig, Origin, PartitionLog, StorageConfig};
-use support::*;
 use wire::batch::{BatchBuilder, Batches};
 use wire::ids::{LeaderEpoch, Offset};
 

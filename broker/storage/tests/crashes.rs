@@ -1,12 +1,9 @@
 //! A crash neither restores deleted records nor loses others.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-mod support;
 
 use std::path::Path;
 
+use crate::support::*;
 use storage::LogConfig;
-use support::*;
 use wire::ids::Offset;
 
 /// The offset that a checkpoint has for `topic`.

@@ -1,15 +1,12 @@
 //! Damage as the log manager meets it: in the scrubber, in a move between directories, and at start-up.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-mod support;
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::support::*;
 use storage::{LogConfig, LogManager, PartitionLog, State};
-use support::*;
 use wire::ids::Offset;
 
 const SEGMENT: &str = "topic-0/00000000000000000000.log";

@@ -1,12 +1,9 @@
 //! Someone deletes, moves and replaces files under the running broker.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-mod support;
 
 use std::path::Path;
 
+use crate::support::*;
 use storage::{LogConfig, LogManager, PartitionError, PartitionLog, State};
-use support::*;
 
 fn small_segments() -> LogConfig {
     LogConfig { segment_bytes: 4000, ..LogConfig::default() }

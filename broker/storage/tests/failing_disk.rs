@@ -1,15 +1,12 @@
 //! Errors that are no lack of space take a directory offline, and only that one.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-mod support;
 
 use std::time::Duration;
 
+use crate::support::*;
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 use storage::{LogConfig, PartitionError, State, StorageConfig};
-use support::*;
 
 #[tokio::test]
 async fn a_failed_sync_is_never_tried_again() {

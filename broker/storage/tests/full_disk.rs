@@ -1,12 +1,10 @@
 //! A full disk: what stops, what continues, and how it ends without a restart.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-mod support;
-
+use crate::support;
+use crate::support::*;
 use bytes::Bytes;
 use quotafs::QuotaDir;
 use storage::{LogConfig, Origin, PartitionError, State};
-use support::*;
 use wire::batch::BatchBuilder;
 use wire::ids::{LeaderEpoch, Offset};
 

@@ -1,9 +1,7 @@
 //! Logs go between Apache Kafka and this broker. Needs Java and Kafka's libraries: `system-tests/compat/kafka-format` brings
 //! them.
-#![expect(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-mod support;
-
+use crate::support;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

@@ -1,17 +1,14 @@
 //! Whatever a disk does, records that were acknowledged are read back, each once and in order.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-mod support;
 
 use std::sync::Arc;
 
+use crate::support::*;
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestCaseError, TestRunner};
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 use storage::{LogConfig, LogManager, PartitionError, PartitionLog, State};
-use support::*;
 
 #[derive(Clone, Debug)]
 enum Step {

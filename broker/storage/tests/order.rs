@@ -1,10 +1,7 @@
 //! Appends keep the order of their calls while they fit into the directory's queue.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-mod support;
-
+use crate::support::*;
 use storage::LogConfig;
-use support::*;
 
 /// Below the 1,024 operations that a directory lets wait.
 const COUNT: u64 = 1000;

@@ -1,12 +1,9 @@
 //! Where new logs go.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-mod support;
 
 use std::collections::BTreeMap;
 
+use crate::support::*;
 use storage::{LogConfig, Placement};
-use support::*;
 
 #[tokio::test]
 async fn logs_that_are_made_together_are_spread() {

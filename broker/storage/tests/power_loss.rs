@@ -1,5 +1,4 @@
 //! After a power loss, synced records are present, and unsynced ones are intact or absent.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 use std::collections::BTreeMap;
 

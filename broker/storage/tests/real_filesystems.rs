@@ -1,13 +1,10 @@
 //! The same on filesystems as they are. These tests mount, so they need root.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-mod support;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::support::*;
 use storage::{LogConfig, State};
-use support::*;
 
 const SIZES_BYTES: [usize; 3] = [1000, 100_000, 1_000_000];
 

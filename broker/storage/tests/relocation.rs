@@ -1,11 +1,8 @@
 //! A log moves to another directory of its broker while it is in use.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-mod support;
-
+use crate::support::*;
 use quotafs::QuotaDir;
 use storage::{LogConfig, Origin, Placement, RelocateError, State};
-use support::*;
 use wire::ids::{LeaderEpoch, Offset};
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,14 +1,11 @@
 //! A disk that hangs blocks what lies on it, and nothing else.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-mod support;
 
 use std::time::Duration;
 
+use crate::support::*;
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, Operation, Rule};
 use storage::{LogConfig, Placement};
-use support::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_hangs_delays_no_other() {

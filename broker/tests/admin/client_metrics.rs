@@ -6,7 +6,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use wire::batch::Compression;
 
-use crate::{CLIENT_METRICS, Server, alter, one_node};
+use super::{CLIENT_METRICS, Server, alter, one_node};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_apis_are_not_advertised_without_a_receiver() {

@@ -5,7 +5,7 @@ use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use wire::client::Client;
 
-use crate::{BROKER, CLIENT_METRICS, Server, TOPIC, alter, one_node, set, string, until};
+use super::{BROKER, CLIENT_METRICS, Server, TOPIC, alter, one_node, set, string, until};
 
 fn resource((kind, name): (i8, &str)) -> DescribeConfigsResource {
     DescribeConfigsResource::default().with_resource_type(kind).with_resource_name(string(name))

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use wire::client::Client;
 
-use crate::{BROKER, Server, alter, set, until};
+use super::{BROKER, Server, alter, set, until};
 
 async fn connects(address: SocketAddr) -> bool {
     Client::connect(address, "test").await.is_ok()

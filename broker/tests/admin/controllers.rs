@@ -6,7 +6,7 @@ use kafka_protocol::messages::{ControllerRegistrationRequest, UpdateFeaturesRequ
 use wire::ids::BrokerId;
 use wire::messages::{ApiVersionsRequest, UnregisterControllerRequest};
 
-use crate::{Server, string, until};
+use super::{Server, string, until};
 
 const UPGRADE: i8 = 1;
 const DOWNGRADE: i8 = 2;

@@ -11,7 +11,7 @@ use wire::batch::BatchBuilder;
 use wire::client::Client;
 use wire::ids::Offset;
 
-use crate::{Server, errors, one_node, string, until};
+use super::{Server, errors, one_node, string, until};
 
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 const LIMITED: Entity<'static> = &[("client-id", Some("limited"))];

@@ -8,7 +8,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::*;
 
-use crate::{Server, TOPIC, errors, one_node, set, string, until};
+use super::{Server, TOPIC, errors, one_node, set, string, until};
 
 fn topic(name: &str, partitions: i32) -> CreatableTopic {
     CreatableTopic::default()

@@ -1,13 +1,9 @@
 //! Brokers in this process, each with its log directory on a disk of its own that can be made full.
 
-#![allow(dead_code, unreachable_pub, reason = "each test uses its part")]
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-#[path = "../wait/mod.rs"]
-mod wait;
-
 use std::collections::HashMap;
 
+use crate::wait;
+pub(crate) use crate::wait::until;
 use broker::config::Properties;
 use broker::node::Node;
 use kafka_protocol::ResponseError;
@@ -28,7 +24,6 @@ use kafka_protocol::protocol::StrBytes;
 use quotafs::QuotaDir;
 use storage::MetaProperties;
 use tokio::runtime::Runtime;
-pub use wait::until;
 use wire::batch::{BatchBuilder, Batches};
 use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId, Offset, random_uuid, uuid_to_string};
@@ -39,34 +34,34 @@ const MIB: u64 = 1 << 20;
 const ROOMY: u64 = 512 * MIB;
 
 /// A broker; the first is the controller as well.
-pub struct Member {
-    pub id: i32,
-    pub disk: QuotaDir,
+pub(crate) struct Member {
+    pub(crate) id: i32,
+    pub(crate) disk: QuotaDir,
     node: Option<Node>,
     /// Its additional properties.
     extra: Properties,
 }
 
 /// Some brokers.
-pub struct Cluster {
-    pub members: Vec<Member>,
-    pub controller: String,
+pub(crate) struct Cluster {
+    pub(crate) members: Vec<Member>,
+    pub(crate) controller: String,
 }
 
 /// The error of a produce request.
 #[derive(Debug)]
-pub struct Refused {
-    pub error: ResponseError,
-    pub message: String,
+pub(crate) struct Refused {
+    pub(crate) error: ResponseError,
+    pub(crate) message: String,
 }
 
 impl Cluster {
-    pub async fn start(brokers: i32) -> Self {
+    pub(crate) async fn start(brokers: i32) -> Self {
         Self::start_with(brokers, |_| Vec::new()).await
     }
 
     /// Starts brokers of which each has further properties.
-    pub async fn start_with(brokers: i32, extra: impl Fn(i32) -> Vec<(&'static str, String)>) -> Self {
+    pub(crate) async fn start_with(brokers: i32, extra: impl Fn(i32) -> Vec<(&'static str, String)>) -> Self {
         let cluster_id = uuid_to_string(random_uuid());
         let mut cluster = Self { members: Vec::new(), controller: String::new() };
         for id in 1..=brokers {
@@ -76,7 +71,7 @@ impl Cluster {
     }
 
     /// Formats a disk and starts a broker on it.
-    pub async fn add_member(&mut self, id: i32, cluster_id: &str, extra: Vec<(&'static str, String)>) {
+    pub(crate) async fn add_member(&mut self, id: i32, cluster_id: &str, extra: Vec<(&'static str, String)>) {
         let disk = QuotaDir::builder().quota(ROOMY).build().unwrap();
         let (cluster_id, directory_id) = (cluster_id.to_owned(), Some(DirectoryId::random()));
         MetaProperties { cluster_id, node_id: BrokerId(id), directory_id }.write(disk.path()).unwrap();
@@ -86,17 +81,17 @@ impl Cluster {
     }
 
     /// The address of a running member's client listener.
-    pub fn address(&self, id: i32) -> std::net::SocketAddr {
+    pub(crate) fn address(&self, id: i32) -> std::net::SocketAddr {
         let member = self.members.iter().find(|member| member.id == id).unwrap();
         member.node.as_ref().unwrap().addresses()[0].1
     }
 
-    pub fn member(&mut self, id: i32) -> &mut Member {
+    pub(crate) fn member(&mut self, id: i32) -> &mut Member {
         self.members.iter_mut().find(|member| member.id == id).unwrap()
     }
 
     /// Starts a member that does not run.
-    pub async fn start_member(&mut self, id: i32) {
+    pub(crate) async fn start_member(&mut self, id: i32) {
         let node = Node::start(self.properties(id)).await.unwrap();
         if id == 1 {
             let address = node.addresses().iter().find(|(name, _)| name == "CONTROLLER").unwrap().1;
@@ -115,7 +110,7 @@ impl Cluster {
 
     /// Starts a member that does not run, on a runtime of its own. Where that is shut down, all that the
     /// member does ends at once and its connections close, as when its process is killed.
-    pub async fn start_mortal_member(&mut self, id: i32) -> Runtime {
+    pub(crate) async fn start_mortal_member(&mut self, id: i32) -> Runtime {
         let properties = self.properties(id);
         let start = move || {
             let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
@@ -127,16 +122,16 @@ impl Cluster {
     }
 
     /// Forgets a member that was ended.
-    pub fn bury(&mut self, id: i32) {
+    pub(crate) fn bury(&mut self, id: i32) {
         self.member(id).node = None;
     }
 
     /// Stops a member in order.
-    pub async fn stop_member(&mut self, id: i32) {
+    pub(crate) async fn stop_member(&mut self, id: i32) {
         self.member(id).node.take().unwrap().stop().await;
     }
 
-    pub async fn stop(mut self) {
+    pub(crate) async fn stop(mut self) {
         for member in self.members.iter_mut().rev() {
             if let Some(node) = member.node.take() {
                 node.stop().await;
@@ -145,7 +140,7 @@ impl Cluster {
     }
 
     /// Connects to a member.
-    pub async fn client(&self, id: i32) -> Client {
+    pub(crate) async fn client(&self, id: i32) -> Client {
         Client::connect(self.address(id), "test").await.unwrap()
     }
 
@@ -154,13 +149,13 @@ impl Cluster {
         self.client(running.id).await
     }
 
-    pub async fn create_topic(&self, name: &str, replicas: i16) {
+    pub(crate) async fn create_topic(&self, name: &str, replicas: i16) {
         let topic = CreatableTopic::default().with_num_partitions(1).with_replication_factor(replicas);
         self.create(topic.with_name(topic_name(name))).await;
     }
 
     /// Creates a topic on these brokers, led by the first.
-    pub async fn create_topic_on(&self, name: &str, replicas: &[i32]) {
+    pub(crate) async fn create_topic_on(&self, name: &str, replicas: &[i32]) {
         let replicas = replicas.iter().map(|id| (*id).into()).collect();
         let assignment = CreatableReplicaAssignment::default().with_broker_ids(replicas);
         let topic = CreatableTopic::default().with_num_partitions(-1).with_replication_factor(-1);
@@ -174,7 +169,7 @@ impl Cluster {
     }
 
     /// Sets a config of a resource, given as its type and name.
-    pub async fn configure(&self, (kind, name): (i8, &str), key: &str, value: &str) {
+    pub(crate) async fn configure(&self, (kind, name): (i8, &str), key: &str, value: &str) {
         let config = AlterableConfig::default()
             .with_name(key.to_owned().into())
             .with_value(Some(value.to_owned().into()));
@@ -188,7 +183,7 @@ impl Cluster {
     }
 
     /// Deletes a topic by asking the member `via`.
-    pub async fn delete_topic(&self, name: &str, via: i32) {
+    pub(crate) async fn delete_topic(&self, name: &str, via: i32) {
         let topic = DeleteTopicState::default().with_name(Some(topic_name(name)));
         let request = DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
         let response = self.client(via).await.call(request).await.unwrap();
@@ -196,7 +191,7 @@ impl Cluster {
     }
 
     /// Deletes all records of a topic's only partition.
-    pub async fn delete_records(&self, topic: &str) {
+    pub(crate) async fn delete_records(&self, topic: &str) {
         let all = DeleteRecordsPartition::default().with_offset(-1);
         let all = DeleteRecordsTopic::default().with_name(topic_name(topic)).with_partitions(vec![all]);
         let request = DeleteRecordsRequest::default().with_topics(vec![all]).with_timeout_ms(60_000);
@@ -212,7 +207,7 @@ impl Cluster {
     }
 
     /// A topic's only partition, as the member `via` has it.
-    pub async fn partition(&self, topic: &str, via: i32) -> Option<MetadataResponsePartition> {
+    pub(crate) async fn partition(&self, topic: &str, via: i32) -> Option<MetadataResponsePartition> {
         let asked = MetadataRequestTopic::default().with_name(Some(topic_name(topic)));
         let request = MetadataRequest::default().with_topics(Some(vec![asked]));
         let mut response = self.client(via).await.call(request).await.unwrap();
@@ -220,7 +215,7 @@ impl Cluster {
     }
 
     /// Waits until a topic's only partition is as `wanted`.
-    pub async fn until_partition(
+    pub(crate) async fn until_partition(
         &self,
         what: &str,
         topic: &str,
@@ -231,7 +226,7 @@ impl Cluster {
     }
 
     /// Sends one batch of about `bytes` to whoever leads; returns its offset.
-    pub async fn produce(&self, topic: &str, value: &str, bytes: usize) -> Result<i64, Refused> {
+    pub(crate) async fn produce(&self, topic: &str, value: &str, bytes: usize) -> Result<i64, Refused> {
         let via = self.members.iter().find(|member| member.node.is_some()).unwrap().id;
         let refused = |error, message| Refused { error, message };
         let partition = self.partition(topic, via).await;
@@ -258,7 +253,7 @@ impl Cluster {
     }
 
     /// As [`produce`](Self::produce), after a restart or an election: waits for the new leader to take its role.
-    pub async fn produce_to_new_leader(
+    pub(crate) async fn produce_to_new_leader(
         &self,
         topic: &str,
         value: &str,
@@ -274,7 +269,7 @@ impl Cluster {
     }
 
     /// Sends a batch again and again, as a producer does, until it is accepted.
-    pub async fn produce_until_accepted(&self, topic: &str, value: &str, bytes: usize) {
+    pub(crate) async fn produce_until_accepted(&self, topic: &str, value: &str, bytes: usize) {
         until(&format!("{value} is accepted"), async || match self.produce(topic, value, bytes).await {
             Ok(_) => true,
             Err(refused) => {
@@ -287,13 +282,13 @@ impl Cluster {
 
     /// Where the replica of a topic's only partition begins that the member `via` has; `None` while it serves
     /// nobody.
-    pub async fn log_start(&self, topic: &str, via: i32) -> Option<i64> {
+    pub(crate) async fn log_start(&self, topic: &str, via: i32) -> Option<i64> {
         let answer = fetch(&self.client(via).await, topic, 1).await;
         (answer.error_code == 0).then_some(answer.log_start_offset)
     }
 
     /// Up to where the member `via` knows a topic's only partition to be committed, if it serves it.
-    pub async fn high_watermark(&self, topic: &str, via: i32) -> Option<i64> {
+    pub(crate) async fn high_watermark(&self, topic: &str, via: i32) -> Option<i64> {
         let answer = fetch(&self.client(via).await, topic, 0).await;
         (answer.error_code == 0).then_some(answer.high_watermark)
     }
@@ -318,7 +313,7 @@ impl Cluster {
 
     /// The keys of all records of a topic's only partition, as its leader has them. What stands there twice
     /// in a row counts once: these producers are not idempotent, and send again what may have been taken.
-    pub async fn read_all(&self, topic: &str) -> Vec<String> {
+    pub(crate) async fn read_all(&self, topic: &str) -> Vec<String> {
         let (mut next, mut keys) = (0, Vec::new());
         loop {
             let answer = self.fetch_from_leader(topic, next).await;
@@ -340,18 +335,18 @@ impl Cluster {
 
 impl Member {
     /// Leaves no more space on its disk than `bytes`.
-    pub fn leave_free(&self, bytes: u64) {
+    pub(crate) fn leave_free(&self, bytes: u64) {
         let used = self.disk.status().unwrap().mount.used_bytes;
         self.disk.set_quota(used + bytes).unwrap();
     }
 
     /// Makes its disk as large as it was.
-    pub fn enlarge(&self) {
+    pub(crate) fn enlarge(&self) {
         self.disk.set_quota(ROOMY).unwrap();
     }
 }
 
-pub async fn fetch(client: &Client, topic: &str, from: i64) -> PartitionData {
+pub(crate) async fn fetch(client: &Client, topic: &str, from: i64) -> PartitionData {
     let wanted = FetchPartition::default()
         .with_fetch_offset(from)
         .with_partition_max_bytes(16 << 20)

@@ -3,9 +3,9 @@
 use quotafs::QuotaDir;
 use serde_json::{Value, json};
 
+use super::kafka_tools::execute;
+use super::support::*;
 use crate::cluster::{Cluster, until};
-use crate::kafka_tools::execute;
-use crate::support::*;
 
 const RISKS: [&str; 7] = [
     "lossless",

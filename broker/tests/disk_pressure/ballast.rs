@@ -13,8 +13,8 @@ use tokio::process::{Child, Command};
 use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicPartition};
 
+use super::support::*;
 use crate::cluster::until;
-use crate::support::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_ballast_follows_the_number_of_logs_as_far_as_there_is_room() {

@@ -1,7 +1,7 @@
 //! `disk.pressure.retention.ms`
 
+use super::support::*;
 use crate::cluster::until;
-use crate::support::*;
 
 const KEY: &str = "disk.pressure.retention.ms";
 

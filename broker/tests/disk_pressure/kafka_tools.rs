@@ -15,8 +15,8 @@ use regex::Regex;
 use serde_json::Value;
 use tokio::process::Command;
 
+use super::support::{PLIMSOLL, stdout};
 use crate::cluster::{Cluster, until};
-use crate::support::{PLIMSOLL, stdout};
 
 /// Each tool prints its name and arguments, one per line, with the content in place of a file.
 const PRELUDE: &str = r#"

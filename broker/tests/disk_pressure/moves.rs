@@ -3,9 +3,9 @@
 use kafka_protocol::ResponseError;
 use serde_json::json;
 
+use super::kafka_tools::alter_log_dir;
+use super::support::*;
 use crate::cluster::{Cluster, until};
-use crate::kafka_tools::alter_log_dir;
-use crate::support::*;
 
 const SCOPE: &str = "log.dir.pressure.move.scope";
 const RATE: &str = "log.dir.pressure.move.bytes.per.second";

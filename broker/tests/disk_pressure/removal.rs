@@ -3,8 +3,8 @@
 use std::fs;
 use std::ops::Range;
 
+use super::support::*;
 use crate::cluster::{Cluster, until};
-use crate::support::*;
 
 /// Removes segments of `t` with their indexes, and waits until the broker has noticed.
 async fn remove(cluster: &Cluster, id: i32, numbers: Range<usize>) {

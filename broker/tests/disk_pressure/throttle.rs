@@ -2,8 +2,8 @@
 
 use kafka_protocol::ResponseError;
 
+use super::support::*;
 use crate::cluster::{Cluster, Refused, until};
-use crate::support::*;
 
 const RATE: &str = "log.dir.pressure.produce.bytes.per.second";
 

@@ -2,8 +2,8 @@
 
 use broker::node::Node;
 
+use super::support::*;
 use crate::cluster::{Cluster, until};
-use crate::support::*;
 
 /// Creates topics with one replica until six in a row are where `is_expected`.
 async fn until_placed(cluster: &Cluster, prefix: &str, is_expected: impl AsyncFn(&str) -> bool) {

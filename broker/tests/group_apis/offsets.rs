@@ -8,7 +8,7 @@ use wire::messages::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 
-use crate::GROUP;
+use super::GROUP;
 use crate::one_node::{ask, create, format, locate, start, text};
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,8 +14,8 @@ use wire::messages::{
     ShareAcknowledgeRequest, ShareFetchRequest, ShareOffsetsRequestGroup, SharePartition, ShareTopic,
 };
 
+use super::{BROKER_CONFIG, GROUP, GROUP_CONFIG, configure};
 use crate::one_node::{ask, create, format, locate, start, text};
-use crate::{BROKER_CONFIG, GROUP, GROUP_CONFIG, configure};
 
 const ACCEPT: i8 = 1;
 const REJECT: i8 = 3;

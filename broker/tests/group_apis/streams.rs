@@ -6,8 +6,8 @@ use wire::messages::streams::{
     StreamsGroupHeartbeatResponse as Response, Subtopology, TopicInfo, Topology,
 };
 
+use super::{GROUP, GROUP_CONFIG, configure};
 use crate::one_node::{ask, create, format, locate, start, text};
-use crate::{GROUP, GROUP_CONFIG, configure};
 
 /// Joins again and again with a topology that has one changelog, until `is_done` accepts the response.
 async fn join(

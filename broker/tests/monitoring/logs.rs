@@ -3,8 +3,8 @@
 use kafka_protocol::ResponseError::MessageTooLarge;
 use rustix::process::Signal;
 
-use crate::process::{cluster, started};
-use crate::requests::{create, produce, produce_request, produce_until};
+use super::process::{cluster, started};
+use super::requests::{create, produce, produce_request, produce_until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_start_and_stop_one_after_the_other_log_no_error() {

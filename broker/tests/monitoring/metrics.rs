@@ -5,8 +5,8 @@ use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use rustix::process::Signal;
 
-use crate::process::started;
-use crate::requests::{commit, create, fetch, name, produce, produce_until};
+use super::process::started;
+use super::requests::{commit, create, fetch, name, produce, produce_until};
 use crate::wait::until;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -109,7 +109,7 @@ async fn only_an_election_from_outside_the_isr_counts_as_unclean() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_thousand_largest_topics_have_series() {
-    let mut nodes = crate::process::cluster(["broker,controller"], &[]);
+    let mut nodes = super::process::cluster(["broker,controller"], &[]);
     let [node] = &mut nodes;
     let directory = node.home.path().join("data");
     node.set(&[("KAFKA_LOG_DIRS", directory.to_str().unwrap())]);

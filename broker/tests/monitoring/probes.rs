@@ -4,8 +4,8 @@ use kafka_protocol::ResponseError::KafkaStorageError;
 use quotafs::fault::{Effect, Rule};
 use rustix::process::Signal;
 
-use crate::process::{cluster, started};
-use crate::requests::{create, fetch, produce_until};
+use super::process::{cluster, started};
+use super::requests::{create, fetch, produce_until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_waits_for_its_controller_is_live_but_not_ready() {

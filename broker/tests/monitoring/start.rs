@@ -9,8 +9,8 @@ use kafka_protocol::protocol::StrBytes;
 use rustix::process::Signal;
 use wire::client::Client;
 
-use crate::process::{Process, cluster, started};
-use crate::requests::{coordinator, create, fetch, name, produce_until};
+use super::process::{Process, cluster, started};
+use super::requests::{coordinator, create, fetch, name, produce_until};
 use crate::wait::{until, until_some};
 
 /// Commits a transaction on a new topic, and waits for its marker, which the broker sends to itself.

@@ -7,8 +7,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-use crate::process::{Process, started};
-use crate::requests::{create, produce_until};
+use super::process::{Process, started};
+use super::requests::{create, produce_until};
 use crate::wait::until;
 
 async fn screen(node: &Process) -> String {

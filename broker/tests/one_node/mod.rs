@@ -1,7 +1,5 @@
 //! One node that is broker and controller, in this process and on free ports, and a client.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
 use std::path::Path;
 use std::time::Duration;
 

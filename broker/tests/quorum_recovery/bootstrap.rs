@@ -5,8 +5,8 @@ use std::path::Path;
 
 use metadata::quorum::Checkpoint;
 
+use super::server::servers;
 use crate::cluster::until;
-use crate::server::servers;
 
 fn touch(path: &Path) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();

@@ -4,8 +4,8 @@ use std::fs;
 
 use quotafs::fault::{Effect, Rule};
 
+use super::server::{Server, servers};
 use crate::cluster::until;
-use crate::server::{Server, servers};
 
 async fn three() -> [Server; 3] {
     let mut servers = servers(3);

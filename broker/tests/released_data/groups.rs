@@ -4,10 +4,10 @@ use kafka_protocol::messages::*;
 use uuid::Uuid;
 use wire::client::Client;
 
+use super::records::{batch, produce};
+use super::server::until;
+use super::topics::{config, configure};
 use crate::one_node::{ask, create, locate, text};
-use crate::records::{batch, produce};
-use crate::server::until;
-use crate::topics::{config, configure};
 
 pub(crate) const TOPIC: &str = "jobs";
 const GROUP: &str = "readers";

@@ -10,8 +10,8 @@ use wire::batch::BatchBuilder;
 use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, Offset, TopicId, random_uuid};
 use wire::records::metadata::{FeatureLevelRecord, MetadataRecord, TopicRecord};
 
-use crate::CURRENT;
-use crate::server::until;
+use super::CURRENT;
+use super::server::until;
 
 fn plimsoll(properties: &Path, arguments: &[&str]) {
     assert!(Command::new(CURRENT).args(arguments).arg("-c").arg(properties).status().unwrap().success());

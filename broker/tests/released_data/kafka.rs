@@ -12,9 +12,9 @@ use quotafs::fault::{Effect, Only, Operation, Rule};
 use quotafs::{MIB, QuotaDir};
 use rustix::process::Signal;
 
-use crate::records::{batch, fetch, produce, values};
-use crate::server::{CLUSTER_ID, Server, properties};
-use crate::{CURRENT, FIXTURES, topics};
+use super::records::{batch, fetch, produce, values};
+use super::server::{CLUSTER_ID, Server, properties};
+use super::{CURRENT, FIXTURES, topics};
 
 const VERSIONS: [&str; 2] = ["3.9.2", "4.4.0"];
 const QUORUM: &str = "__cluster_metadata-0";
@@ -32,7 +32,7 @@ impl KafkaNode {
     fn unpack(version: &str) -> Self {
         let (disk, outside) =
             (QuotaDir::builder().power_loss().build().unwrap(), tempfile::tempdir().unwrap());
-        crate::unpack(&Path::new(FIXTURES).join(format!("kafka-{version}.tar.gz")), disk.path());
+        super::unpack(&Path::new(FIXTURES).join(format!("kafka-{version}.tar.gz")), disk.path());
         disk.crash(Survives::Everything).unwrap();
         let data = outside.path().join("data");
         std::os::unix::fs::symlink(disk.path().join("data"), &data).unwrap();
@@ -111,7 +111,7 @@ async fn a_node_without_a_free_byte_is_rescued() {
         let server = Server::start(CURRENT.as_ref(), &node.data).await;
         node.leave_free(100 * MIB);
         assert_eq!(produce(&server.client, "orders", None, batch(0, "next")).await, 100);
-        crate::server::until("the quorum's files have their usual size", async || {
+        super::server::until("the quorum's files have their usual size", async || {
             (metadata::quorum::capacity_bytes(&node.data.join(QUORUM)) >= 4 * MIB).then_some(())
         })
         .await;
@@ -209,7 +209,7 @@ fn commands_finish_when_their_output_is_closed() {
 #[tokio::test]
 async fn everything_survives_an_export_and_an_import() {
     let root = tempfile::tempdir().unwrap();
-    crate::unpack(&Path::new(FIXTURES).join("data-5eecb23.tar.gz"), root.path());
+    super::unpack(&Path::new(FIXTURES).join("data-5eecb23.tar.gz"), root.path());
     let data = root.path().join("killed");
     let before = files(&data);
     succeeds(&data, &["migrate", "export", "--dry-run"]);
@@ -217,7 +217,7 @@ async fn everything_survives_an_export_and_an_import() {
     assert!(succeeds(&data, &["migrate", "export"]).contains("needs Apache Kafka 4.3"));
     assert!(succeeds(&data, &["migrate", "export"]).contains("already"));
     assert_eq!(top_level(&data).len(), 2, "a snapshot and quorum-state");
-    crate::verify(&data).await;
+    super::verify(&data).await;
     assert!(data.join(QUORUM).join(LOCKOUT).exists());
 }
 

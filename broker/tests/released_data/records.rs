@@ -8,8 +8,8 @@ use wire::batch::{BatchBuilder, Batches};
 use wire::client::Client;
 use wire::ids::Offset;
 
+use super::server::until;
 use crate::one_node::text;
-use crate::server::until;
 
 /// A batch with one record. Its topic must use `LogAppendTime` or keep records forever.
 pub(crate) fn batch(timestamp_ms: i64, value: &str) -> BatchBuilder {

@@ -4,9 +4,9 @@ use kafka_protocol::messages::*;
 use wire::batch::Compression;
 use wire::client::Client;
 
+use super::records::{batch, fetch, produce, values};
+use super::server::{CLUSTER_ID, Server, until};
 use crate::one_node::{ask, create, text};
-use crate::records::{batch, fetch, produce, values};
-use crate::server::{CLUSTER_ID, Server, until};
 
 /// A config resource: its type and name.
 type Resource = (i8, &'static str);

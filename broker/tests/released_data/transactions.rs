@@ -6,11 +6,11 @@ use kafka_protocol::messages::*;
 use wire::client::Client;
 use wire::ids;
 
-use crate::groups::{self, committed};
+use super::groups::{self, committed};
+use super::records::{batch, fetch, produce, values};
+use super::server::until;
+use super::topics::configure;
 use crate::one_node::{ask, create, locate, text};
-use crate::records::{batch, fetch, produce, values};
-use crate::server::until;
-use crate::topics::configure;
 
 const TOPIC: &str = "payments";
 const CONSUMED: i64 = 2;

@@ -5,8 +5,8 @@ use kafka_protocol::ResponseError::*;
 use wire::batch::{BatchBuilder, Compression, Marker};
 use wire::ids::{ProducerEpoch, ProducerId};
 
+use super::support::{Setup, batch, error, request, transactional};
 use crate::one_node;
-use crate::support::{Setup, batch, error, request, transactional};
 
 #[tokio::test]
 async fn each_fault_of_a_request_has_kafka_s_error() {

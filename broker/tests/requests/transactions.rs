@@ -7,8 +7,8 @@ use kafka_protocol::messages::{
     ListTransactionsRequest,
 };
 
+use super::support::{Producer, Setup, error, init, request, transactional};
 use crate::one_node::{ask, text};
-use crate::support::{Producer, Setup, error, init, request, transactional};
 
 async fn add(
     setup: &Setup,

@@ -8,7 +8,7 @@ use kafka_protocol::messages::*;
 use security::sasl::TokenSettings;
 use wire::client::Client;
 
-use crate::server::{AUTHORIZER, Server, until};
+use super::server::{AUTHORIZER, Server, until};
 
 const ENABLED: &str = "delegation.token.secret.key=secret\n";
 const DAY_MS: i64 = 86_400_000;

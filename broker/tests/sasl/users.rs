@@ -12,7 +12,7 @@ use quotafs::QuotaDir;
 use security::sasl::ScramHash;
 use wire::client::Client;
 
-use crate::server::{AUTHORIZER, Server, until};
+use super::server::{AUTHORIZER, Server, until};
 
 fn upsertion(name: &'static str) -> ScramCredentialUpsertion {
     ScramCredentialUpsertion::default()

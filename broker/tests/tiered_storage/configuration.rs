@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use crate::support::*;
-use crate::tiered::*;
+use super::tiered::*;
+use crate::disk_pressure::support::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_topic_with_contradicting_settings_is_refused_with_the_keys() {

@@ -2,9 +2,9 @@
 
 use quotafs::fault::{Effect, Operation};
 
+use super::tiered::*;
 use crate::cluster::until;
-use crate::support::*;
-use crate::tiered::*;
+use crate::disk_pressure::support::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_that_has_lost_an_object_is_made_again_before_the_local_segment_goes() {
@@ -131,5 +131,43 @@ async fn a_disk_without_a_free_byte_offloads_its_active_segment_and_serves_it() 
     cluster.member(1).enlarge();
     append(&cluster, "t", 20..21).await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..21));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn staging_files_of_interrupted_writes_are_deleted() {
+    let store = Store::new();
+    let mut cluster = store.start(1).await;
+    write_offloaded(&cluster, "t", &[1], 3).await;
+    store.until_segments(2).await;
+    cluster.stop_member(1).await;
+
+    let manifest = store.objects("/segments/").remove(0);
+    let partition = manifest.ancestors().nth(2).unwrap();
+    let root = partition.ancestors().nth(3).unwrap();
+    let fields: Vec<_> = manifest.file_name().unwrap().to_str().unwrap().split('_').collect();
+    let upload = format!("0_{:032x}", 7);
+    let abandoned = [
+        partition.join(format!("segments/{}_{upload}#1", fields[..5].join("_"))),
+        partition.join(format!("uploads/{}_{upload}#1", fields[..2].join("_"))),
+        partition.join("start#2"),
+        root.join("probes/1#1"),
+    ];
+    let kept = [
+        // The records have no other copy, so this upload may still finish.
+        partition.join(format!("uploads/{:020}_{:020}_{upload}#1", 12, 8)),
+        partition.join(format!("segments/{}_99_{:032x}#1", fields[..5].join("_"), 7)),
+        partition.join("segments/notes#1"),
+        root.join("probes/2#1"),
+    ];
+    for file in abandoned.iter().chain(&kept) {
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, "partial").unwrap();
+    }
+
+    cluster.start_member(1).await;
+    until("the staging files are deleted", async || abandoned.iter().all(|file| !file.exists())).await;
+    kept.iter().for_each(|file| assert!(file.exists(), "{}", file.display()));
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..12));
     cluster.stop().await;
 }

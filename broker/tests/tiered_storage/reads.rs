@@ -4,9 +4,9 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{FetchRequest, TopicName};
 use quotafs::fault::{Effect, Operation};
 
+use super::tiered::*;
 use crate::cluster::{Cluster, fetch, until};
-use crate::support::*;
-use crate::tiered::*;
+use crate::disk_pressure::support::*;
 
 /// Fetches the start of several topics as a `read_committed` consumer, and returns the size for each.
 async fn fetch_sizes(cluster: &Cluster, topics: &[&str], max_bytes: i32, max_wait_ms: i32) -> Vec<usize> {

@@ -4,9 +4,9 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, TopicName};
 
+use super::tiered::*;
 use crate::cluster::{Cluster, fetch, until};
-use crate::support::*;
-use crate::tiered::*;
+use crate::disk_pressure::support::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_an_unclean_election_only_the_new_leaders_records_are_served() {

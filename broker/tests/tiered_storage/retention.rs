@@ -3,9 +3,9 @@
 use kafka_protocol::ResponseError;
 use quotafs::fault::{Effect, Operation};
 
+use super::tiered::*;
 use crate::cluster::{fetch, until};
-use crate::support::*;
-use crate::tiered::*;
+use crate::disk_pressure::support::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_and_delete_records_apply_to_both_tiers_on_all_replicas() {

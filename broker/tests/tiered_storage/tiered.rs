@@ -13,7 +13,7 @@ use wire::ids::{BrokerId, LeaderEpoch};
 use wire::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use crate::cluster::{Cluster, until};
-use crate::support::*;
+use crate::disk_pressure::support::*;
 
 pub(crate) const EARLIEST: i64 = -2;
 pub(crate) const MAX_TIMESTAMP: i64 = -3;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 
-use crate::authority::Authority;
-use crate::server::{PLAIN, Server, create_topic, free_address, produce, topic, until};
+use super::authority::Authority;
+use super::server::{PLAIN, Server, create_topic, free_address, produce, topic, until};
 
 #[tokio::test]
 async fn a_secured_cluster_replicates_across_re_authentications() {

@@ -7,8 +7,8 @@ use tokio::net::TcpStream;
 use wire::batch::Batches;
 use wire::client::Client;
 
-use crate::authority::Authority;
-use crate::server::{PLAIN, Server, create_topic, free_address, produce, topic, until};
+use super::authority::Authority;
+use super::server::{PLAIN, Server, create_topic, free_address, produce, topic, until};
 
 pub(crate) const SSL: &str = "listener.security.protocol.map=CLIENTS:SSL,CONTROLLER:SSL\n";
 

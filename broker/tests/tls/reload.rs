@@ -5,9 +5,9 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, MetadataRequest};
 use wire::client::Client;
 
-use crate::authority::{Authority, certificate};
-use crate::listeners::SSL;
-use crate::server::{PLAIN, Server, free_address, until};
+use super::authority::{Authority, certificate};
+use super::listeners::SSL;
+use super::server::{PLAIN, Server, free_address, until};
 
 const BROKER: i8 = 4;
 

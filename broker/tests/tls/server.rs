@@ -16,7 +16,7 @@ use wire::batch::BatchBuilder;
 use wire::client::Client;
 use wire::ids::Offset;
 
-use crate::authority::Authority;
+use super::authority::Authority;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// A node whose listeners `CLIENTS` and `CONTROLLER` have the protocols that a test maps them to.

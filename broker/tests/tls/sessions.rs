@@ -16,8 +16,8 @@ use wire::client::Client;
 use wire::frame::FrameReader;
 use wire::request::{RequestHeader, decode_response, encode};
 
-use crate::authority::Authority;
-use crate::server::{PLAIN, Server};
+use super::authority::Authority;
+use super::server::{PLAIN, Server};
 
 const ALICE: &str = "\0alice\0alice-secret";
 
@@ -110,7 +110,7 @@ async fn an_unauthenticated_connection_is_limited_in_size_and_time() {
     server.logged("524289 bytes before authentication").await;
     // Requests do not extend the time.
     let client = Client::connect(&address, "test").await.unwrap();
-    crate::server::until("the connection is closed", async || {
+    super::server::until("the connection is closed", async || {
         client.call_at(ApiVersionsRequest::default(), 0).await.err()
     })
     .await;

@@ -1,8 +1,8 @@
 //! Security settings that cannot be enforced stop start-up.
 
-use crate::authority::Authority;
-use crate::listeners::SSL;
-use crate::server::{PLAIN, Server};
+use super::authority::Authority;
+use super::listeners::SSL;
+use super::server::{PLAIN, Server};
 
 #[tokio::test]
 async fn a_setting_that_cannot_be_enforced_stops_start_up_with_its_cause() {

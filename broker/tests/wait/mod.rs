@@ -1,25 +1,22 @@
 //! Waits for conditions, with a deadline.
 
-#![allow(dead_code, unreachable_pub, reason = "each test uses its part")]
-#![allow(clippy::panic, reason = "a test fails by panicking")]
-
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const INTERVAL: Duration = Duration::from_millis(20);
 
 /// Waits until `condition` holds.
-pub async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
+pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
     until_some(what, async || condition().await.then_some(())).await;
 }
 
 /// Repeats `attempt` until it has a result.
-pub async fn until_some<T>(what: &str, attempt: impl AsyncFnMut() -> Option<T>) -> T {
+pub(crate) async fn until_some<T>(what: &str, attempt: impl AsyncFnMut() -> Option<T>) -> T {
     until_some_within(TIMEOUT, what, attempt).await
 }
 
 /// The same, with another timeout. An attempt that hangs counts against it too.
-pub async fn until_some_within<T>(
+pub(crate) async fn until_some_within<T>(
     timeout: Duration,
     what: &str,
     mut attempt: impl AsyncFnMut() -> Option<T>,

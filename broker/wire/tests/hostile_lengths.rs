@@ -1,9 +1,6 @@
 //! No bytes that a peer sends make a decoder take memory that they do not pay for, panic or abort.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 #[macro_use]
-mod every_request;
-
 use bytes::Bytes;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Message, Request};

@@ -1,10 +1,7 @@
 //! Every message is read and written as Apache Kafka's Java client writes it: `kafka_messages/recorded.txt`
 //! is what `system-tests/compat/kafka-messages` has it write, each field with a value of its own.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 #[macro_use]
-mod every_request;
-
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use kafka_protocol::messages::*;

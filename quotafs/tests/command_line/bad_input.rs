@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use crate::daemon::{Place, quotafs};
+use super::daemon::{Place, quotafs};
 
 /// Runs a command that has to be refused for a reason that contains `reason`.
 #[track_caller]

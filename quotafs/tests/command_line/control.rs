@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 
-use crate::daemon::{Place, quotafs};
+use super::daemon::{Place, quotafs};
 
 #[test]
 fn a_quota_holds_when_its_command_has_answered() {

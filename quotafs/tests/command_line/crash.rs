@@ -4,7 +4,7 @@ use std::os::unix::fs::FileExt;
 
 use serde_json::json;
 
-use crate::daemon::{Place, quotafs};
+use super::daemon::{Place, quotafs};
 
 #[test]
 fn a_crash_says_what_it_takes_and_takes_it() {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::daemon::{Place, quotafs};
+use super::daemon::{Place, quotafs};
 
 /// The cells of a table's row that are code.
 fn code(row: &str) -> Vec<&str> {

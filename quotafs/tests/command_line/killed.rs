@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{FallocateFlags, fallocate};
 
-use crate::daemon::Place;
+use super::daemon::Place;
 
 #[test]
 fn what_was_synced_is_kept_and_the_account_rebuilt_is_exact() {
@@ -30,7 +30,7 @@ fn what_was_synced_is_kept_and_the_account_rebuilt_is_exact() {
     serving.wait().unwrap();
     if place.is_mounted() {
         // Where fusermount3 is, its helper unmounts at about this time; both at once do no harm.
-        crate::daemon::quotafs(["unmount", place.mountpoint().to_str().unwrap()]);
+        super::daemon::quotafs(["unmount", place.mountpoint().to_str().unwrap()]);
     }
     until("nothing is mounted", || !place.is_mounted());
     assert_eq!(std::fs::read(place.backing().join("whole")).unwrap(), vec![1; 1_000_000]);

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::daemon::Place;
+use super::daemon::Place;
 
 const FILES: usize = 1_000_000;
 /// The memory limit with a million inodes cached by the kernel.

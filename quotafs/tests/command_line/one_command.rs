@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::daemon::{Place, shell};
+use super::daemon::{Place, shell};
 
 /// The exit code and the outputs of a script, which must leave nothing in its temporary directory.
 #[track_caller]

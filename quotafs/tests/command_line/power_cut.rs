@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::daemon::{Place, shell};
+use super::daemon::{Place, shell};
 
 fn cut_at_first_write(options: &[&str]) -> Place {
     let place = Place::new();

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::daemon::{Place, shell};
+use super::daemon::{Place, shell};
 
 fn mounted() -> Place {
     let place = Place::new();

@@ -6,7 +6,7 @@ use std::io::Write;
 use quotafs::durability::Model;
 use quotafs::sweep::{Step, Sweep};
 
-use crate::{assert_caught, assert_passes};
+use super::{assert_caught, assert_passes};
 
 /// `sync FILE` calls `fsync`.
 const REPLACE: &str = "echo new > tmp; sync tmp; mv tmp conf; sync .; echo saved";

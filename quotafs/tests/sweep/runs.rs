@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quotafs::sweep::{Error, Fault, Step, Sweep};
 
-use crate::{assert_passes, run};
+use super::{assert_passes, run};
 
 fn sweep(workload: &str, check: &str) -> Sweep {
     Sweep::new(Step::shell(workload), Step::shell(check))

@@ -4,7 +4,7 @@ use quotafs::durability::Model;
 use quotafs::sweep::{Context, Step, Sweep};
 use rusqlite::Connection;
 
-use crate::{assert_passes, run};
+use super::{assert_passes, run};
 
 fn open(disk: &Context<'_>) -> rusqlite::Result<Connection> {
     Connection::open(disk.path().join("db"))

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 
-use crate::{RUNNER, run, wait_for_text};
+use super::{RUNNER, run, wait_for_text};
 
 /// A tmux server of the test's own.
 struct Terminal(TempDir);

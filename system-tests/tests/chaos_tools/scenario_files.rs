@@ -1,7 +1,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::run;
+use super::run;
 
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
 

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use system_tests::operator::Operator;
 use system_tests::wait::{self, Probe, TIMEOUT};
 
-use crate::{RUNNER, wait_for_text};
+use super::{RUNNER, wait_for_text};
 
 struct Runner(Child);
 

@@ -13,9 +13,9 @@ use system_tests::operator::NewTopic;
 use system_tests::target::{ClusterSpec, Plimsoll};
 use system_tests::wait::{self, Probe, TIMEOUT};
 
-use crate::damage::Damage;
-use crate::files::{Files, file_name, walk};
-use crate::writer::{self, Deliveries, Partition, Records};
+use super::damage::Damage;
+use super::files::{Files, file_name, walk};
+use super::writer::{self, Deliveries, Partition, Records};
 
 /// The topic with one partition for each cell.
 pub(crate) const CELLS: &str = "cells";
@@ -191,7 +191,7 @@ impl Fixture {
 
     /// Makes node 1 the leader, so that clients read its replicas. Returns the partitions where that fails.
     pub(crate) fn lead_from_node_1(&self) -> anyhow::Result<BTreeSet<Partition>> {
-        let led = wait::until(crate::TIMEOUT, || {
+        let led = wait::until(super::TIMEOUT, || {
             self.cluster.operator().elect_preferred_leaders()?;
             Ok(Probe::holds(self.not_led_by_node_1()?.is_empty(), String::new))
         });

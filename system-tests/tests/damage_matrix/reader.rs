@@ -9,9 +9,9 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::Message as _;
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
-use crate::fixture::{Fixture, LATE};
-use crate::writer::{Partition, Record};
-use crate::{Outcome, TIMEOUT};
+use super::fixture::{Fixture, LATE};
+use super::writer::{Partition, Record};
+use super::{Outcome, TIMEOUT};
 
 const POLL: Duration = Duration::from_millis(20);
 /// A fetch error counts as the outcome once nothing has arrived for this long. Shorter ones occur during

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use system_tests::wait::{self, Probe};
 
-use crate::files::{Files, file_name};
-use crate::fixture::{CELLS, COMPACTED, Fixture, LATE};
-use crate::reader::{Problems, Reader};
-use crate::writer::{self, Partition};
-use crate::{Outcome, TIMEOUT};
+use super::files::{Files, file_name};
+use super::fixture::{CELLS, COMPACTED, Fixture, LATE};
+use super::reader::{Problems, Reader};
+use super::writer::{self, Partition};
+use super::{Outcome, TIMEOUT};
 
 /// Starts node 1. Returns its output if it exits instead of serving.
 pub(crate) fn start(fixture: &mut Fixture) -> anyhow::Result<Option<String>> {

@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use crate::Outcome;
-use crate::damage::Damage;
-use crate::files::Kinds;
-use crate::fixture::Fixture;
+use super::Outcome;
+use super::damage::Damage;
+use super::files::Kinds;
+use super::fixture::Fixture;
 
 /// A comma-separated list of substrings of the cells to run.
 const FILTER: &str = "DAMAGE_CELLS";

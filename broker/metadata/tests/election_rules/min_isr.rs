@@ -5,7 +5,7 @@ use metadata::controller;
 use metadata::image::ConfigResource;
 use wire::records::metadata::{ClearElrRecord, ConfigRecord};
 
-use crate::cluster::{ALL_BROKERS, Cluster, MIN_ISR, TOPIC, ends_at, ids};
+use super::cluster::{ALL_BROKERS, Cluster, MIN_ISR, TOPIC, ends_at, ids};
 
 #[test]
 fn all_brokers_share_one_value() {

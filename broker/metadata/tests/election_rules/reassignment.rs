@@ -2,7 +2,7 @@
 
 use kafka_protocol::ResponseError;
 
-use crate::cluster::{Cluster, TOPIC, ids};
+use super::cluster::{Cluster, TOPIC, ids};
 
 /// The partition moves from broker 1 to 2 and 3, and only 2 is complete.
 fn half_moved() -> Cluster {

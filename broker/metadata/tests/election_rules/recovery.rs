@@ -4,7 +4,7 @@ use kafka_protocol::ResponseError;
 use metadata::controller::{self, LogEnd, LogState};
 use wire::ids::DirectoryId;
 
-use crate::cluster::{Cluster, MIN_ISR, TOPIC, directory, ends_at, ids};
+use super::cluster::{Cluster, MIN_ISR, TOPIC, directory, ends_at, ids};
 
 #[test]
 fn an_eligible_replica_is_awaited_after_the_last_leader_crashed() {

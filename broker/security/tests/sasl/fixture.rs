@@ -6,7 +6,7 @@ use std::sync::Arc;
 use security::sasl::*;
 use wire::records::metadata::{DelegationTokenRecord, UserScramCredentialRecord};
 
-use crate::provider::Provider;
+use super::provider::Provider;
 
 pub(crate) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 pub(crate) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";

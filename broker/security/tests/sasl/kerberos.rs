@@ -2,7 +2,7 @@
 
 use security::sasl::NameRules;
 
-use crate::fixture::server;
+use super::fixture::server;
 
 #[test]
 fn the_first_matching_rule_gives_the_name() {

@@ -4,8 +4,8 @@ use aws_lc_rs::hmac;
 use security::sasl::{Identity, SaslServer, ServerStep};
 use serde_json::{Value, json};
 
-use crate::fixture::*;
-use crate::provider::{Provider, claims, encode};
+use super::fixture::*;
+use super::provider::{Provider, claims, encode};
 
 pub(crate) const SETTINGS: &str = "sasl.enabled.mechanisms=OAUTHBEARER
     sasl.oauthbearer.jwks.endpoint.url=https://provider.test/keys

@@ -4,8 +4,8 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use security::sasl::{NameRules, ServerStep, parse_scram_argument};
 
-use crate::fixture::*;
-use crate::provider::Provider;
+use super::fixture::*;
+use super::provider::Provider;
 
 /// Runs `test` on seeded sequences of `pieces`, which are separated by `|`, and arbitrary characters.
 fn on_texts(pieces: &'static str, test: impl Fn(&str)) {
@@ -41,7 +41,7 @@ fn messages() {
     let settings = format!(
         "{}sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER
         listener.name.outer.plain.sasl.jaas.config={PLAIN} user_alice=pencil;",
-        crate::oauth::SETTINGS
+        super::oauth::SETTINGS
     );
     let server = server(&settings).unwrap();
     let client = client("SCRAM-SHA-256", &format!("{SCRAM} username=a password=b;"));

@@ -2,7 +2,7 @@
 
 use security::sasl::{SaslServer, ServerStep};
 
-use crate::fixture::*;
+use super::fixture::*;
 
 fn plain_server() -> SaslServer {
     let users = r#"user_tim="tanstaaftanstaaf" user_Kurt="xipj3plmq" user_empty="""#;

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use security::sasl::{Http, HttpRequest};
 use serde_json::{Value, json};
 
-use crate::fixture::now_s;
+use super::fixture::now_s;
 
 pub(crate) struct Provider {
     /// The id and the key that sign now. Only this key is published.

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use security::sasl::*;
 
-use crate::fixture::*;
+use super::fixture::*;
 
 const ENABLED: &str = "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512\n";
 const TOKENS: &str = "delegation.token.secret.key=Jefe\n";

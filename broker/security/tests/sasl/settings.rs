@@ -2,7 +2,7 @@
 
 use security::sasl::{Mechanism, SaslServer, is_secret, reads_key};
 
-use crate::fixture::*;
+use super::fixture::*;
 
 const KEY: &str = "listener.name.outer.plain.sasl.jaas.config";
 

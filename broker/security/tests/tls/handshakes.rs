@@ -3,7 +3,7 @@
 use rustls::{ClientConnection, Connection, ServerConnection};
 use security::tls::{ClientAuth, TlsContext, explain};
 
-use crate::support::{Files, NEW_KEY};
+use super::support::{Files, NEW_KEY};
 
 /// Returns the version and cipher suite, or the first error of either end.
 fn handshake(

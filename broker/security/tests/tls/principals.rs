@@ -2,7 +2,7 @@
 
 use security::tls::MappingRules;
 
-use crate::support::Files;
+use super::support::Files;
 
 #[test]
 fn a_subject_is_printed_as_in_java() {

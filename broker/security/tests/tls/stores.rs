@@ -6,7 +6,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use security::tls::{ClientAuth, Settings, TlsContext};
 
-use crate::support::Files;
+use super::support::Files;
 
 const PASSWORD: &str = "ssl.keystore.password";
 const KEY_PASSWORD: &str = "ssl.key.password";

@@ -1,5 +1,4 @@
 //! Helpers for the tests of whole log directories.
-#![allow(dead_code, unreachable_pub, reason = "each test file uses its part")]
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,11 +12,11 @@ use storage::{
 use wire::batch::{BatchBuilder, Batches};
 use wire::ids::{BrokerId, LeaderEpoch, Offset, TopicId, TopicIdPartition, TopicPartition};
 
-pub const MIB: u64 = 1024 * 1024;
+pub(crate) const MIB: u64 = 1024 * 1024;
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A broker's storage in `directories`, with a ballast of 4 MiB in each.
-pub fn config(directories: &[&Path]) -> StorageConfig {
+pub(crate) fn config(directories: &[&Path]) -> StorageConfig {
     StorageConfig {
         log_dirs: directories.iter().map(|path| path.to_path_buf()).collect(),
         node_id: BrokerId(1),
@@ -28,11 +27,11 @@ pub fn config(directories: &[&Path]) -> StorageConfig {
 }
 
 /// Starts a broker's storage. One that was dropped without a stop may still hold the lock briefly.
-pub async fn start(directories: &[&Path]) -> Arc<LogManager> {
+pub(crate) async fn start(directories: &[&Path]) -> Arc<LogManager> {
     start_with(config(directories)).await
 }
 
-pub async fn start_with(config: StorageConfig) -> Arc<LogManager> {
+pub(crate) async fn start_with(config: StorageConfig) -> Arc<LogManager> {
     let starting = async {
         loop {
             match LogManager::start(config.clone()).await {
@@ -46,16 +45,16 @@ pub async fn start_with(config: StorageConfig) -> Arc<LogManager> {
     tokio::time::timeout(DEADLINE, starting).await.expect("the directories are unlocked in time")
 }
 
-pub fn partition(topic: &str) -> TopicIdPartition {
+pub(crate) fn partition(topic: &str) -> TopicIdPartition {
     TopicIdPartition { topic_id: TopicId::random(), topic_partition: TopicPartition::new(topic, 0) }
 }
 
-pub async fn create(manager: &LogManager, topic: &str, config: LogConfig) -> PartitionLog {
+pub(crate) async fn create(manager: &LogManager, topic: &str, config: LogConfig) -> PartitionLog {
     manager.create(&partition(topic), Placement::Any, config).await.unwrap()
 }
 
 /// A batch with one record, which holds `number` and fills `size_bytes`.
-pub fn batch(number: u64, size_bytes: usize) -> Bytes {
+pub(crate) fn batch(number: u64, size_bytes: usize) -> Bytes {
     let mut value = vec![0; size_bytes.max(8)];
     value[..8].copy_from_slice(&number.to_be_bytes());
     let mut batch = BatchBuilder::new(Offset(0));
@@ -64,14 +63,18 @@ pub fn batch(number: u64, size_bytes: usize) -> Bytes {
     batch.build()
 }
 
-pub async fn append(log: &PartitionLog, number: u64, size_bytes: usize) -> Result<Offset, PartitionError> {
+pub(crate) async fn append(
+    log: &PartitionLog,
+    number: u64,
+    size_bytes: usize,
+) -> Result<Offset, PartitionError> {
     let appended = log.append_leader(batch(number, size_bytes), LeaderEpoch(0), Origin::Client).await?;
     log.set_high_watermark(log.end_offset());
     Ok(appended.last_offset)
 }
 
 /// Appends numbered records until one is refused; returns the next number.
-pub async fn fill(log: &PartitionLog, mut number: u64) -> u64 {
+pub(crate) async fn fill(log: &PartitionLog, mut number: u64) -> u64 {
     while append(log, number, 256 * 1024).await.is_ok() {
         number += 1;
     }
@@ -79,7 +82,7 @@ pub async fn fill(log: &PartitionLog, mut number: u64) -> u64 {
 }
 
 /// The numbers of all records that the log has, in its order.
-pub async fn numbers(log: &PartitionLog) -> Vec<u64> {
+pub(crate) async fn numbers(log: &PartitionLog) -> Vec<u64> {
     let mut numbers = Vec::new();
     let mut next = log.start_offset();
     while next < log.end_offset() {
@@ -97,7 +100,7 @@ pub async fn numbers(log: &PartitionLog) -> Vec<u64> {
 }
 
 /// Waits until the directory number `index` is in `state`.
-pub async fn wait_for(manager: &LogManager, index: usize, state: State) {
+pub(crate) async fn wait_for(manager: &LogManager, index: usize, state: State) {
     let mut directories = manager.watch_directories();
     let reached = directories.wait_for(|directories| directories[index].state == state);
     let reached = tokio::time::timeout(DEADLINE, reached).await.map(|reached| drop(reached.unwrap()));
@@ -105,7 +108,7 @@ pub async fn wait_for(manager: &LogManager, index: usize, state: State) {
 }
 
 /// Waits until `done` says so.
-pub async fn wait_until(what: &str, done: impl Fn() -> bool) {
+pub(crate) async fn wait_until(what: &str, done: impl Fn() -> bool) {
     let waiting = async {
         while !done() {
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -1,12 +1,5 @@
 //! A sweep catches programs with classic bugs, names the cause, and passes their fixed twins.
 
-#![allow(
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "a test that fails may panic"
-)]
-
 mod planted;
 mod runs;
 mod sqlite;

@@ -1,18 +1,15 @@
 //! The admin APIs validate and respond as Apache Kafka 4.4's do.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod client_metrics;
 mod configs;
 mod connections;
 mod controllers;
-#[path = "../one_node/mod.rs"]
-mod one_node;
 mod quotas;
 mod server_properties;
 mod topics;
-#[path = "../wait/mod.rs"]
-mod wait;
 
+use crate::one_node;
+use crate::wait;
 use std::net::SocketAddr;
 
 use broker::node::Node;

@@ -1,14 +1,8 @@
 //! Authorization beyond the comparison with Apache Kafka in system-tests/conformance-acls: Plimsoll's own APIs,
 //! start-up, replication and full disks. Clients and nodes are all User:ANONYMOUS, and a resource is open until
 //! it has an ACL.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
-#[path = "../cluster/mod.rs"]
-mod cluster;
 mod limits;
-#[allow(dead_code, reason = "each test uses its part")]
-#[path = "../one_node/mod.rs"]
-mod one_node;
 mod own_apis;
 mod replicas;
 mod start_up;
@@ -21,7 +15,7 @@ use security::acl::Permission::{Allow, Deny};
 use security::acl::{AclFilter, Operation, Permission, Resource};
 use wire::client::Client;
 
-use cluster::until;
+use crate::cluster::until;
 
 const AUTHORIZER: [(&str, &str); 2] = [
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),

@@ -1,7 +1,6 @@
 //! Every kind of file in a log or metadata directory, damaged in every way, on one node and on one of three.
 //!
 //! One node gives full service or an explicit error. Three nodes lose nothing. See docs/testing/system-tests.md.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod damage;
 mod files;

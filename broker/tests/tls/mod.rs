@@ -1,5 +1,4 @@
 //! TLS and the SASL phase of connections, against `plimsoll server` processes.
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod authority;
 mod cluster;
@@ -8,5 +7,3 @@ mod reload;
 mod server;
 mod sessions;
 mod start_up;
-#[path = "../wait/mod.rs"]
-mod wait;

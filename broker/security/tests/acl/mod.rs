@@ -1,5 +1,4 @@
 //! The authorizer, the validation of ACLs, and ACL filters.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod decisions;
 mod model;

@@ -1,5 +1,4 @@
 //! Metrics, probes, logs, `plimsoll status`, and the ways to start a node, against `plimsoll` processes.
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod logs;
 mod metrics;
@@ -8,5 +7,3 @@ mod process;
 mod requests;
 mod start;
 mod status;
-#[path = "../wait/mod.rs"]
-mod wait;

@@ -1,12 +1,5 @@
 //! After a power loss there is what was synced, and nothing else.
 
-#![allow(
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "a test that fails may panic"
-)]
-
 mod ext4;
 mod model;
 mod prediction;

@@ -1,19 +1,13 @@
 //! Data directories that released versions or Apache Kafka wrote still open, with everything in them. See
 //! `fixtures/README.md`.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod groups;
 mod imports;
 mod kafka;
-#[allow(dead_code, reason = "only its client functions are used")]
-#[path = "../one_node/mod.rs"]
-mod one_node;
 mod records;
 mod server;
 mod topics;
 mod transactions;
-#[path = "../wait/mod.rs"]
-mod wait;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

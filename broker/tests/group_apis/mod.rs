@@ -1,19 +1,15 @@
 //! The group and share APIs on a running node.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
 mod offsets;
-#[path = "../one_node/mod.rs"]
-mod one_node;
 mod share;
 mod streams;
 
+use crate::one_node::{ask, text};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{
     DescribeConfigsRequest, DescribeConfigsResponse, IncrementalAlterConfigsRequest,
 };
-use one_node::{ask, text};
 use wire::client::Client;
 
 const GROUP: &str = "app";

@@ -1,12 +1,5 @@
 //! The command `quotafs`, as scripts use it.
 
-#![allow(
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "a test that fails may panic"
-)]
-
 mod daemon;
 
 mod bad_input;

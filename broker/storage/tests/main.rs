@@ -1,0 +1,24 @@
+//! The integration tests of `storage`. They are one binary, so that the crate is linked once.
+#![allow(
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "a test fails by panicking"
+)]
+
+mod compaction;
+mod crashes;
+mod damage;
+mod deleted_files;
+mod failing_disk;
+mod full_disk;
+mod kafka_format;
+mod nothing_is_lost;
+mod order;
+mod placement;
+mod power_loss;
+mod real_filesystems;
+mod relocation;
+mod slow_disk;
+mod support;

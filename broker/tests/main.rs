@@ -1,0 +1,43 @@
+//! The integration tests of `broker`. They are one binary, so that the crate is linked once.
+#![allow(
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "a test fails by panicking"
+)]
+
+mod acls;
+mod admin;
+mod cluster;
+mod controllers_found_one_quorum;
+mod coordinators_survive_a_restart;
+mod corruption;
+mod deleted_files;
+mod deletion;
+mod disk_pressure;
+mod elections;
+mod every_version;
+mod full_directory;
+mod group_apis;
+mod layers;
+mod manual;
+mod metadata_snapshot;
+mod misbehaving_clients;
+mod monitoring;
+mod offsets_of_deleted_topics;
+mod one_node;
+mod paused_operations;
+mod placement;
+mod quorum_recovery;
+mod released_data;
+mod replication;
+mod requests;
+mod sasl;
+mod share_groups;
+mod stalled_disk;
+mod stray_logs;
+mod tiered_storage;
+mod tls;
+mod voters_change;
+mod wait;

@@ -1,0 +1,5 @@
+//! One node's responses to single requests, valid and invalid.
+
+mod produce;
+mod support;
+mod transactions;

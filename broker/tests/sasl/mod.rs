@@ -1,0 +1,5 @@
+//! SCRAM users and delegation tokens on a running node.
+
+mod server;
+mod tokens;
+mod users;

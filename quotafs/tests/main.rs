@@ -1,0 +1,23 @@
+//! The integration tests of `quotafs`. They are one binary, so that the crate is linked once.
+#![allow(
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "a test fails by panicking"
+)]
+
+mod command_line;
+mod conditions;
+mod conformance;
+mod directories_with_limits;
+mod faults;
+mod full_like_tmpfs;
+mod killed_inside;
+mod power_loss;
+mod real_programs;
+mod refused_writes;
+mod semantics;
+mod sweep;
+mod threads_at_the_limit;
+mod truncating_open;
