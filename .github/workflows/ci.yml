@@ -19,28 +19,30 @@ jobs:
       matrix:
         # A job may take six hours, which is too close to the time of the whole nightly run.
         include: >-
-          ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[{"script": "test"}]' ||
-          '[{"script": "test"}, {"script": "nightly", "shard": "1/2"}, {"script": "nightly", "shard": "2/2"}]') }}
+          ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[{"script": ".ci/run"}]' ||
+          '[{"script": ".ci/run"}, {"script": "ci/nightly", "shard": "1/2"}, {"script": "ci/nightly", "shard": "2/2"}]') }}
     env:
       SHARD: ${{ matrix.shard }}
+      # Ubuntu has no package of Vagrant.
+      MAY_SKIP: vagrantfile
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.script == 'test' && 90 || 360 }}
+    timeout-minutes: ${{ matrix.script == '.ci/run' && 90 || 360 }}
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade test builds the previous release from the history.
+          # The upgrade test and the API check build earlier releases from the history.
           fetch-depth: 0
-      # ci/lib/tools installs the S3 server with it.
+      # ci/lib/tools installs nextest, the linters and the S3 server with it.
       - uses: mamba-org/setup-micromamba@v2
       - name: Install the headers for librdkafka's test suite
-        if: matrix.script == 'nightly'
+        if: matrix.script == 'ci/nightly'
         run: sudo apt-get update && sudo apt-get install --yes libssl-dev libzstd-dev zlib1g-dev libcurl4-openssl-dev
       - name: Run as root, for tmpfs mounts and network namespaces
-        run: sudo --preserve-env env "PATH=$PATH" ci/${{ matrix.script }}
+        run: sudo --preserve-env env "PATH=$PATH" ${{ matrix.script }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: ${{ matrix.script }}-${{ strategy.job-index }}-reports
+          name: reports-${{ strategy.job-index }}
           path: |
             target/main-job
             target/nextest
