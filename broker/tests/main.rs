@@ -18,6 +18,7 @@ mod deletion;
 mod disk_pressure;
 mod elections;
 mod every_version;
+mod fenced_broker;
 mod full_directory;
 mod group_apis;
 mod layers;

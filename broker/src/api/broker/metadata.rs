@@ -53,7 +53,8 @@ pub(super) async fn handle(
         None => view.all(),
         Some(asked) => asked.into_iter().map(|asked| view.asked(asked)).collect(),
     };
-    let brokers: Vec<_> = topics::reachable(&image, &context.listener)
+    let brokers: Vec<_> = topics::reachable(&image, &context.listener, broker.node_id)
+        .into_iter()
         .map(|(broker, endpoint)| {
             MetadataResponseBroker::default()
                 .with_node_id(BrokerId(broker.id.0))

@@ -28,14 +28,21 @@ pub(super) fn is_listed(broker: &BrokerImage) -> bool {
 }
 
 /// Every broker that clients can reach on the listener that they came by.
+///
+/// If all are fenced, Kafka lists none, and librdkafka then drops every broker that it knows and stalls. Here
+/// the responding broker is listed instead, since the client has just reached it.
 pub(super) fn reachable<'a>(
     image: &'a MetadataImage,
-    listener: &'a str,
-) -> impl Iterator<Item = (&'a BrokerImage, &'a Endpoint)> {
-    image
-        .brokers()
-        .filter(|broker| is_listed(broker))
-        .filter_map(|broker| Some((broker, image.endpoint(broker.id, listener)?)))
+    listener: &str,
+    responding: BrokerId,
+) -> Vec<(&'a BrokerImage, &'a Endpoint)> {
+    let with_endpoint = |broker: &'a BrokerImage| Some((broker, image.endpoint(broker.id, listener)?));
+    let mut brokers: Vec<_> =
+        image.brokers().filter(|broker| is_listed(broker)).filter_map(with_endpoint).collect();
+    if brokers.is_empty() {
+        brokers.extend(image.broker(responding).and_then(with_endpoint));
+    }
+    brokers
 }
 
 /// Replicas that cannot serve: their broker is away, or their directory is full or broken.
