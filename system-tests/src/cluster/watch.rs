@@ -14,7 +14,8 @@ use crate::operator::Operator;
 use crate::report::Recorder;
 
 const DISK_INTERVAL: Duration = Duration::from_millis(200);
-const METRICS_INTERVAL: Duration = Duration::from_millis(250);
+/// An unoptimized broker needs tens of milliseconds of CPU time for each scrape.
+const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 const LEADER_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Watches until it is dropped.
