@@ -16,6 +16,7 @@ use security::acl::{AclFilter, Operation, Permission, Resource};
 use wire::client::Client;
 
 use crate::cluster::until;
+use crate::one_node;
 
 const AUTHORIZER: [(&str, &str); 2] = [
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),

@@ -2,8 +2,8 @@
 
 use kafka_protocol::messages::MetadataRequest;
 
-use super::cluster::{Cluster, fetch};
 use super::*;
+use crate::cluster::{Cluster, fetch};
 
 async fn start(brokers: i32) -> Cluster {
     let cluster =

@@ -1,6 +1,5 @@
 //! No bytes that a peer sends make a decoder take memory that they do not pay for, panic or abort.
 
-#[macro_use]
 use bytes::Bytes;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Message, Request};

@@ -1,7 +1,6 @@
 //! Every message is read and written as Apache Kafka's Java client writes it: `kafka_messages/recorded.txt`
 //! is what `system-tests/compat/kafka-messages` has it write, each field with a value of its own.
 
-#[macro_use]
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use kafka_protocol::messages::*;

@@ -7,6 +7,7 @@
     reason = "a test fails by panicking"
 )]
 
+#[macro_use]
 mod every_request;
 mod hostile_lengths;
 mod kafka_messages;
