@@ -6,6 +6,7 @@ extern crate anstream;
 
 mod action;
 pub mod backend;
+mod batch;
 pub mod bench;
 pub mod chaos;
 pub mod check;

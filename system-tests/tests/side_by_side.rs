@@ -32,7 +32,11 @@ fn run(directory: &Path, arguments: &str) -> (Option<i32>, String, String) {
         .env("TMPDIR", directory)
         .output()
         .unwrap();
-    (output.status.code(), String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
+    (
+        output.status.code(),
+        String::from_utf8(output.stdout).unwrap(),
+        String::from_utf8(output.stderr).unwrap(),
+    )
 }
 
 #[test]
@@ -44,7 +48,8 @@ fn scenarios_run_at_the_same_time_and_only_a_failure_shows_its_steps() {
     let failing = "version = 1\n[cluster]\nnodes = 1\n[[step]]\ndo = \"run\"\ncommand = \"exit 3\"\n";
     fs::write(directory.join("fails.toml"), failing).unwrap();
 
-    let (code, stdout, stderr) = run(directory, "run first.toml fails.toml second.toml --jobs 2 --report out");
+    let (code, stdout, stderr) =
+        run(directory, "run first.toml fails.toml second.toml --jobs 2 --report out");
 
     assert_eq!(code, Some(1), "{stdout}{stderr}");
     for (name, verdict) in [("first", "passed"), ("fails", "FAILED"), ("second", "passed")] {

@@ -54,7 +54,9 @@ fn longest_wait_s(
     operator.create_topic(&NewTopic::new(topic, vec![replicas.into()]).config("min.insync.replicas", 2))?;
     super::until_all(cluster, topic, |partition| partition.is_whole() && partition.leader == Some(leader))?;
     let load =
-        Load { records_per_second: Some(RECORDS_PER_SECOND), record_bytes: 1000, ..Load::new(topic, 1) };
+        Load { records_per_second: Some(RECORDS_PER_SECOND), record_bytes: 1000, ..Load::new(topic, 1) }
+            .client("max.in.flight.requests.per.connection", "5")
+            .client("linger.ms", "5");
     let load = CLIENT_DEFAULTS.iter().fold(load, |load, (key, value)| load.client(key, value));
     let clock = Clock::start();
     let producers = load.start(&cluster.bootstrap(), clock)?;

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use crate::workload::RecordId;
 
+const PLACES_NAMED: usize = 4;
+
 /// Something that clients saw and that must never be.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Anomaly {
     /// Acknowledged and gone.
-    #[error("{record} was acknowledged in partition {partition} at offset {offset:?} ({:.3} s) and is lost", acknowledged_at.as_secs_f64())]
+    #[error("{record} was acknowledged in partition {partition} at {} ({:.3} s) and is lost", offset.map_or("an unknown offset".into(), |offset| format!("offset {offset}")), acknowledged_at.as_secs_f64())]
     Lost {
         /// The record.
         record: RecordId,
@@ -72,7 +74,7 @@ pub enum Anomaly {
         records: [RecordId; 2],
     },
     /// An idempotent producer's record that is there several times.
-    #[error("{record} is there {} times: {places:?}", places.len())]
+    #[error("{record} is there {} times: {:?}", places.len(), places.get(..PLACES_NAMED).unwrap_or(places))]
     Duplicated {
         /// The record.
         record: RecordId,

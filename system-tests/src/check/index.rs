@@ -1,44 +1,60 @@
 //! A history's records by identity and by place.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-
-use crate::workload::{History, RecordId, key_of};
+use super::Rules;
+use crate::workload::{History, RecordId, Sent};
 
 /// Partition and offset.
-type Place = (i32, i64);
+pub(super) type Place = (i32, i64);
 
-/// Lookup tables for the checks, built once per history.
+/// Lookup tables for the checks, built once per history. They are sorted vectors, since a history can have
+/// millions of records.
 pub(super) struct Index<'a> {
     /// Where each record was read.
-    pub(super) places: HashMap<RecordId, BTreeSet<Place>>,
-    /// Which record was read at each place.
-    pub(super) records: BTreeMap<Place, RecordId>,
-    /// The last sequence that was read of each key, by partition.
-    latest: HashMap<(i32, String), u64>,
-    /// Every record that was sent.
-    pub(super) sent: HashSet<&'a RecordId>,
+    pub(super) places: Vec<(RecordId, Place)>,
+    /// Which record was first read at each place.
+    pub(super) records: Vec<(Place, RecordId)>,
+    /// The records that were read at the end.
+    pub(super) present: Vec<(RecordId, Place)>,
+    sent: Vec<&'a Sent>,
 }
 
 impl<'a> Index<'a> {
-    pub(super) fn of(history: &'a History) -> Self {
-        let mut places: HashMap<_, BTreeSet<_>> = HashMap::new();
-        let mut records = BTreeMap::new();
-        let mut latest = HashMap::new();
-        for read in &history.read {
-            let Some(stamp) = &read.stamp else { continue };
-            places.entry(stamp.id).or_default().insert((read.partition, read.offset));
-            if history.compacted {
-                let latest = latest.entry((read.partition, key_of(stamp.id))).or_default();
-                *latest = stamp.id.sequence.max(*latest);
-            }
-            records.entry((read.partition, read.offset)).or_insert(stamp.id);
-        }
-        Self { places, records, latest, sent: history.sent.iter().map(|sent| &sent.stamp.id).collect() }
+    pub(super) fn of(history: &'a History, rules: &Rules) -> Self {
+        let reads = |reader: Option<u32>| {
+            let reads = history.read.iter().filter(move |read| reader.is_none_or(|it| it == read.reader));
+            reads.filter_map(|read| Some((read.stamp?.id, (read.partition, read.offset))))
+        };
+        let sorted = |reader| {
+            let mut places: Vec<_> = reads(reader).collect();
+            places.sort_unstable();
+            places.dedup();
+            places
+        };
+
+        let mut records: Vec<_> = reads(None).map(|(record, place)| (place, record)).collect();
+        records.sort_by_key(|(place, _)| *place);
+        records.dedup_by_key(|(place, _)| *place);
+
+        let mut sent: Vec<_> = history.sent.iter().collect();
+        sent.sort_unstable_by_key(|sent| sent.stamp.id);
+        Self { places: sorted(None), records, present: sorted(rules.final_reader), sent }
     }
 
-    /// Whether a later record of the same key was read, so that compaction may have taken this one.
-    pub(super) fn is_superseded(&self, partition: i32, record: RecordId) -> bool {
-        let latest = self.latest.get(&(partition, key_of(record)));
-        latest.is_some_and(|latest| *latest > record.sequence)
+    pub(super) fn places_of(&self, record: RecordId) -> impl Iterator<Item = Place> {
+        let first = self.places.partition_point(|(id, _)| *id < record);
+        self.places.iter().skip(first).take_while(move |(id, _)| *id == record).map(|(_, place)| *place)
+    }
+
+    /// The first record that was read at `place` or after it.
+    pub(super) fn record_from(&self, place: Place) -> Option<(Place, RecordId)> {
+        self.records.get(self.records.partition_point(|(found, _)| *found < place)).copied()
+    }
+
+    pub(super) fn is_present(&self, record: RecordId) -> bool {
+        self.present.binary_search_by_key(&record, |(id, _)| *id).is_ok()
+    }
+
+    pub(super) fn sent(&self, record: RecordId) -> Option<&'a Sent> {
+        self.sent.get(self.sent.binary_search_by_key(&record, |sent| sent.stamp.id).ok()?).copied()
     }
 }

@@ -4,61 +4,121 @@
 //! looks at a [`History`] and names the records, partitions, offsets and times of what is wrong in it.
 
 mod anomaly;
+mod commits;
+mod compaction;
+mod finding;
 mod index;
+mod missing;
+mod removals;
+mod replicas;
+mod settings;
+mod summary;
 mod transactions;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub use anomaly::Anomaly;
+pub(crate) use commits::rewound;
+pub(crate) use finding::Finding;
 use index::Index;
+use missing::Explanations;
+pub(crate) use removals::Removals;
+pub(crate) use replicas::differences;
+pub(crate) use settings::NodeSettings;
+pub(crate) use summary::summary;
 
-use crate::workload::{Fate, History, Outcome, Read};
+use crate::workload::{Fate, History, Keys, Read, RecordId, Sent};
+
+/// What a history is held against.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Rules {
+    pub(crate) removals: Removals,
+    pub(crate) keys: Keys,
+    pub(crate) record_bytes: u64,
+    /// The reader who read everything at the end. Without one, a record that anyone has read is present.
+    pub(crate) final_reader: Option<u32>,
+    /// The time up to which records have aged.
+    pub(crate) now: Duration,
+}
 
 /// Everything that is wrong in `history`, the worst first.
+///
+/// The caller vouches for [`History::starts`], and a record that any reader got counts as present.
+/// [`TestContext::verify`](crate::scenario::TestContext::verify) assumes neither.
 #[must_use]
 pub fn check(history: &History) -> Vec<Anomaly> {
-    let index = Index::of(history);
-    let mut anomalies = lost(history, &index);
+    let rules = Rules { removals: Removals::below(history.starts.clone()), ..Rules::default() };
+    let anomalies = findings(history, &rules).into_iter().filter_map(|finding| match finding {
+        Finding::Anomaly(anomaly) => Some(anomaly),
+        _ => None,
+    });
+    anomalies.collect()
+}
+
+/// Everything that is wrong in `history` under `rules`, the worst first.
+pub(crate) fn findings(history: &History, rules: &Rules) -> Vec<Finding> {
+    let after_loss = rules.removals.lost_until.map(|until| after_loss(history, until, rules));
+    let history = after_loss.as_ref().unwrap_or(history);
+    let index = Index::of(history, rules);
+    let explanations = Explanations::of(history, &index, rules);
+    let missing = if history.read_to_end { explanations.unexplained(history, &index) } else { Vec::new() };
+
+    let mut anomalies = lost(history, &missing);
     anomalies.extend(misplaced(history, &index));
     anomalies.extend(unaccounted(history, &index));
-    anomalies.extend(disagreements(history));
+    anomalies.extend(disagreements(history, &index));
     if history.idempotent {
         anomalies.extend(duplicates(&index));
         anomalies.extend(reordered(&index));
     }
-    anomalies.extend(transactions::torn(history, &index));
+    anomalies.extend(transactions::torn(history, &index, &missing));
     anomalies.extend(transactions::intermediate(history));
     anomalies.extend(went_back(history));
     anomalies.extend(skipped(history, &index));
-    anomalies
+
+    let returned = explanations.compaction.returned_keys(history, rules);
+    anomalies.into_iter().map(Finding::from).chain(returned).collect()
+}
+
+/// The records that every group must get, with their partitions and offsets: those that are there at the end,
+/// and that nothing may remove until [`Rules::now`].
+pub(crate) fn deliverable(history: &History, rules: &Rules) -> Vec<(RecordId, (i32, i64))> {
+    let index = Index::of(history, rules);
+    let explanations = Explanations::of(history, &index, rules);
+    let stays = |(record, place): &(RecordId, _)| {
+        index.sent(*record).is_some_and(|sent| !explanations.is_removable(sent, *place))
+    };
+    index.present.iter().copied().filter(stays).collect()
+}
+
+/// The part of a history that a declared loss leaves intact. Offsets may have been used twice, so only the
+/// final read counts.
+fn after_loss(history: &History, until: Duration, rules: &Rules) -> History {
+    let index = Index::of(history, rules);
+    let is_later = |sent: &Sent| sent.sent_at > until;
+    let counts = |read: &&Read| {
+        rules.final_reader.is_none_or(|reader| reader == read.reader)
+            && read.stamp.and_then(|stamp| index.sent(stamp.id)).is_none_or(is_later)
+    };
+    History {
+        topic: history.topic.clone(),
+        sent: history.sent.iter().filter(|sent| is_later(sent)).cloned().collect(),
+        transactions: history.transactions.clone(),
+        read: history.read.iter().filter(counts).cloned().collect(),
+        starts: history.starts.clone(),
+        ..*history
+    }
 }
 
 /// An acknowledged record that is not there, though every partition was read to its end.
-fn lost(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
-    if !history.read_to_end {
-        return Vec::new();
-    }
-    let must_be_read = |fate| fate == Fate::Committed;
-    history
-        .sent
-        .iter()
-        .filter_map(|sent| match sent.outcome {
-            Outcome::Acknowledged { offset } => Some((sent, offset)),
-            Outcome::Unknown { .. } => None,
-        })
-        .filter(|(sent, _)| {
-            must_be_read(history.fate(&sent.stamp)) && !index.places.contains_key(&sent.stamp.id)
-        })
-        .filter(|(sent, offset)| {
-            // Of a record at an unknown offset nobody can say that retention did not take it, unless it took
-            // nothing.
-            offset.unwrap_or(0) >= history.starts.get(&sent.partition).copied().unwrap_or(0)
-        })
-        .filter(|(sent, _)| !index.is_superseded(sent.partition, sent.stamp.id))
-        .map(|(sent, offset)| Anomaly::Lost {
+fn lost(history: &History, missing: &[&Sent]) -> Vec<Anomaly> {
+    let committed = missing.iter().filter(|sent| history.fate(&sent.stamp) == Fate::Committed);
+    committed
+        .map(|sent| Anomaly::Lost {
             record: sent.stamp.id,
             partition: sent.partition,
-            offset,
+            offset: sent.offset(),
             acknowledged_at: sent.done_at,
         })
         .collect()
@@ -70,14 +130,12 @@ fn misplaced(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
         .sent
         .iter()
         .filter_map(|sent| {
-            let Outcome::Acknowledged { offset: Some(offset) } = sent.outcome else { return None };
-            let places = index.places.get(&sent.stamp.id)?;
-            let found = places.iter().next().copied()?;
-            (!places.contains(&(sent.partition, offset))).then_some(Anomaly::Misplaced {
-                record: sent.stamp.id,
-                acknowledged: (sent.partition, offset),
-                found,
-            })
+            let record = sent.stamp.id;
+            let acknowledged = (sent.partition, sent.offset()?);
+            if index.places_of(record).any(|place| place == acknowledged) {
+                return None;
+            }
+            Some(Anomaly::Misplaced { record, acknowledged, found: index.places_of(record).next()? })
         })
         .collect()
 }
@@ -87,7 +145,7 @@ fn unaccounted(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     let judge = |read: &Read| {
         let (partition, offset, read_at) = (read.partition, read.offset, read.read_at);
         let Some(stamp) = &read.stamp else { return Some(Anomaly::Damaged { partition, offset, read_at }) };
-        if !index.sent.contains(&stamp.id) {
+        if index.sent(stamp.id).is_none() {
             return Some(Anomaly::NeverSent { record: stamp.id, partition, offset });
         }
         (history.fate(stamp) == Fate::Aborted).then_some(Anomaly::Aborted {
@@ -101,12 +159,11 @@ fn unaccounted(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
 }
 
 /// Two reads of one offset that found different records.
-fn disagreements(history: &History) -> Vec<Anomaly> {
-    let mut first = BTreeMap::new();
+fn disagreements(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     let mut anomalies = Vec::new();
     for read in &history.read {
         let Some(stamp) = &read.stamp else { continue };
-        let seen = *first.entry((read.partition, read.offset)).or_insert(stamp.id);
+        let Some((_, seen)) = index.record_from((read.partition, read.offset)) else { continue };
         if seen != stamp.id {
             anomalies.push(Anomaly::Disagreement {
                 partition: read.partition,
@@ -120,11 +177,14 @@ fn disagreements(history: &History) -> Vec<Anomaly> {
 
 /// A record that is there more than once.
 fn duplicates(index: &Index<'_>) -> Vec<Anomaly> {
-    let several = index.places.iter().filter(|(_, places)| places.len() > 1);
+    let several =
+        index.places.chunk_by(|(first, _), (second, _)| first == second).filter(|all| all.len() > 1);
     several
-        .map(|(record, places)| Anomaly::Duplicated {
-            record: *record,
-            places: places.iter().copied().collect(),
+        .filter_map(|all| {
+            Some(Anomaly::Duplicated {
+                record: all.first()?.0,
+                places: all.iter().map(|(_, place)| *place).collect(),
+            })
         })
         .collect()
 }
@@ -150,13 +210,21 @@ fn reordered(index: &Index<'_>) -> Vec<Anomaly> {
     anomalies
 }
 
+/// Each read with the offset that its reader got before it, in the same partition and assignment.
+fn successive(history: &History) -> impl Iterator<Item = (i64, &Read)> {
+    let mut last = BTreeMap::new();
+    history.read.iter().filter_map(move |read| {
+        let (assignment, before) =
+            last.insert((read.reader, read.partition), (read.assignment, read.offset))?;
+        (assignment == read.assignment).then_some((before, read))
+    })
+}
+
 /// A reader that was given an offset again, or an earlier one, without a new assignment.
 fn went_back(history: &History) -> Vec<Anomaly> {
-    let mut last = BTreeMap::new();
     let mut anomalies = Vec::new();
-    for read in &history.read {
-        let before = last.insert((read.reader, read.assignment, read.partition), read.offset);
-        if let Some(before) = before.filter(|before| *before >= read.offset) {
+    for (before, read) in successive(history) {
+        if before >= read.offset {
             anomalies.push(Anomaly::WentBack {
                 reader: read.reader,
                 partition: read.partition,
@@ -173,20 +241,17 @@ fn skipped(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     if history.compacted {
         return Vec::new();
     }
-    let mut last = BTreeMap::new();
     let mut anomalies = Vec::new();
-    for read in &history.read {
+    for (before, read) in successive(history).filter(|(before, read)| before + 1 < read.offset) {
         let (partition, offset) = (read.partition, read.offset);
-        let before = last.insert((read.reader, read.assignment, partition), offset);
-        let Some(before) = before.filter(|before| *before + 1 < offset) else { continue };
-        // Records deleted by retention were read earlier by others.
+        // Records before the start were read earlier by others. If nothing explains their removal, they are lost.
         let before = before.max(history.starts.get(&partition).map_or(-1, |start| start - 1));
         if let Some((place, record)) =
-            index.records.range((partition, before + 1)..(partition, offset.max(before + 1))).next()
+            index.record_from((partition, before + 1)).filter(|(place, _)| *place < (partition, offset))
         {
             anomalies.push(Anomaly::Skipped {
                 reader: read.reader,
-                record: *record,
+                record,
                 partition,
                 offset: place.1,
                 read_at: read.read_at,

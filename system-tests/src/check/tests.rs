@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::workload::{RecordId, Sent, Stamp};
+use crate::workload::{Outcome, Stamp};
 
 const fn id(sequence: u64) -> RecordId {
     RecordId { producer: 0, sequence }
@@ -70,6 +70,8 @@ fn a_record_whose_offset_is_unknown_must_be_there_all_the_same() {
     history.read.remove(1);
     assert!(matches!(check(&history)[..], [Anomaly::Lost { offset: None, .. }]));
     history.starts.insert(0, 1);
+    assert_eq!(check(&history).len(), 1, "it lies behind the record at offset 0");
+    history.starts.insert(0, 2);
     assert_eq!(check(&history), [], "retention may have taken it");
 }
 
@@ -199,4 +201,72 @@ fn a_reader_that_passes_over_a_record_is_found() {
     assert!(matches!(check(&history)[..], [Anomaly::Skipped { reader: 2, offset: 1, .. }]));
     history.read[4].assignment = 1;
     assert_eq!(check(&history), []);
+}
+
+/// Rules under which nothing may be missing from what reader 1 has read.
+fn strict() -> Rules {
+    Rules { final_reader: Some(1), ..Rules::default() }
+}
+
+fn is_lost(findings: &[Finding], offset: i64) -> bool {
+    matches!(findings, [Finding::Anomaly(Anomaly::Lost { offset: found, .. })] if *found == Some(offset))
+}
+
+#[test]
+fn a_start_offset_excuses_nothing_by_itself() {
+    let mut history = sound();
+    history.read.remove(0);
+    history.starts.insert(0, 1);
+    assert!(is_lost(&findings(&history, &strict()), 0));
+
+    let deleted = Rules { removals: Removals::below([(0, 1)].into()), ..strict() };
+    assert_eq!(findings(&history, &deleted), []);
+    history.starts.clear();
+    assert!(is_lost(&findings(&history, &deleted), 0), "deletion leaves no gap after the start");
+}
+
+#[test]
+fn a_record_that_only_an_earlier_reader_got_is_lost() {
+    let mut history = sound();
+    history.read[2].reader = 0;
+    assert!(is_lost(&findings(&history, &strict()), 2));
+}
+
+#[test]
+fn a_declared_loss_excuses_only_earlier_records() {
+    let mut history = sound();
+    let later = Sent { sent_at: Duration::from_secs(9), ..sent(3, 1, None) };
+    history.sent.push(later);
+    history.read = vec![Read { reader: 0, ..read(1, 1) }, read(0, 0), read(3, 1)];
+    let mut rules = strict();
+    rules.removals.lost_until = Some(Duration::from_secs(5));
+    assert_eq!(findings(&history, &rules), []);
+    history.read.pop();
+    assert!(is_lost(&findings(&history, &rules), 1));
+}
+
+#[test]
+fn a_deleted_key_may_vanish_with_its_expired_tombstone_but_never_returns() {
+    // Record 20 is the tombstone of record 0's key.
+    let mut history = History { compacted: true, ..sound() };
+    history.sent = vec![sent(0, 0, None), sent(20, 1, None)];
+    let fresh = Rules { keys: Keys::WithTombstones { partitions: 1 }, ..strict() };
+    let expired = Rules { removals: Removals::internal([].into_iter()), ..fresh.clone() };
+
+    history.read = vec![read(20, 1)];
+    assert_eq!(findings(&history, &fresh), []);
+    history.read.clear();
+    assert_eq!(findings(&history, &fresh).len(), 2);
+    assert_eq!(findings(&history, &expired), []);
+    history.read = vec![read(0, 0)];
+    assert!(matches!(
+        findings(&history, &expired)[..],
+        [Finding::KeyReturned { offset: 0, deleted_at: 1, .. }]
+    ));
+}
+
+#[test]
+fn groups_are_owed_only_the_records_that_stay() {
+    let rules = Rules { removals: Removals::below([(0, 2)].into()), ..strict() };
+    assert_eq!(deliverable(&sound(), &rules), [(id(2), (0, 2))]);
 }

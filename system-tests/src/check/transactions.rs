@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use super::{Anomaly, Index};
-use crate::workload::{Fate, History, Outcome, Sent};
+use crate::workload::{Fate, History, RecordId, Sent};
 
 /// Producer, and the producer's count of its transactions.
 type Key = (u32, u32);
@@ -31,26 +31,18 @@ pub(super) fn intermediate(history: &History) -> Vec<Anomaly> {
 }
 
 /// A transaction of which one record is there and another is not, though nobody knows how it ended.
-pub(super) fn torn(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
-    if !history.read_to_end || history.compacted {
-        return Vec::new();
-    }
-    let mut records: BTreeMap<Key, [Option<&Sent>; 2]> = BTreeMap::new();
-    for (key, sent) in transactional(history) {
-        let is_acknowledged = matches!(sent.outcome, Outcome::Acknowledged { .. });
-        let start = history.starts.get(&sent.partition).copied().unwrap_or(0);
-        // Of the rest nobody can say that it must be there. What is lost of a committed transaction is told
-        // as lost.
-        if is_acknowledged && start == 0 && history.fate(&sent.stamp) == Fate::Unknown {
-            let is_there = index.places.contains_key(&sent.stamp.id);
-            if let Some(slot) = records.entry(key).or_default().get_mut(usize::from(is_there)) {
-                slot.get_or_insert(sent);
-            }
+pub(super) fn torn(history: &History, index: &Index<'_>, missing: &[&Sent]) -> Vec<Anomaly> {
+    let mut absent: BTreeMap<Key, RecordId> = BTreeMap::new();
+    // What is missing of a committed transaction is reported as lost.
+    for sent in missing.iter().filter(|sent| history.fate(&sent.stamp) == Fate::Unknown) {
+        if let Some(transaction) = sent.stamp.transaction {
+            absent.entry((sent.stamp.id.producer, transaction)).or_insert(sent.stamp.id);
         }
     }
-    let torn = records.into_iter().filter_map(|((producer, transaction), [missing, there])| {
-        let (missing, there) = (missing?.stamp.id, there?.stamp.id);
-        Some(Anomaly::Torn { producer, transaction, there, missing })
+    let torn = transactional(history).filter_map(|(key @ (producer, transaction), sent)| {
+        let there = sent.stamp.id;
+        index.places_of(there).next()?;
+        Some(Anomaly::Torn { producer, transaction, there, missing: absent.remove(&key)? })
     });
     torn.collect()
 }

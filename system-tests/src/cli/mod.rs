@@ -24,7 +24,7 @@ use signal_hook::iterator::Signals;
 
 use crate::backend::{self, Backend, Loopback, Namespaces, Ssh};
 use crate::cluster::RunFolder;
-use crate::sabotage::{self, Sabotage};
+use crate::sabotage::{self, Bug};
 use crate::{report, scenario, wait};
 
 /// Time from a signal to the exit of any command. A scenario's watchdog acts earlier, and writes the report.
@@ -71,7 +71,7 @@ enum Command {
     /// Run as a faulty broker (see `run --sabotage`).
     #[command(hide = true)]
     Sabotage {
-        sabotage: Sabotage,
+        sabotage: Bug,
         properties: PathBuf,
         #[arg(last = true)]
         command: Vec<String>,
@@ -137,7 +137,9 @@ pub fn main() -> ExitCode {
         Command::Conformance(arguments) => arguments.run(),
         Command::Report { folder } => report::write(&folder, &report::read(&folder)?).map(|()| true),
         Command::Agent => agent().map(|()| true),
-        Command::Sabotage { sabotage, properties, command } => sabotage::run(sabotage, &properties, &command),
+        Command::Sabotage { sabotage, properties, command } => {
+            sabotage::run_with_bug(sabotage, &properties, &command)
+        }
     });
     match result {
         Ok(true) => ExitCode::SUCCESS,

@@ -12,7 +12,7 @@ use clap::Args;
 use super::progress::Progress;
 use super::{BackendName, Machines, TargetName, files, jobs, verdict};
 use crate::plan::Plan;
-use crate::sabotage::Sabotage;
+use crate::sabotage::Bug;
 use crate::scenario::{self, Job, Options, Scenario, Suite, TestContext, Tier};
 use crate::target::{self, ApacheKafka, ClusterSpec, Plimsoll};
 use crate::view::{Overview, View};
@@ -32,7 +32,7 @@ pub(super) struct Arguments {
     machines: Machines,
     /// Break every broker on purpose, to see which scenario notices.
     #[arg(long, value_enum, conflicts_with = "hosts")]
-    sabotage: Option<Sabotage>,
+    sabotage: Option<Bug>,
     /// Use SASL_SSL on every listener, and ACLs. Clients connect through the runner's TLS forwarders.
     #[arg(long, conflicts_with_all = ["hosts", "sabotage", "upgrade_from"])]
     secure: bool,
@@ -75,7 +75,7 @@ impl Arguments {
         let casts = names
             .iter()
             .map(|name| {
-                let cast = cast(*name, &view)?.sabotaged(self.sabotage)?;
+                let cast = cast(*name, &view)?.with_bug(self.sabotage)?;
                 let cast = ClusterSpec { next: next.clone(), backend: self.machines.backend(), ..cast };
                 Ok(match &self.upgrade_from {
                     Some(older) => cast.upgraded_from(Plimsoll::at(older)?),

@@ -12,7 +12,7 @@ use super::{TargetName, files, verdict};
 use crate::action::Action;
 use crate::cluster::has_libfaketime;
 use crate::plan::Plan;
-use crate::sabotage::Sabotage;
+use crate::sabotage::Bug;
 use crate::scenario::{Options, Suite};
 use crate::view::View;
 use crate::{report, soak, wait};
@@ -36,7 +36,7 @@ pub(super) struct Arguments {
     target: TargetName,
     /// Break every broker on purpose, to see that it is noticed.
     #[arg(long, value_enum)]
-    sabotage: Option<Sabotage>,
+    sabotage: Option<Bug>,
     /// Write the report, the nodes' logs and the steps of a failure into this directory.
     #[arg(long, default_value = "soak")]
     report: PathBuf,
@@ -47,7 +47,7 @@ impl Arguments {
     pub(super) fn run(self) -> anyhow::Result<bool> {
         let plan = self.steps.as_deref().map(files::read).transpose()?;
         let view = View::new();
-        let cast = cast(self.target, &view)?.sabotaged(self.sabotage)?;
+        let cast = cast(self.target, &view)?.with_bug(self.sabotage)?;
         let seed = self.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
         let report = Some(self.report.clone());
         let mut suite = Suite::new(Options { cast, seed, patience: wait::TIMEOUT, report, view })?;

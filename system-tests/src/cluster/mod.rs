@@ -31,7 +31,7 @@ pub use run_folder::RunFolder;
 
 pub use crate::backend::Usage;
 use crate::backend::{Host, Link, Skip};
-use crate::operator::Operator;
+use crate::operator::{Journal, Operator};
 use crate::report::Recorder;
 use crate::target::{ClusterSpec, Target};
 use crate::wait::{self, Probe, TIMEOUT};
@@ -74,6 +74,7 @@ pub struct Cluster {
     /// The nodes that are cut off now.
     isolated: Vec<i32>,
     link_proxies: Option<LinkProxies>,
+    journal: Arc<Journal>,
     _security: Option<Security>,
 }
 
@@ -130,6 +131,7 @@ impl Cluster {
             doubtful: Vec::new(),
             isolated: Vec::new(),
             link_proxies,
+            journal: Arc::default(),
             _security: None,
         };
         cluster.wait_until_ready()?;
@@ -227,6 +229,7 @@ impl Cluster {
         let mut nodes: Vec<_> = self.nodes.iter().collect();
         nodes.sort_by_key(|node| (node.is_paused(), self.doubtful.contains(&node.id)));
         Operator::new(nodes.into_iter().map(|node| (node.id, node.address)).collect())
+            .with_journal(&self.journal)
     }
 
     /// Cuts these nodes off from the others, in place of those that were: nothing passes between the two

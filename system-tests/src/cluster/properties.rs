@@ -31,6 +31,8 @@ const QUICK: &[(&str, &str)] = &[
     ("offsets.topic.segment.bytes", "1048576"),
     ("transaction.state.log.num.partitions", "3"),
     ("transaction.state.log.segment.bytes", "1048576"),
+    ("share.coordinator.state.topic.num.partitions", "3"),
+    ("share.coordinator.state.topic.segment.bytes", "1048576"),
     ("auto.create.topics.enable", "false"),
     ("controlled.shutdown.enable", "true"),
     ("broker.session.timeout.ms", "6000"),
@@ -109,6 +111,8 @@ pub(super) fn node(
     set("offsets.topic.replication.factor", copies.to_string());
     set("transaction.state.log.replication.factor", copies.to_string());
     set("transaction.state.log.min.isr", "1".into());
+    set("share.coordinator.state.topic.replication.factor", copies.to_string());
+    set("share.coordinator.state.topic.min.isr", "1".into());
     all.extend(layout.properties.clone());
     all
 }

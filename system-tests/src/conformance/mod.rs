@@ -5,7 +5,7 @@ mod compare;
 mod finding;
 mod listed;
 mod notation;
-mod protocol;
+pub(crate) mod protocol;
 mod recording;
 mod script;
 mod session;

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
 use super::topics::{TIMEOUT_MS, name, text};
 use super::{Operator, OperatorError, accepted};
 
-const READ_COMMITTED: i8 = 1;
+pub(super) const READ_COMMITTED: i8 = 1;
 
 /// The controller quorum as its leader describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]

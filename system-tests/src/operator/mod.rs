@@ -1,13 +1,16 @@
 //! Admin operations over Kafka's protocol: topics, configs and log directories.
 //!
 //! The client library offers no log directories and no reassignments, and hides which broker said what; so
-//! these requests are made directly. Records only ever travel through the real client (see
-//! [`crate::workload`]).
+//! these requests are made directly. Records travel through the real client (see [`crate::workload`]),
+//! except when replicas are compared.
 
 mod connection;
+mod groups;
+mod journal;
 mod leaders;
 mod log_dirs;
 mod offsets;
+mod replicas;
 mod topics;
 
 use std::net::SocketAddr;
@@ -20,8 +23,10 @@ use kafka_protocol::error::ResponseError;
 use connection::Answered;
 pub use connection::CallError;
 pub(crate) use connection::{CLIENT_ID, Connection, encode};
+pub(crate) use journal::{Change, Effect, Entry, Journal};
 pub use leaders::QuorumView;
 pub use log_dirs::LogDir;
+pub(crate) use replicas::{PartitionOffsets, ReplicaContents, ReplicaReader, StoredRecord};
 pub use topics::{NewTopic, PartitionView};
 
 /// The timeout of one request. The caller waits for its effect.
@@ -65,13 +70,23 @@ pub struct Operator {
     brokers: Vec<(i32, SocketAddr)>,
     /// The place of the broker that answered last: one that hangs is not asked first every time.
     answering: Arc<AtomicUsize>,
+    journal: Arc<Journal>,
 }
 
 impl Operator {
     /// An operator who knows these brokers, by node id.
     #[must_use]
     pub fn new(brokers: Vec<(i32, SocketAddr)>) -> Self {
-        Self { brokers, answering: Arc::default() }
+        Self { brokers, answering: Arc::default(), journal: Arc::default() }
+    }
+
+    /// Notes this operator's changes in a cluster's journal.
+    pub(crate) fn with_journal(self, journal: &Arc<Journal>) -> Self {
+        Self { journal: Arc::clone(journal), ..self }
+    }
+
+    pub(crate) fn journal(&self) -> &Journal {
+        &self.journal
     }
 
     /// Asks one broker after the other, from the one that answered last, until one answers.
@@ -105,9 +120,12 @@ impl Operator {
 
     /// Asks one broker.
     fn ask<R: Answered>(&self, node: i32, request: &R, version: i16) -> Result<R::Response, OperatorError> {
-        let (_, broker) =
-            self.brokers.iter().find(|(id, _)| *id == node).ok_or(OperatorError::Unknown(node))?;
-        Ok(connection::call(*broker, request, version, REQUEST_TIMEOUT)?)
+        Ok(connection::call(self.address(node)?, request, version, REQUEST_TIMEOUT)?)
+    }
+
+    fn address(&self, node: i32) -> Result<SocketAddr, OperatorError> {
+        let found = self.brokers.iter().find(|(id, _)| *id == node);
+        found.map(|(_, address)| *address).ok_or(OperatorError::Unknown(node))
     }
 }
 

@@ -21,11 +21,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Operator, OperatorError, accepted};
+use super::{Change, Operator, OperatorError, accepted};
 
 pub(super) const TIMEOUT_MS: i32 = 10_000;
 const RESOURCE_TOPIC: i8 = 2;
 const RESOURCE_BROKER: i8 = 4;
+pub(super) const RESOURCE_GROUP: i8 = 32;
 const OPERATION_SET: i8 = 0;
 
 /// A topic to make.
@@ -93,6 +94,15 @@ impl PartitionView {
     pub fn is_whole(&self) -> bool {
         self.is_led() && self.in_sync.len() == self.replicas.len()
     }
+
+    /// Its name and state, for a message.
+    pub(crate) fn describe(&self, topic: &str) -> String {
+        let leader = self.leader.map_or_else(|| "no leader".into(), |id| format!("leader {id}"));
+        format!(
+            "{topic}-{} has {leader}, replicas {:?} and ISR {:?}",
+            self.partition, self.replicas, self.in_sync
+        )
+    }
 }
 
 impl From<MetadataResponsePartition> for PartitionView {
@@ -113,6 +123,11 @@ impl Operator {
     /// # Errors
     /// When no broker answers or the cluster refuses.
     pub fn create_topic(&self, topic: &NewTopic) -> Result<(), OperatorError> {
+        let change = Change::CreateTopic(topic.name.clone(), topic.configs.clone());
+        self.journal.note(change, || self.request_creation(topic))
+    }
+
+    fn request_creation(&self, topic: &NewTopic) -> Result<(), OperatorError> {
         let assignments = (0..).zip(&topic.replicas).map(|(index, replicas)| {
             CreatableReplicaAssignment::default()
                 .with_partition_index(index)
@@ -161,6 +176,10 @@ impl Operator {
     /// # Errors
     /// When no broker answers or the cluster refuses.
     pub fn delete_topic(&self, topic: &str) -> Result<(), OperatorError> {
+        self.journal.note(Change::DeleteTopic(topic.into()), || self.request_deletion(topic))
+    }
+
+    fn request_deletion(&self, topic: &str) -> Result<(), OperatorError> {
         let request = DeleteTopicsRequest::default()
             .with_topics(vec![DeleteTopicState::default().with_name(Some(name(topic)))])
             .with_timeout_ms(TIMEOUT_MS);
@@ -231,7 +250,8 @@ impl Operator {
     /// # Errors
     /// When no broker answers or the cluster refuses.
     pub fn configure_topic(&self, topic: &str, configs: &[(&str, &str)]) -> Result<(), OperatorError> {
-        self.configure(RESOURCE_TOPIC, topic, configs)
+        let change = Change::ConfigureTopic(topic.into(), owned(configs));
+        self.journal.note(change, || self.configure(RESOURCE_TOPIC, topic, configs))
     }
 
     /// Sets dynamic properties of one broker, or the cluster's defaults.
@@ -243,16 +263,22 @@ impl Operator {
         // A broker's own properties must be sent to that broker.
         let brokers = self.brokers.iter().filter(|(id, _)| node.is_none_or(|node| node == *id));
         let name = node.map(|id| id.to_string()).unwrap_or_default();
-        Self::new(brokers.copied().collect()).configure(RESOURCE_BROKER, &name, configs)
+        self.journal.note(Change::ConfigureBrokers(node, owned(configs)), || {
+            Self::new(brokers.copied().collect()).configure(RESOURCE_BROKER, &name, configs)
+        })
     }
 
-    fn configure(
+    pub(super) fn configure(
         &self,
         resource_type: i8,
         name: &str,
         configs: &[(&str, &str)],
     ) -> Result<(), OperatorError> {
-        let kind = if resource_type == RESOURCE_TOPIC { "topic" } else { "broker" };
+        let kind = match resource_type {
+            RESOURCE_TOPIC => "topic",
+            RESOURCE_GROUP => "group",
+            _ => "broker",
+        };
         let configs = configs.iter().map(|(key, value)| {
             AlterableConfig::default()
                 .with_name(text(key))
@@ -311,12 +337,16 @@ impl Operator {
         let request = DeleteRecordsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(vec![
             DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![bounds]),
         ]);
-        let answer = self.ask(leader, &request, 2)?;
-        for result in answer.topics.into_iter().flat_map(|topic| topic.partitions) {
-            accepted(what, result.error_code, None)?;
-        }
-        Ok(())
+        self.journal.note(Change::DeleteRecords { topic: topic.into(), partition, offset }, || {
+            let mut results =
+                self.ask(leader, &request, 2)?.topics.into_iter().flat_map(|topic| topic.partitions);
+            results.try_for_each(|result| accepted(what, result.error_code, None))
+        })
     }
+}
+
+fn owned(configs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    configs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect()
 }
 
 pub(super) fn text(text: &str) -> StrBytes {

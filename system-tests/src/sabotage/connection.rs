@@ -8,8 +8,8 @@ use std::sync::Arc;
 use kafka_protocol::messages::ApiKey;
 use parking_lot::Mutex;
 
-use super::Sabotage;
 use super::produce::{Producing, metadata, produced};
+use super::{Bug, fetch, state};
 
 /// The handling of the broker's next response.
 pub(super) enum Expected {
@@ -21,47 +21,56 @@ pub(super) enum Expected {
     Metadata(i16),
     /// The client gets this in its place.
     Replaced(Vec<u8>),
+    /// The client gets what this makes of it, unless that is nothing.
+    Altered(Alteration),
     /// The client has not asked for it.
     Unasked,
 }
+
+type Alteration = Box<dyn FnOnce(&[u8]) -> Option<Vec<u8>> + Send>;
 
 /// Partitions whose directory has been full.
 pub(super) type Lost = Arc<Mutex<HashSet<(String, i32)>>>;
 
 /// Stands in front of `broker` permanently.
-pub(super) fn serve(listener: &TcpListener, broker: SocketAddr, sabotage: Sabotage) {
+pub(super) fn serve(listener: &TcpListener, broker: SocketAddr, bug: Bug) {
     let lost = Lost::default();
     for client in listener.incoming().flatten() {
         let lost = Arc::clone(&lost);
         std::thread::spawn(move || {
             // While the broker starts, it refuses connections, and so does this: by hanging up.
             if let Ok(broker) = TcpStream::connect(broker) {
-                let _ = pass_on(&client, &broker, sabotage, &lost);
+                let _ = pass_on(&client, &broker, bug, &lost);
             }
             let _ = client.shutdown(Shutdown::Both);
         });
     }
 }
 
-fn pass_on(client: &TcpStream, broker: &TcpStream, sabotage: Sabotage, lost: &Lost) -> io::Result<()> {
+fn pass_on(client: &TcpStream, broker: &TcpStream, bug: Bug, lost: &Lost) -> io::Result<()> {
     client.set_nodelay(true)?;
     broker.set_nodelay(true)?;
     let expected = Arc::new(Mutex::new(VecDeque::new()));
     let (answers, receivers) = (broker.try_clone()?, client.try_clone()?);
     let (coming, lost) = (Arc::clone(&expected), Arc::clone(lost));
     std::thread::spawn(move || {
-        let _ = answer(&answers, &receivers, &coming, sabotage, &lost);
+        let _ = answer(&answers, &receivers, &coming, bug, &lost);
         let _ = receivers.shutdown(Shutdown::Both);
         let _ = answers.shutdown(Shutdown::Both);
     });
-    let mut producing = Producing::new(sabotage);
+    let mut producing = Producing::new(bug);
     let result = loop {
         let Ok(request) = read_frame(client) else { break Ok(()) };
         let (key, version) = (field(&request, 0), field(&request, 2));
         let frames = match ApiKey::try_from(key) {
             Ok(ApiKey::Produce) => producing.pass(request, version),
-            Ok(ApiKey::Metadata) => vec![(request, Expected::Metadata(version))],
-            _ => vec![(request, Expected::AsItIs)],
+            Ok(ApiKey::OffsetCommit) if bug == Bug::RewindsOffsets => {
+                vec![(state::rewound(&request, version).unwrap_or(request), Expected::AsItIs)]
+            }
+            key => {
+                let expected = key.ok().and_then(|key| handling(bug, key, &request, version));
+                vec![(request, expected.unwrap_or(Expected::AsItIs))]
+            }
         };
         for (frame, next) in frames {
             expected.lock().push_back(next);
@@ -72,12 +81,24 @@ fn pass_on(client: &TcpStream, broker: &TcpStream, sabotage: Sabotage, lost: &Lo
     result
 }
 
+/// What the bug does to the response to `request`, if anything.
+fn handling(bug: Bug, key: ApiKey, request: &[u8], version: i16) -> Option<Expected> {
+    match key {
+        ApiKey::Metadata if bug == Bug::NeverRejoins => Some(state::without_followers(version)),
+        ApiKey::Metadata => Some(Expected::Metadata(version)),
+        ApiKey::Fetch => fetch::fetch(bug, request, version),
+        ApiKey::ShareFetch => fetch::share_fetch(bug, request, version),
+        ApiKey::ListOffsets if bug == Bug::HoldsStableOffset => state::held_back(request, version),
+        _ => None,
+    }
+}
+
 /// Hands the broker's responses, which come in the order of the requests, to the client.
 fn answer(
     broker: &TcpStream,
     client: &TcpStream,
     expected: &Mutex<VecDeque<Expected>>,
-    sabotage: Sabotage,
+    bug: Bug,
     lost: &Lost,
 ) -> io::Result<()> {
     loop {
@@ -86,8 +107,9 @@ fn answer(
         let response = match next {
             Some(Expected::Unasked) => continue,
             Some(Expected::Replaced(other)) => other,
-            Some(Expected::Produced(version)) => produced(response, version, sabotage, lost),
-            Some(Expected::Metadata(version)) if sabotage == Sabotage::NeverReturns => {
+            Some(Expected::Altered(alter)) => alter(&response).unwrap_or(response),
+            Some(Expected::Produced(version)) => produced(response, version, bug, lost),
+            Some(Expected::Metadata(version)) if bug == Bug::NeverReturns => {
                 metadata(response, version, lost)
             }
             Some(Expected::AsItIs | Expected::Metadata(_)) | None => response,

@@ -4,8 +4,12 @@
 //! its requests and responses what a broker with such a fault would do.
 
 mod ballast;
+mod bug;
 mod connection;
+mod fetch;
+mod frames;
 mod produce;
+mod state;
 
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::process::CommandExt as _;
@@ -19,11 +23,12 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 
 use crate::cluster::Layout;
 use crate::target::Target;
+pub use bug::Bug;
 
 /// The port that the real broker gets.
 const HIDDEN_PORT: u16 = 19_092;
 
-/// A deliberate broker bug.
+/// A deliberate broker bug. [`Bug`] has these and more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Sabotage {
     /// It acknowledges some records and drops them.
@@ -51,7 +56,47 @@ pub struct Sabotaged {
     pub program: PathBuf,
 }
 
+impl Sabotaged {
+    fn buggy(&self) -> Buggy {
+        Buggy::new(Arc::clone(&self.target), self.sabotage.into(), self.program.clone())
+    }
+}
+
 impl Target for Sabotaged {
+    fn name(&self) -> &'static str {
+        self.buggy().name()
+    }
+
+    fn format(&self, properties: &Path, cluster_id: &str) -> Command {
+        self.buggy().format(properties, cluster_id)
+    }
+
+    fn server(&self, properties: &Path) -> Command {
+        self.buggy().server(properties)
+    }
+
+    fn properties(&self, layout: &Layout, metrics: SocketAddr) -> Vec<(String, String)> {
+        self.buggy().properties(layout, metrics)
+    }
+}
+
+/// Like [`Sabotaged`], for any [`Bug`].
+#[derive(Debug)]
+pub struct Buggy {
+    target: Arc<dyn Target>,
+    bug: Bug,
+    program: PathBuf,
+}
+
+impl Buggy {
+    /// Has `program`, which is `system-tests`, stand in front of the broker `target`.
+    #[must_use]
+    pub fn new(target: Arc<dyn Target>, bug: Bug, program: PathBuf) -> Self {
+        Self { target, bug, program }
+    }
+}
+
+impl Target for Buggy {
     fn name(&self) -> &'static str {
         "sabotaged"
     }
@@ -63,8 +108,8 @@ impl Target for Sabotaged {
     fn server(&self, properties: &Path) -> Command {
         let server = self.target.server(properties);
         let mut command = Command::new(&self.program);
-        let sabotage = self.sabotage.to_possible_value().map(|value| value.get_name().to_owned());
-        command.arg("sabotage").arg(sabotage.unwrap_or_default()).arg(properties);
+        let bug = self.bug.to_possible_value().map(|value| value.get_name().to_owned());
+        command.arg("sabotage").arg(bug.unwrap_or_default()).arg(properties);
         command.arg("--").arg(server.get_program()).args(server.get_args());
         command
     }
@@ -79,6 +124,11 @@ impl Target for Sabotaged {
 /// # Errors
 /// When the broker cannot be run, or its port is taken.
 pub fn run(sabotage: Sabotage, properties: &Path, command: &[String]) -> anyhow::Result<bool> {
+    run_with_bug(sabotage.into(), properties, command)
+}
+
+/// Like [`run`], for any [`Bug`].
+pub(crate) fn run_with_bug(bug: Bug, properties: &Path, command: &[String]) -> anyhow::Result<bool> {
     let text =
         std::fs::read_to_string(properties).with_context(|| format!("reading {}", properties.display()))?;
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
@@ -90,11 +140,11 @@ pub fn run(sabotage: Sabotage, properties: &Path, command: &[String]) -> anyhow:
     let listener = TcpListener::bind(address).with_context(|| format!("listening at {address}"))?;
     let listeners = listeners.replacen(&address.to_string(), &hidden.to_string(), 1);
     let mut broker = start(command, &listeners)?;
-    if sabotage == Sabotage::KeepsBallast {
+    if bug == Bug::KeepsBallast {
         let bytes = value("log.dir.ballast.bytes").context("no ballast")?.parse()?;
         ballast::keep(value("log.dirs").unwrap_or_default().split(',').map(PathBuf::from).collect(), bytes);
     }
-    std::thread::spawn(move || connection::serve(&listener, hidden, sabotage));
+    std::thread::spawn(move || connection::serve(&listener, hidden, bug));
     Ok(broker.wait().context("waiting for the broker")?.success())
 }
 

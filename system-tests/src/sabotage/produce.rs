@@ -1,32 +1,29 @@
 //! Deliberate bugs in the produce path.
 
-use bytes::{Buf as _, Bytes, BytesMut};
-use crc_fast::CrcAlgorithm::Crc32Iscsi;
-use kafka_protocol::error::ResponseError::{KafkaStorageError, LeaderNotAvailable};
+use bytes::BytesMut;
+use kafka_protocol::error::ResponseError::{KafkaStorageError, LeaderNotAvailable, NotEnoughReplicas};
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use kafka_protocol::messages::{
-    ApiKey, BrokerId, MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse, RequestHeader,
-    ResponseHeader,
+    ApiKey, BrokerId, DeleteRecordsRequest, MetadataRequest, MetadataResponse, ProduceRequest,
+    ProduceResponse, RequestHeader,
 };
-use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, encode_request_header_into_buffer};
 use uuid::Uuid;
 
-use super::Sabotage;
+use super::Bug;
 use super::connection::{Expected, Lost};
+use super::frames::{decode, decode_response, encode_request, encode_response, seal};
 
 /// One request of so many meets the fault.
 const EVERY: u64 = 20;
 /// Far below zero, so that none of a batch's records seems to have an offset.
 const NO_OFFSET: i64 = i64::MIN / 2;
-/// Where a batch's checksum, and what it is of, begin.
-const CHECKSUM_AT: usize = 17;
-const CHECKED_FROM: usize = 21;
 /// Where a batch names its producer, the producer's epoch and its first sequence.
 const PRODUCER: std::ops::Range<usize> = 43..57;
 
 /// The produce requests of one connection.
 pub(super) struct Producing {
-    sabotage: Sabotage,
+    bug: Bug,
     count: u64,
     /// A request that was answered and is still to be written, behind the next one for the same partition.
     held: Option<(Place, Vec<u8>)>,
@@ -41,13 +38,13 @@ fn place(request: &ProduceRequest) -> Option<Place> {
 }
 
 impl Producing {
-    pub(super) const fn new(sabotage: Sabotage) -> Self {
-        Self { sabotage, count: 0, held: None }
+    pub(super) const fn new(bug: Bug) -> Self {
+        Self { bug, count: 0, held: None }
     }
 
     /// The frames to send to the broker in place of `frame`, each with what becomes of its response.
     pub(super) fn pass(&mut self, frame: Vec<u8>, version: i16) -> Vec<(Vec<u8>, Expected)> {
-        if !matches!(self.sabotage, Sabotage::Loses | Sabotage::Reorders | Sabotage::Repeats) {
+        if !matches!(self.bug, Bug::Loses | Bug::Reorders | Bug::Repeats | Bug::LosesHead | Bug::LosesTail) {
             return vec![(frame, Expected::Produced(version))];
         }
         // A request that cannot be read is the broker's to refuse.
@@ -58,12 +55,20 @@ impl Producing {
             return vec![(frame, Expected::AsItIs)];
         };
         self.count += 1;
+        if self.bug == Bug::LosesTail && self.count > EVERY {
+            return Vec::from_iter(acknowledged(&header, &request, version, self.count.cast_signed() << 20));
+        }
+        if matches!(self.bug, Bug::LosesHead | Bug::LosesTail) {
+            let deletion =
+                deletion(&header, &request).filter(|_| self.bug == Bug::LosesHead && self.count == EVERY);
+            return [(frame, Expected::AsItIs)].into_iter().chain(deletion).collect();
+        }
         let mut frames = Vec::new();
         let (is_due, place) = (self.count.is_multiple_of(EVERY), place(&request));
-        if is_due && self.sabotage != Sabotage::Repeats {
+        if is_due && self.bug != Bug::Repeats {
             // The broker is asked something else, so that responses stay in order.
-            frames.extend(acknowledged(&header, &request, version));
-            if self.sabotage == Sabotage::Reorders {
+            frames.extend(acknowledged(&header, &request, version, NO_OFFSET));
+            if self.bug == Bug::Reorders {
                 self.held = place.map(|place| (place, anonymous));
             }
             return frames;
@@ -81,10 +86,11 @@ fn acknowledged(
     header: &RequestHeader,
     request: &ProduceRequest,
     version: i16,
+    base_offset: i64,
 ) -> Option<(Vec<u8>, Expected)> {
     let topics = request.topic_data.iter().map(|topic| {
         let partitions = topic.partition_data.iter().map(|partition| {
-            PartitionProduceResponse::default().with_index(partition.index).with_base_offset(NO_OFFSET)
+            PartitionProduceResponse::default().with_index(partition.index).with_base_offset(base_offset)
         });
         TopicProduceResponse::default()
             .with_name(topic.name.clone())
@@ -99,6 +105,18 @@ fn acknowledged(
     Some((encode_request(&other, &question, 12)?, Expected::Replaced(answer)))
 }
 
+/// A request that deletes every committed record of the first partition that `request` writes to.
+fn deletion(header: &RequestHeader, request: &ProduceRequest) -> Option<(Vec<u8>, Expected)> {
+    let topic = request.topic_data.first()?;
+    let partition = topic.partition_data.first()?.index;
+    let all = DeleteRecordsPartition::default().with_partition_index(partition).with_offset(-1);
+    let topic = DeleteRecordsTopic::default().with_name(topic.name.clone()).with_partitions(vec![all]);
+    let header =
+        header.clone().with_request_api_key(ApiKey::DeleteRecords as i16).with_request_api_version(2);
+    let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
+    Some((encode_request(&header, &request, 2)?, Expected::Unasked))
+}
+
 /// The same records of no producer that the broker would know, so that it takes them in any order and number.
 fn anonymous(mut request: ProduceRequest) -> ProduceRequest {
     for partition in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
@@ -107,17 +125,14 @@ fn anonymous(mut request: ProduceRequest) -> ProduceRequest {
         if let Some(producer) = batch.get_mut(PRODUCER) {
             producer.fill(0xff);
         }
-        let sum = crc_fast::checksum(Crc32Iscsi, batch.get(CHECKED_FROM..).unwrap_or_default());
-        if let Some(place) = batch.get_mut(CHECKSUM_AT..CHECKED_FROM) {
-            place.copy_from_slice(&u32::try_from(sum).unwrap_or(0).to_be_bytes());
-        }
+        seal(&mut batch);
         partition.records = Some(batch.freeze());
     }
     request
 }
 
 /// The broker's answer to a produce request, as the fault wants it.
-pub(super) fn produced(frame: Vec<u8>, version: i16, sabotage: Sabotage, lost: &Lost) -> Vec<u8> {
+pub(super) fn produced(frame: Vec<u8>, version: i16, bug: Bug, lost: &Lost) -> Vec<u8> {
     let Some((correlation_id, mut response)) = decode_response::<ProduceResponse>(&frame, version) else {
         return frame;
     };
@@ -126,13 +141,15 @@ pub(super) fn produced(frame: Vec<u8>, version: i16, sabotage: Sabotage, lost: &
         for partition in &mut topic.partition_responses {
             let place = (topic.name.to_string(), partition.index);
             if partition.error_code == KafkaStorageError.code() {
-                if sabotage == Sabotage::Halts {
+                if bug == Bug::Halts {
                     eprintln!("halting: the directory of {}-{} is full", place.0, place.1);
                     std::process::exit(1);
                 }
                 lost.insert(place);
-            } else if sabotage == Sabotage::NeverReturns && lost.contains(&place) {
+            } else if bug == Bug::NeverReturns && lost.contains(&place) {
                 partition.error_code = KafkaStorageError.code();
+            } else if bug == Bug::RefusesWrites && partition.index == 1 {
+                partition.error_code = NotEnoughReplicas.code();
             }
         }
     }
@@ -155,36 +172,4 @@ pub(super) fn metadata(frame: Vec<u8>, version: i16, lost: &Lost) -> Vec<u8> {
         }
     }
     encode_response(correlation_id, &response, version).unwrap_or(frame)
-}
-
-fn decode<R: Decodable + HeaderVersion>(frame: &[u8], version: i16) -> Option<(RequestHeader, R)> {
-    let mut bytes = Bytes::copy_from_slice(frame);
-    let header = RequestHeader::decode(&mut bytes, R::header_version(version)).ok()?;
-    let request = R::decode(&mut bytes, version).ok()?;
-    (!bytes.has_remaining()).then_some((header, request))
-}
-
-fn decode_response<R: Decodable + HeaderVersion>(frame: &[u8], version: i16) -> Option<(i32, R)> {
-    let mut bytes = Bytes::copy_from_slice(frame);
-    let header = ResponseHeader::decode(&mut bytes, R::header_version(version)).ok()?;
-    Some((header.correlation_id, R::decode(&mut bytes, version).ok()?))
-}
-
-fn encode_request<R: Encodable>(header: &RequestHeader, request: &R, version: i16) -> Option<Vec<u8>> {
-    let mut frame = BytesMut::new();
-    encode_request_header_into_buffer(&mut frame, header).ok()?;
-    request.encode(&mut frame, version).ok()?;
-    Some(frame.to_vec())
-}
-
-fn encode_response<R: Encodable + HeaderVersion>(
-    correlation_id: i32,
-    response: &R,
-    version: i16,
-) -> Option<Vec<u8>> {
-    let mut frame = BytesMut::new();
-    let header = ResponseHeader::default().with_correlation_id(correlation_id);
-    header.encode(&mut frame, R::header_version(version)).ok()?;
-    response.encode(&mut frame, version).ok()?;
-    Some(frame.to_vec())
 }

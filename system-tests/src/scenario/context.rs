@@ -1,24 +1,20 @@
 //! The test context of a scenario.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 
+use super::problems::none_of;
 use crate::backend::Loopback;
-use crate::check::{self, Anomaly};
 use crate::cluster::{Cluster, Features, Layout};
 use crate::operator::{NewTopic, PartitionView};
 use crate::report::{Recorder, ScenarioRecord};
 use crate::target::ClusterSpec;
 use crate::view::View;
 use crate::wait::{self, Probe};
-use crate::workload::{Clock, Group, History, Load, Outcome, Producers, Read, Written, read_all};
-
-/// The number of anomalies listed in a failure. The rest are counted.
-const ANOMALIES_NAMED: usize = 10;
+use crate::workload::{Clock, Group, Load, LoadOptions, Producers, Written};
 
 /// The brokers, the directory and the record of one scenario.
 #[derive(Debug)]
@@ -136,7 +132,8 @@ impl TestContext {
                 return Ok(Probe::Hopeless(death));
             }
             let partitions = partitions?.with_context(|| format!("there is no topic {topic}"))?;
-            Ok(Probe::holds(partitions.iter().all(&wanted), || format!("{partitions:?}")))
+            let unwanted = partitions.iter().filter(|partition| !wanted(partition));
+            Ok(none_of(unwanted.map(|partition| partition.describe(topic))))
         })
     }
 
@@ -187,9 +184,7 @@ impl TestContext {
     /// # Errors
     /// When the client refuses its settings.
     pub fn load(&self, cluster: &Cluster, load: &Load) -> anyhow::Result<Producers> {
-        let producers = load.start(&cluster.bootstrap(), self.recorder.clock())?;
-        self.recorder.follow(producers.counter());
-        Ok(producers)
+        self.load_with(cluster, load, LoadOptions::default())
     }
 
     /// Stops a load whose records nobody will look for.
@@ -204,9 +199,13 @@ impl TestContext {
     pub fn progress(&self, what: &str, producers: &Producers, more: u64) -> anyhow::Result<()> {
         let goal = producers.acknowledged() + more;
         self.until(what, || {
+            if let Err(full) = producers.check_limit() {
+                return Ok(Probe::Hopeless(full.to_string()));
+            }
             let acknowledged = producers.acknowledged();
             Ok(Probe::holds(acknowledged >= goal, || {
-                format!("{acknowledged} of {goal} records are acknowledged")
+                let cause = producers.last_error().map(|error| format!("; the last error was: {error}"));
+                format!("{acknowledged} of {goal} records are acknowledged{}", cause.unwrap_or_default())
             }))
         })
     }
@@ -227,56 +226,5 @@ impl TestContext {
     #[must_use]
     pub fn clock(&self) -> Clock {
         self.recorder.clock()
-    }
-
-    /// Reads the topic to its end and checks everything that clients saw of it, `read` by other readers
-    /// included.
-    ///
-    /// # Errors
-    /// When the topic cannot be read or something is wrong in the history.
-    pub fn verify(&self, cluster: &Cluster, written: Written, read: Vec<Read>) -> anyhow::Result<History> {
-        self.recorder.load(&written);
-        let topic = written.load.topic.clone();
-        self.step(&format!("read {topic} back"), || {
-            let history = self.history(cluster, written, read)?;
-            let anomalies = check::check(&history);
-            if anomalies.is_empty() {
-                return Ok(history);
-            }
-            let name = |anomaly: &Anomaly| {
-                let step = anomaly.at().and_then(|at| self.recorder.step_at(at));
-                step.map_or_else(|| anomaly.to_string(), |step| format!("{anomaly}, at the step `{step}`"))
-            };
-            let named: Vec<_> = anomalies.iter().take(ANOMALIES_NAMED).map(name).collect();
-            bail!("{} anomalies in topic {topic}:\n{}", anomalies.len(), named.join("\n"))
-        })
-    }
-
-    fn history(&self, cluster: &Cluster, written: Written, mut read: Vec<Read>) -> anyhow::Result<History> {
-        let mut ends: BTreeMap<i32, i64> =
-            (0..written.load.partitions).map(|partition| (partition, 0)).collect();
-        for sent in &written.sent {
-            if let Outcome::Acknowledged { offset: Some(offset) } = sent.outcome {
-                let end = ends.entry(sent.partition).or_default();
-                *end = (*end).max(offset + 1);
-            }
-        }
-        let clock = self.recorder.clock();
-        let contents =
-            read_all(&cluster.bootstrap(), &written.load.topic, &ends, clock, Duration::from_secs(60))?;
-        if !contents.unfinished.is_empty() {
-            bail!("partitions {:?} could not be read to their ends {ends:?}", contents.unfinished);
-        }
-        read.extend(contents.read);
-        Ok(History {
-            idempotent: written.load.is_idempotent(),
-            topic: written.load.topic,
-            sent: written.sent,
-            transactions: written.transactions,
-            read,
-            starts: contents.starts,
-            read_to_end: true,
-            compacted: written.load.compacted,
-        })
     }
 }

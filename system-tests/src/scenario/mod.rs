@@ -1,18 +1,24 @@
 //! Scenarios: a cluster, a load, what is done to them, and what must be true then.
 
 mod context;
+mod delivery;
 mod full;
 mod job;
 mod orders;
+mod problems;
+mod recovery;
 mod results;
 mod steps;
 mod suite;
 mod tiered;
+mod verify;
 mod watchdog;
+mod workloads;
 
 use crate::scenarios;
 
 pub use context::TestContext;
+pub(crate) use delivery::OFFSETS_TOPIC;
 pub(crate) use full::PADDING;
 pub(crate) use job::{Job, Observer};
 pub use orders::{ORDERS, Orders};

@@ -53,8 +53,6 @@ impl Orders {
     /// # Errors
     /// When the group is behind permanently, or something is wrong in the history.
     pub fn verify(self, context: &TestContext, cluster: &Cluster) -> anyhow::Result<()> {
-        let written = self.producers.stop();
-        context.group_catches_up(&self.group, &written)?;
-        context.verify(cluster, written, self.group.stop()).map(drop)
+        context.verify_with_groups(cluster, self.producers.stop(), vec![self.group]).map(drop)
     }
 }

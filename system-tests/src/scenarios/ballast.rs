@@ -50,7 +50,10 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         Ok(match node.ended() {
             None => Probe::NotYet("it runs".into()),
             Some(status) if status.success() => Probe::NotYet("it exited successfully".into()),
-            Some(_) => Probe::holds(crate::cluster::tail(&node.log(), 10).contains(&path), || node.log()),
+            Some(_) => {
+                let end = crate::cluster::tail(&node.log(), 10);
+                Probe::holds(end.contains(&path), || end.clone())
+            }
         })
     })
 }

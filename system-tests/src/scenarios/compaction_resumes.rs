@@ -4,12 +4,12 @@ use crate::cluster::{Layout, Node};
 use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
-use crate::workload::Load;
+use crate::workload::{Load, LoadOptions};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "compaction-resumes",
-    shows: "Compaction keeps the last record of every key while another program fills the disk, and \
-            afterwards.",
+    shows: "Compaction keeps the last record of every key, and no deleted key, while another program fills \
+            the disk, and afterwards.",
     tier: Tier::Long,
     play: run,
 };
@@ -21,10 +21,11 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let cluster = context.cluster(&Layout::new(1, 1))?;
     let accounts = NewTopic::new("accounts", vec![vec![1]])
         .config("cleanup.policy", "compact")
+        .config("delete.retention.ms", 1_000)
         .config("min.cleanable.dirty.ratio", "0.01");
     context.create(&cluster, &accounts)?;
     let load = Load { records_per_second: Some(1_000), compacted: true, ..Load::new("accounts", 1) };
-    let accounts = context.load(&cluster, &load)?;
+    let accounts = context.load_with(&cluster, &load, LoadOptions::default().tombstones(true))?;
     context.progress("compaction makes room for more than fits", &accounts, MORE_THAN_FITS)?;
     let disk = cluster.disk(1, 0)?;
     context.step("something else fills the disk", || disk.fill())?;
@@ -36,5 +37,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("give the space back", || disk.unfill())?;
     context.has_space("accounts has space again", &cluster, "accounts")?;
     context.progress("compaction makes room again", &accounts, MORE_THAN_FITS)?;
-    context.verify(&cluster, accounts.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, accounts.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

@@ -33,7 +33,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         context.has_space("ledger has space again", &cluster, "ledger")?;
         context.progress("transactions go through", &ledger, 200)?;
     }
-    let written = ledger.stop();
-    context.group_catches_up(&group, &written)?;
-    context.verify(&cluster, written, group.stop()).map(drop)
+    context.verify_with_groups(&cluster, ledger.stop(), vec![group])?;
+    context.finish(&cluster)
 }

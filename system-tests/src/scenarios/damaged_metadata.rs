@@ -22,7 +22,8 @@ fn alone(context: &TestContext) -> anyhow::Result<()> {
     context.start_is_refused(&mut cluster, 1, "__cluster_metadata-0")?;
     context.step("undo the damage", || replace(&mut cluster, "niddle", "middle"))?;
     context.start(&mut cluster, 1)?;
-    context.verify_from_zero(&cluster, written)
+    context.verify_from_zero(&cluster, written)?;
+    context.finish(&cluster)
 }
 
 fn one_of_three(context: &TestContext) -> anyhow::Result<()> {
@@ -32,7 +33,9 @@ fn one_of_three(context: &TestContext) -> anyhow::Result<()> {
     context.stop(&mut cluster, 2)?;
     // This needs a majority that includes the repaired voter.
     context.create(&cluster, &NewTopic::new("after", vec![vec![1]]))?;
-    context.verify_from_zero(&cluster, written)
+    context.verify_from_zero(&cluster, written)?;
+    context.start(&mut cluster, 2)?;
+    context.finish(&cluster)
 }
 
 /// A cluster whose node 1 is stopped, with damage before the entry that created the written topic.

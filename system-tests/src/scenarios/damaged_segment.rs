@@ -30,5 +30,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         Ok(Probe::holds(disk.output(CHECKSUM)? == checksum, || "its checksum differs".into()))
     })?;
     ensure!(cluster.node(1)?.log().contains(&segment), "node 1 did not log the damage in {segment}");
-    context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)
+    context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
+    context.finish(&cluster)
 }

@@ -36,5 +36,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         cluster.wait_until_ready()
     })?;
     context.partitions("all replicas are in sync", &cluster, "orders", PartitionView::is_whole)?;
-    context.verify(&cluster, orders, Vec::new()).map(drop)
+    context.verify(&cluster, orders, Vec::new())?;
+    context.finish(&cluster)
 }

@@ -16,7 +16,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
+    // The loads go on while the files are restored, which takes long on a busy machine.
+    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(1024 * MIB))?;
     context.create(&cluster, &NewTopic::on_three_nodes("orders"))?;
     context.create(&cluster, &NewTopic::new("notes", vec![vec![1]; 2]))?;
     let orders = context.load(&cluster, &Load { records_per_second: Some(300), ..Load::new("orders", 3) })?;
@@ -37,5 +38,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("its producer continues", &notes, 100)?;
     let (orders, notes) = (orders.stop(), notes.stop());
     context.verify(&cluster, orders, Vec::new())?;
-    context.verify(&cluster, notes, Vec::new()).map(drop)
+    context.verify(&cluster, notes, Vec::new())?;
+    context.finish(&cluster)
 }

@@ -25,5 +25,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         cluster.node(3)?.start()?;
         cluster.wait_until_ready()
     })?;
-    context.space_is_back(&cluster, 16 * MIB)
+    context.space_is_back(&cluster, 16 * MIB)?;
+    context.finish(&cluster)
 }

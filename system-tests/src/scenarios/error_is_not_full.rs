@@ -47,5 +47,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.partitions("both have leaders again", &cluster, "orders", PartitionView::is_whole)?;
     context.progress("both take records", &orders, 200)?;
-    context.verify(&cluster, orders.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, orders.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

@@ -32,5 +32,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.has_space("calm is fully replicated again", &cluster, "calm")?;
     let calm = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("calm", 3) })?;
     context.progress("calm takes records", &calm, 200)?;
-    context.verify(&cluster, calm.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, calm.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

@@ -34,5 +34,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::new("after", vec![vec![1]; 2]))?;
     let after = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("after", 2) })?;
     context.progress("a new topic takes records", &after, 200)?;
-    context.verify(&cluster, after.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, after.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

@@ -60,7 +60,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         Ok(Probe::holds(found >= wanted, || format!("there are {found} of {wanted} invoices")))
     })?;
     drop(pipeline);
-    context.verify(&cluster, expected, Vec::new()).map(drop)
+    context.verify(&cluster, expected, Vec::new())?;
+    context.finish(&cluster)
 }
 
 fn copies(context: &TestContext, pipeline: &Pipeline) -> anyhow::Result<()> {

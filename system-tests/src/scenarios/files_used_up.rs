@@ -32,5 +32,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     context.has_space("the other topic has space again", &cluster, "kept")?;
     context.progress("it takes records", &kept, 100)?;
-    context.verify(&cluster, kept.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, kept.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

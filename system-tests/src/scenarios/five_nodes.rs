@@ -36,5 +36,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
     orders.go_on(context, 300)?;
-    orders.verify(context, &cluster)
+    orders.verify(context, &cluster)?;
+    context.finish(&cluster)
 }

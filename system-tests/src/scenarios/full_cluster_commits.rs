@@ -63,7 +63,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     has_committed(context, &cluster, 2 * COMMITS)?;
     context.is_full("the disks are still full", &cluster, "orders")?;
     context.verify_from_zero(&cluster, ledger)?;
-    context.verify(&cluster, orders, read).map(drop)
+    context.verify(&cluster, orders, read)?;
+    context.finish(&cluster)
 }
 
 /// Commits each offset in turn, and retries as a client does.

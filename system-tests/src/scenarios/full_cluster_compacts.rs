@@ -40,5 +40,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("compaction makes room again", &accounts, MORE_THAN_FITS)?;
     let written = accounts.stop();
     context.has_space("every replica has space and is in sync", &cluster, "accounts")?;
-    context.verify(&cluster, written, Vec::new()).map(drop)
+    context.verify(&cluster, written, Vec::new())?;
+    context.finish(&cluster)
 }

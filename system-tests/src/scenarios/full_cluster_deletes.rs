@@ -46,5 +46,5 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.has_space("every replica has space and is in sync", &cluster, "orders")?;
     let history = context.verify(&cluster, written, Vec::new())?;
     ensure!(history.starts.values().eq([&half]), "it starts at {:?} instead of {half}", history.starts);
-    Ok(())
+    context.finish(&cluster)
 }

@@ -50,12 +50,13 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         let consumed: i64 = operator.committed_offsets("billing", "orders")?.values().sum();
         Ok(Probe::holds(u64::try_from(consumed)? >= written.acknowledged(), || format!("{consumed} records")))
     })?;
-    let mut history = context.verify(&cluster, written, group.stop())?;
+    let mut history = context.verify_with_groups(&cluster, written, vec![group])?;
     context.step("the group has read every record that was deleted", || {
         ensure!(history.starts == committed, "the partitions start at {:?}", history.starts);
         history.starts.clear();
         let anomalies = check::check(&history);
         ensure!(anomalies.is_empty(), "{:?}", anomalies.first());
         Ok(())
-    })
+    })?;
+    context.finish(&cluster)
 }

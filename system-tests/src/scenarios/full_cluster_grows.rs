@@ -43,5 +43,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         !partition.replicas.contains(&1)
     })?;
     context.directory_state(&mut cluster, 1, "online")?;
-    context.verify_from_zero(&cluster, written)
+    context.verify_from_zero(&cluster, written)?;
+    context.finish(&cluster)
 }

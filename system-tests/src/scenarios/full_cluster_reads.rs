@@ -49,5 +49,6 @@ fn run(context: &TestContext, nodes: u8) -> anyhow::Result<()> {
         context.start(&mut cluster, node)?;
     }
     context.verify_from_zero(&cluster, written)?;
-    context.is_full("the disks are still full", &cluster, "ledger")
+    context.is_full("the disks are still full", &cluster, "ledger")?;
+    context.finish(&cluster)
 }

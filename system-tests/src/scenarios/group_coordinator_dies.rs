@@ -41,5 +41,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     // A controlled shutdown removes the broker from the metadata before its connections close.
     context.stop(&mut cluster, dying)?;
     wait::pause(CLIENT_REFRESH);
-    copy_more(&cluster)
+    copy_more(&cluster)?;
+    drop(pipeline);
+    context.start(&mut cluster, dying)?;
+    context.finish(&cluster)
 }

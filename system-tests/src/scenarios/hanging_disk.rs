@@ -32,5 +32,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("the partition that was stuck continues", &stuck, 200)?;
     context.partitions("it is led", &cluster, "stuck", PartitionView::is_whole)?;
     context.verify(&cluster, calm.stop(), Vec::new())?;
-    context.verify(&cluster, stuck.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, stuck.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

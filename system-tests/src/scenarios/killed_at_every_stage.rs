@@ -46,7 +46,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     kill(context, &mut cluster, "kill the broker, which has just returned, and start it")?;
     context.has_space("it has space again", &cluster, "orders")?;
     context.progress("it takes records", &orders, 100)?;
-    context.verify(&cluster, orders.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, orders.stop(), Vec::new())?;
+    context.finish(&cluster)
 }
 
 fn kill(context: &TestContext, cluster: &mut Cluster, name: &str) -> anyhow::Result<()> {

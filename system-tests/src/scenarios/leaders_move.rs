@@ -33,5 +33,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("node 1 gets 512 MiB", || small.resize(512 * MIB))?;
     context.partitions("node 1 is in sync again", &cluster, ORDERS, PartitionView::is_whole)?;
     orders.go_on(context, 200)?;
-    orders.verify(context, &cluster)
+    orders.verify(context, &cluster)?;
+    context.finish(&cluster)
 }

@@ -22,5 +22,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.start_is_refused(&mut cluster, 1, "rebuild-topics")?;
     context.step("put it back", || cluster.node(1)?.metadata.shell("mv -T saved __cluster_metadata-0"))?;
     context.start(&mut cluster, 1)?;
-    context.verify_from_zero(&cluster, written)
+    context.verify_from_zero(&cluster, written)?;
+    context.finish(&cluster)
 }

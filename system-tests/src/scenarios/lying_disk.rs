@@ -40,5 +40,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context
         .step("node 1 is to be the only replica", || Ok(cluster.operator().reassign("orders", 0, &[1])?))?;
     context.partitions("it is", &cluster, "orders", |partition| partition.in_sync == [1])?;
-    context.verify(&cluster, orders, Vec::new()).map(drop)
+    context.verify(&cluster, orders, Vec::new())?;
+    context.finish(&cluster)
 }

@@ -32,5 +32,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("restore them on the running broker", || cluster.node(1)?.restore_files())?;
     context.partitions("all partitions have leaders", &cluster, "many", PartitionView::is_whole)?;
     context.progress("the producer continues", &many, 2500)?;
-    context.verify(&cluster, many.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, many.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

@@ -38,5 +38,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.start(&mut cluster, 3)?;
     context.start(&mut cluster, 2)?;
     context.partitions("both replicas are in sync", &cluster, ORDERS, PartitionView::is_whole)?;
-    context.verify_from_zero(&cluster, written)
+    context.verify_from_zero(&cluster, written)?;
+    context.finish(&cluster)
 }

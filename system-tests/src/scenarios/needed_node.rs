@@ -44,5 +44,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let orders = orders.stop();
     context.step("start node 2", || cluster.node(2)?.start())?;
     context.partitions("all replicas are in sync", &cluster, "orders", PartitionView::is_whole)?;
-    context.verify(&cluster, orders, Vec::new()).map(drop)
+    context.verify(&cluster, orders, Vec::new())?;
+    context.finish(&cluster)
 }

@@ -35,5 +35,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("the producers continue", &orders, 300)?;
     context.step("node 2 has space again", || cluster.disk(2, 0)?.unfill())?;
     context.partitions("every replica is in sync", &cluster, "orders", PartitionView::is_whole)?;
-    context.verify(&cluster, orders.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, orders.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

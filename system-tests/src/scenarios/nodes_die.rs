@@ -25,7 +25,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         start(context, &mut cluster)?;
         orders.go_on(context, 300)?;
     }
-    orders.verify(context, &cluster)
+    orders.verify(context, &cluster)?;
+    context.finish(&cluster)
 }
 
 fn kill(context: &TestContext, cluster: &mut Cluster, nodes: &[i32]) -> anyhow::Result<()> {

@@ -43,5 +43,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
             Ok(Probe::holds(is_in_sync, || format!("{partitions:?}")))
         })?;
     }
-    orders.verify(context, &cluster)
+    orders.verify(context, &cluster)?;
+    context.finish(&cluster)
 }

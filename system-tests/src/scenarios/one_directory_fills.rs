@@ -64,5 +64,5 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("they take records", &after, 200)?;
     context.verify(&cluster, after.stop(), Vec::new())?;
     context.verify(&cluster, calm.stop(), Vec::new())?;
-    Ok(())
+    context.finish(&cluster)
 }

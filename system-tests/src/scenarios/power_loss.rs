@@ -42,5 +42,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("the producers continue", &orders, 200)?;
     context.step("node 1 has space again", || cluster.disk(1, 0)?.resize(256 * MIB))?;
     context.partitions("every replica is in sync", &cluster, "orders", PartitionView::is_whole)?;
-    context.verify(&cluster, orders.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, orders.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

@@ -30,5 +30,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     }
     context.step("it grows permanently", || disk.resize(1024 * MIB))?;
     context.progress("the producer continues", &flood, 500)?;
-    context.verify(&cluster, flood.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, flood.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

@@ -33,5 +33,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let calm = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("calm", 2) })?;
     context.progress("it takes records", &calm, 200)?;
     context.verify(&cluster, calm.stop(), Vec::new())?;
-    context.verify(&cluster, flood.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, flood.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

@@ -38,5 +38,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         cluster.node(1)?.disks().try_for_each(|disk| disk.shell("mv saved meta.properties"))
     })?;
     context.start(&mut cluster, 1)?;
-    context.verify_from_zero(&cluster, written)
+    context.verify_from_zero(&cluster, written)?;
+    context.finish(&cluster)
 }

@@ -52,5 +52,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         cluster.wait_until_ready()
     })?;
     context.partitions("the topic has a leader again", &cluster, "notes", PartitionView::is_whole)?;
-    context.verify(&cluster, notes, Vec::new()).map(drop)
+    context.verify(&cluster, notes, Vec::new())?;
+    context.finish(&cluster)
 }

@@ -48,7 +48,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         context.step("there is space again", || resize(&mut cluster, full, ROOMY_BYTES))?;
         context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
     }
-    orders.verify(context, &cluster)
+    orders.verify(context, &cluster)?;
+    context.finish(&cluster)
 }
 
 /// The directory of each partition on node 1.

@@ -39,5 +39,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     context.space_is_back(&cluster, 24 * MIB)?;
     context.has_space("the other topic has space again", &cluster, "kept")?;
-    context.verify(&cluster, kept, Vec::new()).map(drop)
+    context.verify(&cluster, kept, Vec::new())?;
+    context.finish(&cluster)
 }

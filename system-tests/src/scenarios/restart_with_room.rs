@@ -26,5 +26,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.has_space("flood has space", &cluster, "flood")?;
     context.progress("its producer continues", &flood, 500)?;
-    context.verify(&cluster, flood.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, flood.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

@@ -30,5 +30,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         partition.replicas == [2, 3] && partition.is_whole()
     })?;
     context.on_disk("node 1 frees its replica", &cluster, 1, "! ls -d orders-0*")?;
-    context.verify_from_zero(&cluster, written)
+    context.verify_from_zero(&cluster, written)?;
+    context.finish(&cluster)
 }

@@ -22,5 +22,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.has_space("flood has space again", &cluster, "flood")?;
     context.progress("its producer continues, past the size of the disk", &flood, 5_000)?;
-    context.verify(&cluster, flood.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, flood.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

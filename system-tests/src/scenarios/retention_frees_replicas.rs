@@ -45,8 +45,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.has_space("every replica is in sync again", &cluster, "flood")?;
     let acknowledged = written.acknowledged();
-    // The checks skip what lies before a log's start.
+    // The checks allow the old retention a moment after its change.
     let read = context.verify(&cluster, written, Vec::new())?.read.len() as u64;
     anyhow::ensure!(read == acknowledged, "{read} of {acknowledged} records are there");
-    Ok(())
+    context.finish(&cluster)
 }

@@ -27,5 +27,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.progress("the producers continue", &orders, 500)?;
     context.step("the disk is fast again", || disk.repair())?;
     context.partitions("node 1 has caught up", &cluster, "orders", PartitionView::is_whole)?;
-    context.verify(&cluster, orders.stop(), Vec::new()).map(drop)
+    context.verify(&cluster, orders.stop(), Vec::new())?;
+    context.finish(&cluster)
 }

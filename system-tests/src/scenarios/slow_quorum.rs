@@ -35,5 +35,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     ensure!(cluster.operator().quorum()?.epoch == epoch, "there was an election without a fault");
     context.kill(&mut cluster, leader)?;
     context.create(&cluster, &NewTopic::new("after", vec![vec![leader % 3 + 1]]))?;
-    context.verify_from_zero(&cluster, written)
+    context.verify_from_zero(&cluster, written)?;
+    context.start(&mut cluster, leader)?;
+    context.finish(&cluster)
 }

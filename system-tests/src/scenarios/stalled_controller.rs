@@ -29,5 +29,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("the disks respond", || cluster.node(node)?.disks().try_for_each(|disk| disk.repair()))?;
     context.quorum_in_sync(&cluster)?;
     context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
-    context.verify_from_zero(&cluster, orders.stop())
+    context.verify_from_zero(&cluster, orders.stop())?;
+    context.finish(&cluster)
 }

@@ -28,5 +28,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("the disk responds", || cluster.disk(node, 0)?.repair())?;
     context.directory_state(&mut cluster, node, "online")?;
     context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
-    context.verify_from_zero(&cluster, orders.stop())
+    context.verify_from_zero(&cluster, orders.stop())?;
+    context.finish(&cluster)
 }

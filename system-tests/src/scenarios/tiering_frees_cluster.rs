@@ -49,5 +49,6 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     context.has_space("every replica is in sync and has space", cluster, "orders")?;
     context.verify_from_zero(cluster, written.clone())?;
     context.kill_all(cluster)?;
-    context.verify_from_zero(cluster, written)
+    context.verify_from_zero(cluster, written)?;
+    context.finish(cluster)
 }

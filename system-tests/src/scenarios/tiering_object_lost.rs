@@ -62,5 +62,5 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
         ensure!(reached == base.parse::<i64>()?, "the consumer stopped at {reached}, not at {base}");
         context.metric_is(cluster, 1, "remote_storage_failing_replicas", 1)?;
     }
-    Ok(())
+    context.finish(cluster)
 }

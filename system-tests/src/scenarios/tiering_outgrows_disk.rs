@@ -43,5 +43,6 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     context.kill(cluster, 1)?;
     context.step("the store loses its power", || store.lose_power())?;
     context.start(cluster, 1)?;
-    context.verify_from_zero(cluster, written)
+    context.verify_from_zero(cluster, written)?;
+    context.finish(cluster)
 }

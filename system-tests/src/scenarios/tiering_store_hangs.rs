@@ -47,5 +47,6 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     let written = producers.stop();
     context.has_space("every replica is in sync and has space", cluster, "orders")?;
     context.metric_is(cluster, 1, "remote_storage_up", 1)?;
-    context.verify_from_zero(cluster, written)
+    context.verify_from_zero(cluster, written)?;
+    context.finish(cluster)
 }

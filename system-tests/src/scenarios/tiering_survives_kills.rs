@@ -75,5 +75,6 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
         Ok(Probe::holds(left.is_empty() && manifests.len() == data.len(), || {
             format!("{left:?} {manifests:?} {data:?}")
         }))
-    })
+    })?;
+    context.finish(cluster)
 }

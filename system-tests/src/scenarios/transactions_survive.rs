@@ -47,7 +47,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         cluster.wait_until_ready()
     })?;
     context.partitions("node 2 is in sync again", &cluster, "ledger", PartitionView::is_whole)?;
-    let written = ledger.stop();
-    context.group_catches_up(&group, &written)?;
-    context.verify(&cluster, written, group.stop()).map(drop)
+    context.verify_with_groups(&cluster, ledger.stop(), vec![group])?;
+    context.finish(&cluster)
 }

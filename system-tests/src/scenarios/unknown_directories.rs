@@ -38,5 +38,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.on_disk("the foreign log is marked as stray", &cluster, 2, "ls -d foreign-0*-stray")?;
     context.stop(&mut cluster, 2)?;
     context.start(&mut cluster, 2)?;
-    context.step("the backup and both logs are intact", || cluster.disk(2, 0)?.shell(COMPARE))
+    context.step("the backup and both logs are intact", || cluster.disk(2, 0)?.shell(COMPARE))?;
+    context.finish(&cluster)
 }

@@ -52,5 +52,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         )?;
     }
     context.verify_from_zero(&cluster, ledger.stop())?;
-    orders.verify(context, &cluster)
+    orders.verify(context, &cluster)?;
+    context.finish(&cluster)
 }

@@ -23,5 +23,6 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("reformat node 3", || cluster.node(3)?.reformat())?;
     context.start(&mut cluster, 3)?;
     context.partitions("both replicas are in sync", &cluster, ORDERS, PartitionView::is_whole)?;
-    context.verify_from_zero(&cluster, written)
+    context.verify_from_zero(&cluster, written)?;
+    context.finish(&cluster)
 }

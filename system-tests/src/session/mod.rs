@@ -192,7 +192,7 @@ impl<'a> Session<'a> {
         for (name, program) in &mut self.applications {
             program.check().with_context(|| format!("application {name} failed")).map_err(failed)?;
         }
-        Ok(())
+        Ok(self.check_histories().map_err(failed)?)
     }
 
     /// Calls `check` at least once.

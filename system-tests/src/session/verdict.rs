@@ -1,11 +1,15 @@
 //! The checks at the end of every session.
 
-use anyhow::{Context as _, ensure};
+use std::time::Duration;
+
+use anyhow::ensure;
 
 use super::Session;
-use crate::action::{Action, NodeAction, Nodes};
-use crate::plan::{Condition, Producer, Task};
-use crate::workload::{Read, Written};
+use crate::action::{Action, DiskAction, NodeAction, Nodes};
+use crate::operator::Change;
+use crate::plan::{Condition, Plan, Producer, Task};
+use crate::scenario::OFFSETS_TOPIC;
+use crate::workload::Written;
 
 /// The records that each producer must get acknowledged after healing, unless that takes it more than a second.
 const RESUMED_RECORDS: u32 = 100;
@@ -37,8 +41,29 @@ impl Session<'_> {
         let written: Vec<_> = checked
             .filter_map(|producer| Some((producer, self.producers.remove(&producer.load.topic)?.stop())))
             .collect();
+        self.declare_plan();
         written.into_iter().try_for_each(|(producer, written)| self.verify(producer, written))?;
-        self.check_processes()
+        self.check_processes()?;
+        if plan.heal {
+            self.context.recovers(self.injector.cluster)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a checked producer has stopped at the limit of its history.
+    pub(super) fn check_histories(&self) -> anyhow::Result<()> {
+        let checked = self.plan.producers.iter().filter(|producer| producer.check);
+        let mut running = checked.filter_map(|producer| self.producers.get(&producer.load.topic));
+        Ok(running.try_for_each(|producers| producers.check_limit())?)
+    }
+
+    /// Tells the checker what follows from the plan's faults. It knows of the admin requests already.
+    fn declare_plan(&self) {
+        let cluster = &self.injector.cluster;
+        cluster.operator().journal().declare(Change::DeclareClockSkew(clock_skew(self.plan)));
+        if may_lose_commits(self.plan) {
+            self.context.may_lose(cluster, OFFSETS_TOPIC);
+        }
     }
 
     fn heal(&mut self) -> anyhow::Result<()> {
@@ -67,25 +92,52 @@ impl Session<'_> {
 
     fn verify(&mut self, producer: &Producer, written: Written) -> anyhow::Result<()> {
         let (context, plan, topic) = (self.context, self.plan, &producer.load.topic);
-        let (last_offsets, longest_wait) = (written.last_offsets(), written.longest_wait());
-        let (mut read, mut readers, mut lagging) = (Vec::new(), 0, Ok(()));
-        for consumer in plan.consumers.iter().filter(|consumer| consumer.topic == *topic) {
-            let group = &consumer.group;
-            let caught_up = context.step(&format!("group {group} has caught up"), || {
-                self.wait(self.timeout(), |session| session.has_read(group, &last_offsets))
-            });
-            // Lost records also keep a group from catching up, and are the more useful finding.
-            lagging = lagging.and(caught_up);
-            let members = self.groups.remove(group).context("the group is not running")?.stop();
-            read.extend(members.into_iter().map(|read| Read { reader: read.reader + readers, ..read }));
-            readers += consumer.members;
-        }
-        context.verify(self.injector.cluster, written, read)?;
-        lagging?;
+        let longest_wait = written.longest_wait();
+        let consumers = plan.consumers.iter().filter(|consumer| consumer.topic == *topic);
+        let groups = consumers.filter_map(|consumer| self.groups.remove(&consumer.group)).collect();
+        let verdict = context.verify_delivery(self.injector.cluster, written, groups, plan.heal);
+        // A node that has exited is the cause of whatever else went wrong.
+        self.check_processes().and(verdict)?;
         let Some(limit) = producer.max_latency else { return Ok(()) };
         context.step(&format!("{topic} is acknowledged within {}", humantime::format_duration(limit)), || {
             ensure!(longest_wait <= limit, "a record waited {:.2} s", longest_wait.as_secs_f64());
             Ok(())
         })
     }
+}
+
+/// The distance between the slowest and the fastest clock.
+fn clock_skew(plan: &Plan) -> Duration {
+    let offsets = plan.steps.iter().filter_map(|step| match step.task {
+        Task::Do(Action::Node(NodeAction::SetClock(ahead_s), _)) => Some(ahead_s),
+        _ => None,
+    });
+    let (min, max) = offsets.fold((0, 0), |(min, max), ahead_s| (ahead_s.min(min), ahead_s.max(max)));
+    Duration::from_secs(max.abs_diff(min))
+}
+
+/// Whether the steps may take every copy of a commit before the replicas are in sync again. As in Kafka, commits are replicated but not flushed.
+fn may_lose_commits(plan: &Plan) -> bool {
+    let number = |key: &str| plan.broker.get(key).and_then(|value| value.parse::<usize>().ok());
+    let replicas = number("offsets.topic.replication.factor").unwrap_or(plan.cluster.nodes.min(3).into());
+    let copies = number("min.insync.replicas").unwrap_or(1).min(replicas);
+
+    let mut impaired = 0;
+    plan.steps.iter().any(|step| {
+        match &step.task {
+            Task::Wait(Condition::InSync(_)) => impaired = 0,
+            Task::Do(
+                Action::Node(NodeAction::PowerLoss, nodes)
+                | Action::Disk(DiskAction::Wipe | DiskAction::DeleteFiles | DiskAction::LoseWrites, nodes, _),
+            ) => {
+                impaired += match nodes {
+                    Nodes::Ids(ids) => ids.len(),
+                    Nodes::Controller | Nodes::Leader(..) => 1,
+                    Nodes::All | Nodes::Previous => copies,
+                }
+            }
+            _ => return false,
+        }
+        impaired >= copies.max(1)
+    })
 }

@@ -1,39 +1,72 @@
-//! Members of a consumer group, each a real client on a thread of its own.
+//! Members of a group, each a real client on a thread of its own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
-use rdkafka::ClientContext;
 use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext, Rebalance};
+use rdkafka::error::KafkaResult;
 use rdkafka::message::Message as _;
+use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
 
-use super::history::{Clock, Read, highest};
+use super::consumption::{Commit, Consumption};
+use super::history::{Clock, Read};
 use super::reader;
 use super::record::Stamp;
+use super::share::ShareConsumer;
 use super::threads::join_or_detach;
 
 const POLL: Duration = Duration::from_millis(50);
 
-/// A running consumer group. Dropping it makes the members leave.
+/// The protocol of a group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum GroupType {
+    /// A member assigns the partitions.
+    #[default]
+    Classic,
+    /// The coordinator assigns the partitions (KIP-848).
+    Consumer,
+    /// Members acquire single records of any partition (KIP-932).
+    Share,
+}
+
+impl GroupType {
+    /// Every type that the runner's client can join.
+    pub const ALL: &[Self] = &[Self::Classic, Self::Consumer, Self::Share];
+
+    /// Kafka's name of the type.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Classic => "classic",
+            Self::Consumer => "consumer",
+            Self::Share => "share",
+        }
+    }
+}
+
+/// A running group. Dropping it makes the members leave.
 pub struct Group {
+    pub(crate) id: String,
+    pub(crate) group_type: GroupType,
+    pub(crate) size: u32,
     shared: Arc<Shared>,
     members: Vec<JoinHandle<()>>,
 }
 
 struct Shared {
     clock: Clock,
-    read: Mutex<Vec<Read>>,
-    count: AtomicU64,
+    consumption: Mutex<Consumption>,
     stop: AtomicBool,
 }
 
 impl Group {
-    /// Starts `members` members that read `topic` from its beginning and commit as they go.
+    /// Starts `members` members of a classic group that read `topic` from its beginning and commit as they go.
     ///
     /// # Errors
     /// When the client refuses its settings.
@@ -44,52 +77,67 @@ impl Group {
         members: u32,
         clock: Clock,
     ) -> anyhow::Result<Self> {
-        let shared = Arc::new(Shared {
-            clock,
-            read: Mutex::default(),
-            count: AtomicU64::new(0),
-            stop: AtomicBool::new(false),
-        });
-        let members = (0..members)
-            .map(|number| {
-                let consumer: BaseConsumer<Assignments> = reader::client(bootstrap)
-                    .set("group.id", group)
-                    .set("client.id", format!("member-{number}"))
-                    .set("auto.commit.interval.ms", "500")
-                    .set("session.timeout.ms", "10000")
-                    .set("heartbeat.interval.ms", "500")
-                    .create_with_context(Assignments::default())
-                    .context("making a member")?;
+        Self::start_as(GroupType::Classic, bootstrap, group, topic, members, clock)
+    }
+
+    /// A share group starts where its configuration says, which the caller has to set.
+    pub(crate) fn start_as(
+        group_type: GroupType,
+        bootstrap: &str,
+        id: &str,
+        topic: &str,
+        size: u32,
+        clock: Clock,
+    ) -> anyhow::Result<Self> {
+        let shared = Arc::new(Shared { clock, consumption: Mutex::default(), stop: AtomicBool::new(false) });
+        let mut group = Self { id: id.into(), group_type, size, shared, members: Vec::new() };
+        for number in 0..size {
+            let mut config = client(group_type, bootstrap);
+            config.set("group.id", id).set("client.id", format!("member-{number}"));
+            let member =
+                Member { number, assignments: Assignments::default(), shared: Arc::clone(&group.shared) };
+
+            let thread = std::thread::Builder::new().name(format!("member-{number}"));
+            let thread = if group_type == GroupType::Share {
+                let consumer = ShareConsumer::subscribe(&config, topic).context("making a member")?;
+                thread.spawn(move || read_shared(consumer, &member))
+            } else {
+                let consumer: BaseConsumer<_> =
+                    config.create_with_context(member).context("making a member")?;
                 consumer.subscribe(&[topic])?;
-                let shared = Arc::clone(&shared);
-                std::thread::Builder::new()
-                    .name(format!("member-{number}"))
-                    .spawn(move || {
-                        read(number, &consumer, &shared);
-                        leave(consumer);
-                    })
-                    .context("starting a member's thread")
-            })
-            .collect::<anyhow::Result<Vec<_>>>()?;
-        Ok(Self { shared, members })
+                thread.spawn(move || read(consumer))
+            };
+            group.members.push(thread.context("starting a member's thread")?);
+        }
+        Ok(group)
     }
 
     /// The number of records that the members have read.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.shared.count.load(Ordering::Relaxed)
+        self.shared.consumption.lock().count()
     }
 
     /// The highest offset that a member has read, by partition.
     pub(crate) fn last_offsets(&self) -> BTreeMap<i32, i64> {
-        highest(self.shared.read.lock().iter().map(|read| (read.partition, read.offset)))
+        self.shared.consumption.lock().last_offsets().clone()
+    }
+
+    /// Looks at what the members have read so far. They wait meanwhile.
+    pub(crate) fn inspect<T>(&self, look: impl FnOnce(&Consumption) -> T) -> T {
+        look(&self.shared.consumption.lock())
     }
 
     /// Makes the members leave, and hands over what they read.
     #[must_use]
-    pub fn stop(mut self) -> Vec<Read> {
+    pub fn stop(self) -> Vec<Read> {
+        self.finish().reads().collect()
+    }
+
+    /// Like [`Self::stop`], with the commits.
+    pub(crate) fn finish(mut self) -> Consumption {
         self.leave();
-        std::mem::take(&mut *self.shared.read.lock())
+        std::mem::take(&mut *self.shared.consumption.lock())
     }
 
     fn leave(&mut self) {
@@ -104,8 +152,24 @@ impl Drop for Group {
     }
 }
 
+fn client(group_type: GroupType, bootstrap: &str) -> ClientConfig {
+    let mut config = reader::client(bootstrap);
+    config.set("auto.commit.interval.ms", "500");
+    match group_type {
+        GroupType::Classic => config.set("session.timeout.ms", "10000").set("heartbeat.interval.ms", "500"),
+        GroupType::Consumer => config.set("group.protocol", "consumer"),
+        // The client refuses these for a share group.
+        GroupType::Share => config
+            .remove("auto.offset.reset")
+            .remove("isolation.level")
+            .remove("fetch.error.backoff.ms")
+            .remove("fetch.queue.backoff.ms"),
+    };
+    config
+}
+
 /// Has a member leave its group, without waiting for it: that takes as long as the group has no coordinator.
-pub(super) fn leave<C: ConsumerContext + 'static>(consumer: BaseConsumer<C>) {
+pub(super) fn leave(consumer: impl Send + 'static) {
     std::thread::spawn(move || drop(consumer));
 }
 
@@ -117,28 +181,81 @@ impl Assignments {
     pub(super) fn count(&self) -> u32 {
         self.0.load(Ordering::Relaxed)
     }
+
+    fn advance(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
 }
 
 impl ClientContext for Assignments {}
 
 impl ConsumerContext for Assignments {
     fn pre_rebalance(&self, _: &BaseConsumer<Self>, _: &Rebalance<'_>) {
-        self.0.fetch_add(1, Ordering::Relaxed);
+        self.advance();
     }
 }
 
-fn read(number: u32, consumer: &BaseConsumer<Assignments>, shared: &Shared) {
-    while !shared.stop.load(Ordering::Relaxed) {
-        let Some(Ok(message)) = consumer.poll(POLL) else { continue };
-        let read = Read {
-            reader: number,
-            assignment: consumer.context().count(),
-            partition: message.partition(),
-            offset: message.offset(),
-            stamp: message.payload().and_then(Stamp::decode),
-            read_at: shared.clock.now(),
-        };
-        shared.read.lock().push(read);
-        shared.count.fetch_add(1, Ordering::Relaxed);
+/// Notes what one member sees.
+struct Member {
+    number: u32,
+    assignments: Assignments,
+    shared: Arc<Shared>,
+}
+
+impl Member {
+    fn is_stopped(&self) -> bool {
+        self.shared.stop.load(Ordering::Relaxed)
     }
+
+    fn note(&self, partition: i32, offset: i64, stamp: Option<Stamp>) {
+        let assignment = self.assignments.count();
+        let read_at = self.shared.clock.now();
+        let read = Read { reader: self.number, assignment, partition, offset, stamp, read_at };
+        self.shared.consumption.lock().add(&read);
+    }
+}
+
+impl ClientContext for Member {}
+
+impl ConsumerContext for Member {
+    fn pre_rebalance(&self, _: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
+        self.assignments.advance();
+        if let Rebalance::Assign(assigned) = rebalance {
+            let mut consumption = self.shared.consumption.lock();
+            for element in assigned.elements() {
+                consumption.assign(self.number, element.partition(), self.shared.clock.now());
+            }
+        }
+    }
+
+    fn commit_callback(&self, result: KafkaResult<()>, offsets: &TopicPartitionList) {
+        let done_at = self.shared.clock.now();
+        let commits = offsets.elements().into_iter().filter_map(|element| {
+            let Offset::Offset(offset) = element.offset() else { return None };
+            let is_acknowledged = result.is_ok() && element.error().is_ok();
+            Some(Commit { partition: element.partition(), offset, is_acknowledged, done_at })
+        });
+        self.shared.consumption.lock().commits.extend(commits);
+    }
+}
+
+fn read(consumer: BaseConsumer<Member>) {
+    let member = consumer.context();
+    while !member.is_stopped() {
+        if let Some(Ok(message)) = consumer.poll(POLL) {
+            member.note(message.partition(), message.offset(), Stamp::of(&message));
+        }
+    }
+    leave(consumer);
+}
+
+fn read_shared(mut consumer: ShareConsumer, member: &Member) {
+    while !member.is_stopped() {
+        consumer.poll(POLL, |partition, offset, stamp| {
+            // A share group promises no order, so each record is an assignment of its own.
+            member.assignments.advance();
+            member.note(partition, offset, stamp);
+        });
+    }
+    leave(consumer);
 }

@@ -21,6 +21,11 @@ impl Clock {
     pub fn now(&self) -> Duration {
         self.0.elapsed()
     }
+
+    /// An instant as a time of this clock.
+    pub(crate) fn time_of(&self, instant: Instant) -> Duration {
+        instant.saturating_duration_since(self.0)
+    }
 }
 
 /// The outcome of a send, as the producer knows it.
@@ -51,6 +56,16 @@ pub struct Sent {
     pub sent_at: Duration,
     /// When the outcome was known.
     pub done_at: Duration,
+}
+
+impl Sent {
+    /// The offset that was acknowledged.
+    pub(crate) const fn offset(&self) -> Option<i64> {
+        match self.outcome {
+            Outcome::Acknowledged { offset } => offset,
+            Outcome::Unknown { .. } => None,
+        }
+    }
 }
 
 /// The outcome of a transaction.
@@ -97,7 +112,8 @@ pub struct History {
     pub transactions: Fates,
     /// The records that were read.
     pub read: Vec<Read>,
-    /// Where each partition begins after what retention and deletion took: nothing before is missed.
+    /// Where each partition begins. [`check`](crate::check::check) misses nothing before that, while
+    /// [`verify`](crate::scenario::TestContext::verify) does unless the scenario explains it.
     pub starts: BTreeMap<i32, i64>,
     /// Whether every partition was read to its end after the last record was sent: only then is anything
     /// lost.
@@ -115,13 +131,4 @@ impl History {
             self.transactions.get(&key(transaction)).copied().unwrap_or(Fate::Unknown)
         })
     }
-}
-
-/// The highest offset of each partition.
-pub(super) fn highest(offsets: impl Iterator<Item = (i32, i64)>) -> BTreeMap<i32, i64> {
-    offsets.fold(BTreeMap::new(), |mut highest, (partition, offset)| {
-        let last = highest.entry(partition).or_insert(offset);
-        *last = offset.max(*last);
-        highest
-    })
 }

@@ -1,19 +1,32 @@
 //! Load through a real client (librdkafka), and the histories of what it saw.
 
+mod consumption;
 mod group;
 mod history;
+mod keys;
 mod open_transactions;
+mod pace;
+mod packed;
 mod pipeline;
+mod probe;
 mod producer;
 mod reader;
 mod record;
+mod sent_log;
+mod share;
 mod threads;
 mod transaction;
 
-pub use group::Group;
+pub(crate) use consumption::{Commit, READS_MAX, Resumption};
+pub use group::{Group, GroupType};
 pub use history::{Clock, Fate, Fates, History, Outcome, Read, Sent};
+pub use keys::key_of;
+pub(crate) use keys::{Key, Keys};
 pub(crate) use open_transactions::OpenTransactions;
 pub use pipeline::Pipeline;
-pub use producer::{Load, Producers, Written, key_of};
+pub(crate) use probe::write_to_each;
+pub use producer::{Load, LoadOptions, Producers, Written};
 pub use reader::{Contents, read_all};
+pub(crate) use reader::{FINAL_READER, read_records};
 pub use record::{RecordId, Stamp};
+pub(crate) use sent_log::{HistoryFull, RECORDS_MAX};

@@ -11,31 +11,25 @@ use parking_lot::Mutex;
 use rdkafka::ClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::message::Message as _;
+use rdkafka::message::{Header, Message as _, OwnedHeaders};
 use rdkafka::producer::{
     BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext, PurgeConfig,
 };
 use rdkafka::util::Timeout;
 
-use super::history::{Clock, Fate, Fates, Outcome, Sent, highest};
-use super::record::{RecordId, Stamp};
+use super::history::{Clock, Fate, Fates, Outcome, Sent};
+use super::keys::Keys;
+use super::pace::Pace;
+use super::record::{RecordId, STAMP_HEADER, Stamp};
+use super::sent_log::{HistoryFull, SentLog};
 use super::threads::join_or_detach;
-use super::transaction::patiently;
+use super::transaction::{flush, patiently};
 use crate::wait;
 
 /// The delivery timeout, longer than any scenario keeps a disk full.
 const RETRY_FOR: Duration = Duration::from_secs(600);
 /// The size of a producer's buffer of unacknowledged records.
 const QUEUE_KIB: &str = "16384";
-
-/// The number of keys that a producer cycles through.
-const KEYS: u64 = 100;
-
-/// A record's key. No two producers share one.
-#[must_use]
-pub fn key_of(record: RecordId) -> String {
-    format!("{}-{}", record.producer, record.sequence % KEYS)
-}
 
 /// The producer load on a topic.
 #[derive(Clone, Debug)]
@@ -56,6 +50,28 @@ pub struct Load {
     pub compacted: bool,
     /// Further settings of the client, such as `acks` or `compression.type`.
     pub client: Vec<(String, String)>,
+}
+
+/// Further choices for a [`Load`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LoadOptions {
+    pub(crate) has_tombstones: bool,
+    is_unchecked: bool,
+}
+
+impl LoadOptions {
+    /// Whether new keys keep coming, and some are deleted permanently. This is meant for compacted topics.
+    #[must_use]
+    pub const fn tombstones(self, has_tombstones: bool) -> Self {
+        Self { has_tombstones, ..self }
+    }
+
+    /// Whether the records will not be read back. Such a load keeps only a sample of its history, so it can
+    /// run for any time.
+    #[must_use]
+    pub const fn unchecked(self, is_unchecked: bool) -> Self {
+        Self { is_unchecked, ..self }
+    }
 }
 
 impl Load {
@@ -87,14 +103,23 @@ impl Load {
         !self.client.iter().any(|(key, value)| key == "enable.idempotence" && value == "false")
     }
 
-    /// Starts the producers.
+    /// Starts the producers. They stop by themselves when their history has 5 million records.
     ///
     /// # Errors
     /// When the client refuses its settings.
     pub fn start(&self, bootstrap: &str, clock: Clock) -> anyhow::Result<Producers> {
+        self.start_with(bootstrap, clock, LoadOptions::default())
+    }
+
+    pub(crate) fn start_with(
+        &self,
+        bootstrap: &str,
+        clock: Clock,
+        options: LoadOptions,
+    ) -> anyhow::Result<Producers> {
         let shared = Arc::new(Shared {
             clock,
-            sent: Mutex::default(),
+            sent: Mutex::new(if options.is_unchecked { SentLog::sampled() } else { SentLog::complete() }),
             last_error: Mutex::default(),
             acknowledged: Arc::default(),
             stop: AtomicBool::new(false),
@@ -105,6 +130,8 @@ impl Load {
                 let worker = Worker {
                     number,
                     load: self.clone(),
+                    keys: Keys::of(self, options.has_tombstones),
+                    pace: self.records_per_second.map(Pace::new),
                     bootstrap: bootstrap.to_owned(),
                     client: self.connect(number, bootstrap, &shared)?,
                     shared: Arc::clone(&shared),
@@ -131,7 +158,6 @@ impl Load {
             .set("enable.idempotence", "true")
             .set("message.timeout.ms", RETRY_FOR.as_millis().to_string())
             .set("queue.buffering.max.kbytes", QUEUE_KIB)
-            .set("linger.ms", "5")
             .set("retry.backoff.ms", "50")
             .set("retry.backoff.max.ms", "500")
             .set("reconnect.backoff.ms", "50")
@@ -140,9 +166,17 @@ impl Load {
         if self.transaction_records.is_some() {
             // The client wants no record to be tried for longer than its transaction may last.
             config
+                .set("linger.ms", "5")
                 .set("message.timeout.ms", "60000")
                 .set("transactional.id", format!("{}-{number}", self.topic))
                 .set("transaction.timeout.ms", "60000");
+        } else {
+            // When a pipelined batch gets OUT_OF_ORDER_SEQUENCE_NUMBER because the batch before it was refused,
+            // librdkafka bumps its epoch and resends the unacknowledged batches of all partitions. That duplicates
+            // those that were written.
+            config.set("max.in.flight.requests.per.connection", "1");
+            // Otherwise a load with a rate sends one request for each record.
+            config.set("linger.ms", "50");
         }
         for (key, value) in &self.client {
             config.set(key, value);
@@ -154,7 +188,7 @@ impl Load {
 /// The state shared by a workload's threads.
 struct Shared {
     clock: Clock,
-    sent: Mutex<Vec<Sent>>,
+    sent: Mutex<SentLog>,
     last_error: Mutex<Option<String>>,
     acknowledged: Arc<AtomicU64>,
     stop: AtomicBool,
@@ -212,21 +246,10 @@ impl Written {
         acknowledged.filter(|sent| self.is_committed(sent)).count() as u64
     }
 
-    /// The highest acknowledged offset outside aborted transactions, by partition.
-    pub(crate) fn last_offsets(&self) -> BTreeMap<i32, i64> {
-        highest(self.sent.iter().filter(|sent| self.is_committed(sent)).filter_map(position))
-    }
-
     fn is_committed(&self, sent: &Sent) -> bool {
         let fate = |transaction| self.transactions.get(&(sent.stamp.id.producer, transaction));
         sent.stamp.transaction.is_none_or(|transaction| fate(transaction) == Some(&Fate::Committed))
     }
-}
-
-/// The partition and offset of an acknowledged record.
-fn position(sent: &Sent) -> Option<(i32, i64)> {
-    let Outcome::Acknowledged { offset } = sent.outcome else { return None };
-    Some((sent.partition, offset?))
 }
 
 impl Producers {
@@ -243,7 +266,12 @@ impl Producers {
 
     /// The highest offset acknowledged so far, by partition.
     pub(crate) fn last_offsets(&self) -> BTreeMap<i32, i64> {
-        highest(self.shared.sent.lock().iter().filter_map(position))
+        self.shared.sent.lock().last_offsets().clone()
+    }
+
+    /// Fails if the producers have stopped because their history is full.
+    pub(crate) fn check_limit(&self) -> Result<(), HistoryFull> {
+        if self.shared.sent.lock().is_full() { Err(HistoryFull(self.load.topic.clone())) } else { Ok(()) }
     }
 
     /// A counter of acknowledged records that outlives the producers.
@@ -259,8 +287,10 @@ impl Producers {
         self.shared.stop.store(true, Ordering::Relaxed);
         let transactions =
             self.workers.drain(..).flat_map(|worker| worker.join().unwrap_or_default()).collect();
-        let sent = std::mem::take(&mut *self.shared.sent.lock());
-        Written { load: self.load.clone(), sent, transactions }
+        let log = self.shared.sent.lock();
+        // In a sample, each record stands for the bytes of those that were left out.
+        let load = Load { record_bytes: self.load.record_bytes * log.stride(), ..self.load.clone() };
+        Written { load, sent: log.to_vec(), transactions }
     }
 
     /// Stops at once; what is under way is given up.
@@ -300,20 +330,26 @@ impl ProducerContext for Deliveries {
                 (message, Outcome::Unknown { error: error.to_string() })
             }
         };
-        let Some(stamp) = message.payload().and_then(Stamp::decode) else { return };
+        let Some(stamp) = Stamp::of(message) else { return };
         if matches!(outcome, Outcome::Acknowledged { .. }) {
             self.0.acknowledged.fetch_add(1, Ordering::Relaxed);
         }
         let sent_at = Duration::from_micros(u64::try_from(sent_at_us).unwrap_or(0));
         let sent =
             Sent { stamp, partition: message.partition(), outcome, sent_at, done_at: self.0.clock.now() };
-        self.0.sent.lock().push(sent);
+        let mut log = self.0.sent.lock();
+        log.push(&sent);
+        if log.is_full() {
+            self.0.stop.store(true, Ordering::Relaxed);
+        }
     }
 }
 
 struct Worker {
     number: u32,
     load: Load,
+    keys: Keys,
+    pace: Option<Pace>,
     bootstrap: String,
     client: BaseProducer<Deliveries>,
     shared: Arc<Shared>,
@@ -327,7 +363,8 @@ impl Worker {
     fn run(mut self) -> Fates {
         let transactions = match self.load.transaction_records {
             None => {
-                (0..).take_while(|_| !self.shared.stopped()).for_each(|sequence| self.send(sequence, None));
+                let shared = Arc::clone(&self.shared);
+                (0..).take_while(|_| !shared.stopped()).for_each(|sequence| self.send(sequence, None));
                 Fates::new()
             }
             Some(records) => self.run_transactions(records),
@@ -377,7 +414,7 @@ impl Worker {
     /// librdkafka aborts a transaction whose AddPartitionsToTxn may not have arrived. If it has not, Kafka too
     /// refuses the abort, which is fatal to the client. After an acknowledged record, that would be a broker's fault.
     fn has_aborted_too_early(&self, transaction: u32) -> bool {
-        let is_acknowledged = |sent: &Sent| {
+        let is_acknowledged = |sent: Sent| {
             (sent.stamp.id.producer, sent.stamp.transaction) == (self.number, Some(transaction))
                 && matches!(sent.outcome, Outcome::Acknowledged { .. })
         };
@@ -390,7 +427,7 @@ impl Worker {
         let mut aborting = abort;
         loop {
             // Ending a transaction waits for every outcome, but only `flush` hands them over.
-            if self.patiently(|timeout| self.client.flush(timeout)).is_err() && aborting {
+            if self.patiently(|_| flush(&self.client)).is_err() && aborting {
                 self.client.purge(PurgeConfig::default().queue().inflight());
                 let _ = self.client.flush(Timeout::After(POLL));
             }
@@ -415,18 +452,21 @@ impl Worker {
     }
 
     /// Hands one record to the client, waiting while its queue is full.
-    fn send(&self, sequence: u64, transaction: Option<u32>) {
+    fn send(&mut self, sequence: u64, transaction: Option<u32>) {
         let stamp = Stamp { id: RecordId { producer: self.number, sequence }, transaction };
+        let is_tombstone = self.keys.is_tombstone(stamp.id);
         let mut value = Vec::with_capacity(self.load.record_bytes);
-        stamp.encode(self.load.record_bytes, &mut value);
-        let key = key_of(stamp.id);
+        stamp.encode(if is_tombstone { 0 } else { self.load.record_bytes }, &mut value);
+        let key = self.keys.key(stamp.id).to_string();
         let partition =
             i32::try_from(sequence % u64::try_from(self.load.partitions.max(1)).unwrap_or(1)).unwrap_or(0);
         let sent_at_us = usize::try_from(self.shared.clock.now().as_micros()).unwrap_or(0);
-        let mut record = BaseRecord::with_opaque_to(&self.load.topic, sent_at_us)
-            .partition(partition)
-            .key(&key)
-            .payload(&value);
+        let record = BaseRecord::with_opaque_to(&self.load.topic, sent_at_us).partition(partition).key(&key);
+        let mut record = if is_tombstone {
+            record.headers(OwnedHeaders::new().insert(Header { key: STAMP_HEADER, value: Some(&value) }))
+        } else {
+            record.payload(&value)
+        };
         while let Err((error, refused)) = self.client.send(record) {
             if error.rdkafka_error_code() != Some(RDKafkaErrorCode::QueueFull) || self.shared.stopped() {
                 self.shared.note(&error);
@@ -438,14 +478,13 @@ impl Worker {
             self.client.poll(POLL);
         }
         self.client.poll(Duration::ZERO);
-        self.pace(sent_at_us);
+        self.wait_until_due();
     }
 
     /// Serves the client until the next record is due.
-    fn pace(&self, sent_at_us: usize) {
-        let Some(rate) = self.load.records_per_second else { return };
-        let due = Duration::from_micros(u64::try_from(sent_at_us).unwrap_or(0))
-            + Duration::from_secs(1) / rate.max(1);
+    fn wait_until_due(&mut self) {
+        let Some(pace) = &mut self.pace else { return };
+        let due = pace.next(self.shared.clock.now());
         while let Some(left) = due.checked_sub(self.shared.clock.now()).filter(|left| !left.is_zero()) {
             self.client.poll(left.min(POLL));
         }

@@ -1,6 +1,7 @@
 //! Reading a topic from beginning to end, as a check does.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -11,11 +12,15 @@ use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::Message as _;
 use rdkafka::topic_partition_list::TopicPartitionList;
 
+use super::group::leave;
 use super::history::{Clock, Read};
 use super::record::Stamp;
 use crate::wait::{self, WaitError};
 
 const POLL: Duration = Duration::from_millis(100);
+
+/// The [`Read::reader`] of the consumer that reads a whole topic for a check.
+pub(crate) const FINAL_READER: u32 = u32::MAX;
 
 /// The contents of a topic.
 #[derive(Debug, Default)]
@@ -41,55 +46,108 @@ pub fn read_all(
     clock: Clock,
     timeout: Duration,
 ) -> anyhow::Result<Contents> {
-    let consumer: BaseConsumer = client(bootstrap)
-        .set("group.id", "reader")
-        .set("enable.auto.commit", "false")
-        .set("enable.partition.eof", "true")
-        .create()
-        .context("making a consumer")?;
-    let mut assignment = TopicPartitionList::new();
-    for partition in ends.keys() {
-        assignment.add_partition_offset(topic, *partition, Offset::Beginning)?;
-    }
-    consumer.assign(&assignment)?;
-
-    let started = Instant::now();
-    let mut contents = Contents { unfinished: ends.keys().copied().collect(), ..Contents::default() };
-    let mut next = BTreeMap::new();
-    while !contents.unfinished.is_empty() && started.elapsed() < timeout {
-        if wait::is_interrupted() {
-            return Err(WaitError::Interrupted.into());
-        }
-        match consumer.poll(POLL) {
-            Some(Ok(message)) => {
-                next.insert(message.partition(), message.offset() + 1);
-                contents.read.push(Read {
-                    reader: u32::MAX,
-                    assignment: 0,
-                    partition: message.partition(),
-                    offset: message.offset(),
-                    stamp: message.payload().and_then(Stamp::decode),
-                    read_at: clock.now(),
-                });
-            }
-            // A new leader may for a moment not know how much of its log is committed: its "end" is not ours
-            // then.
-            Some(Err(KafkaError::PartitionEOF(partition))) => {
-                let position = position(&consumer, topic, partition).max(next.get(&partition).copied());
-                if position.unwrap_or(0) >= ends.get(&partition).copied().unwrap_or(0) {
-                    contents.unfinished.retain(|unfinished| *unfinished != partition);
-                }
-            }
-            // The client continues by itself after any other error.
-            Some(Err(_)) | None => {}
-        }
-    }
+    let consumer = assigned(bootstrap, topic, ends.keys().map(|partition| (*partition, Offset::Beginning)))?;
+    let mut contents = read(&consumer, topic, ends, clock, timeout, |_, _| false)?;
     // On the same connection a fetch that waits for records would block each question.
     consumer.unassign().context("ending the fetches")?;
     for partition in ends.keys().filter(|partition| !contents.unfinished.contains(partition)) {
         let start =
             start_offset(&consumer, topic, *partition, timeout).context("asking where a partition begins")?;
         contents.starts.insert(*partition, start);
+    }
+    leave(consumer);
+    Ok(contents)
+}
+
+/// Like [`read_all`], for a caller who knows the offsets of each partition. Where the client reports an earlier
+/// end, `is_exhausted` says whether that partition has no record from the given offset on.
+pub(crate) fn read_records(
+    bootstrap: &str,
+    topic: &str,
+    ranges: &BTreeMap<i32, Range<i64>>,
+    clock: Clock,
+    timeout: Duration,
+    is_exhausted: impl Fn(i32, i64) -> bool,
+) -> anyhow::Result<Contents> {
+    // Told to start at the beginning, a new client waits half a second before it asks where that is.
+    let starts = ranges.iter().map(|(partition, range)| (*partition, Offset::Offset(range.start)));
+    let consumer = assigned(bootstrap, topic, starts)?;
+    let ends = ranges.iter().map(|(partition, range)| (*partition, range.end)).collect();
+    let contents = read(&consumer, topic, &ends, clock, timeout, is_exhausted);
+    leave(consumer);
+    contents
+}
+
+/// A consumer of these partitions.
+fn assigned(
+    bootstrap: &str,
+    topic: &str,
+    starts: impl Iterator<Item = (i32, Offset)>,
+) -> anyhow::Result<BaseConsumer> {
+    let consumer: BaseConsumer = client(bootstrap)
+        .set("group.id", "reader")
+        .set("enable.auto.commit", "false")
+        .set("enable.partition.eof", "true")
+        // The client reports the end of a partition only after an empty fetch.
+        .set("fetch.wait.max.ms", "10")
+        .create()
+        .context("making a consumer")?;
+    let mut assignment = TopicPartitionList::new();
+    for (partition, start) in starts {
+        assignment.add_partition_offset(topic, partition, start)?;
+    }
+    consumer.assign(&assignment)?;
+    Ok(consumer)
+}
+
+fn read(
+    consumer: &BaseConsumer,
+    topic: &str,
+    ends: &BTreeMap<i32, i64>,
+    clock: Clock,
+    timeout: Duration,
+    is_exhausted: impl Fn(i32, i64) -> bool,
+) -> anyhow::Result<Contents> {
+    let started = Instant::now();
+    let mut contents = Contents { unfinished: ends.keys().copied().collect(), ..Contents::default() };
+    let mut next = BTreeMap::new();
+    let mut stopped_early = BTreeMap::new();
+    while !contents.unfinished.is_empty() && started.elapsed() < timeout {
+        if wait::is_interrupted() {
+            return Err(WaitError::Interrupted.into());
+        }
+        match consumer.poll(POLL) {
+            Some(Ok(message)) => {
+                stopped_early.remove(&message.partition());
+                next.insert(message.partition(), message.offset() + 1);
+                contents.read.push(Read {
+                    reader: FINAL_READER,
+                    assignment: 0,
+                    partition: message.partition(),
+                    offset: message.offset(),
+                    stamp: Stamp::of(&message),
+                    read_at: clock.now(),
+                });
+            }
+            // A new leader may for a moment not know how much of its log is committed: its "end" is not ours
+            // then.
+            Some(Err(KafkaError::PartitionEOF(partition))) => {
+                let position = position(consumer, topic, partition).max(next.get(&partition).copied());
+                let position = position.unwrap_or(0);
+                if position >= ends.get(&partition).copied().unwrap_or(0) || is_exhausted(partition, position)
+                {
+                    contents.unfinished.retain(|unfinished| *unfinished != partition);
+                } else {
+                    stopped_early.insert(partition, position);
+                }
+            }
+            // The client continues by itself after any other error.
+            Some(Err(_)) => {}
+            // The client reports an end only once, and `is_exhausted` may have failed then.
+            None => contents.unfinished.retain(|partition| {
+                !stopped_early.get(partition).is_some_and(|position| is_exhausted(*partition, *position))
+            }),
+        }
     }
     Ok(contents)
 }
@@ -132,6 +190,8 @@ pub(super) fn client(bootstrap: &str) -> ClientConfig {
         .set("check.crcs", "true")
         .set("fetch.wait.max.ms", "100")
         .set("fetch.error.backoff.ms", "50")
+        // By default, a full queue stops the fetches for a second.
+        .set("fetch.queue.backoff.ms", "10")
         .set("reconnect.backoff.ms", "50")
         .set("reconnect.backoff.max.ms", "500")
         .set("topic.metadata.refresh.interval.ms", "2000");

@@ -3,6 +3,10 @@
 use std::sync::LazyLock;
 
 use crc_fast::CrcAlgorithm::Crc32Iscsi;
+use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
+
+/// The header in which a tombstone, which has no value, carries its stamp.
+pub(super) const STAMP_HEADER: &str = "stamp";
 
 /// Producer, sequence, transaction and checksum.
 const HEADER_BYTES: usize = 4 + 8 + 4 + 4;
@@ -58,9 +62,26 @@ impl Stamp {
         value.extend_from_slice(&self.id.producer.to_le_bytes());
         value.extend_from_slice(&self.id.sequence.to_le_bytes());
         value.extend_from_slice(&self.transaction.unwrap_or(NO_TRANSACTION).to_le_bytes());
-        value.extend(NOISE.iter().skip(start).take(filling));
+        value.extend_from_slice(NOISE.get(start..start + filling).unwrap_or_default());
         let checksum = checksum(value.get(4..).unwrap_or_default());
         value.iter_mut().zip(checksum.to_le_bytes()).for_each(|(byte, sum)| *byte = sum);
+    }
+
+    /// The stamp of a record or a tombstone, or nothing where it is damaged.
+    pub(super) fn of(message: &BorrowedMessage<'_>) -> Option<Self> {
+        let header = || message.headers()?.iter().find(|header| header.key == STAMP_HEADER)?.value;
+        Self::decode(message.payload().or_else(header)?)
+    }
+
+    /// The stamp as the columns of a [`Packed`](super::packed::Packed) row.
+    pub(super) fn to_columns(self) -> [i64; 3] {
+        [self.id.producer.into(), self.id.sequence.cast_signed(), self.transaction.map_or(-1, i64::from)]
+    }
+
+    /// Nothing for a negative producer.
+    pub(super) fn from_columns([producer, sequence, transaction]: [i64; 3]) -> Option<Self> {
+        let id = RecordId { producer: u32::try_from(producer).ok()?, sequence: sequence.cast_unsigned() };
+        Some(Self { id, transaction: u32::try_from(transaction).ok() })
     }
 
     /// Reads a value back, or nothing where it is not what was written.

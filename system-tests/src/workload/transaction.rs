@@ -7,13 +7,14 @@ use anyhow::Context as _;
 use rdkafka::TopicPartitionList;
 use rdkafka::consumer::ConsumerGroupMetadata;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::producer::{BaseProducer, Producer as _};
+use rdkafka::producer::{BaseProducer, Producer as _, ProducerContext};
 use rdkafka::util::Timeout;
 
 /// The timeout of one transaction operation.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval between checks for cancellation.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const FLUSH_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The timeout of [`send_offsets`], and the `socket.timeout.ms` of its producer.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,6 +40,15 @@ pub(super) fn send_offsets(
         .context("starting a thread")?;
     let result = receiver.recv_timeout(SEND_OFFSETS_DEADLINE).ok();
     Ok(result.context("librdkafka's send_offsets_to_transaction ignored its timeout")??)
+}
+
+/// Waits briefly for every delivery report, as a step for [`patiently`]. The client's own `flush` looks for them
+/// only every 100 ms, which would limit a producer to ten transactions a second.
+pub(super) fn flush<C: ProducerContext>(producer: &BaseProducer<C>) -> Result<(), KafkaError> {
+    producer.flush(Duration::ZERO).or_else(|_| {
+        producer.poll(FLUSH_INTERVAL);
+        producer.flush(Duration::ZERO)
+    })
 }
 
 /// Has the client continue with `step` until it is done, takes too long, or `is_over`. The client resumes a

@@ -5,7 +5,7 @@ use std::io::{Read as _, Write as _};
 use super::reader::Reader;
 
 /// The codecs' names, in the order of their ids.
-pub(super) const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
+pub(crate) const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
 /// The start of the 16-byte header that Java's snappy streams have.
 const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
@@ -28,7 +28,7 @@ pub(super) fn compress(codec: &str, plain: &[u8]) -> anyhow::Result<Vec<u8>> {
     })
 }
 
-pub(super) fn decompress(codec: &str, compressed: &[u8]) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn decompress(codec: &str, compressed: &[u8]) -> anyhow::Result<Vec<u8>> {
     let mut plain = Vec::new();
     match codec {
         "gzip" => drop(flate2::read::GzDecoder::new(compressed).read_to_end(&mut plain)?),

@@ -9,8 +9,10 @@ mod encode;
 mod reader;
 mod schema;
 
+pub(crate) use compression::{CODECS, decompress};
 pub(super) use decode::response as decode_response;
 pub(super) use encode::request as encode_request;
+pub(crate) use reader::Reader;
 #[cfg(test)]
 pub(super) use schema::apis;
 pub(super) use schema::{Api, Field, Kind, ZERO_UUID, api};

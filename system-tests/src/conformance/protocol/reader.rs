@@ -2,15 +2,15 @@
 
 use anyhow::{Context as _, bail};
 
-pub(super) struct Reader<'a>(pub(super) &'a [u8]);
+pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
-    pub(super) fn take(&mut self, length: usize) -> anyhow::Result<&'a [u8]> {
+    pub(crate) fn take(&mut self, length: usize) -> anyhow::Result<&'a [u8]> {
         self.0.split_off(..length).context("the data ends within a value")
     }
 
     /// A signed big-endian integer of `width` bytes.
-    pub(super) fn int(&mut self, width: usize) -> anyhow::Result<i64> {
+    pub(crate) fn int(&mut self, width: usize) -> anyhow::Result<i64> {
         let unsigned = self.take(width)?.iter().fold(0, |value, byte| value << 8 | i64::from(*byte));
         let unused_bits = 64 - 8 * width;
         Ok(unsigned << unused_bits >> unused_bits)
@@ -28,7 +28,7 @@ impl<'a> Reader<'a> {
         bail!("a varint is longer than 10 bytes")
     }
 
-    pub(super) fn zigzag(&mut self) -> anyhow::Result<i64> {
+    pub(crate) fn zigzag(&mut self) -> anyhow::Result<i64> {
         self.varint().map(|value| (value >> 1) as i64 ^ -((value & 1) as i64))
     }
 }

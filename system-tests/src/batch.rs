@@ -1,0 +1,96 @@
+//! Record batches as they travel in requests and responses.
+
+use std::borrow::Cow;
+
+use anyhow::{Context as _, ensure};
+
+use crate::conformance::protocol::{CODECS, Reader, decompress};
+
+/// The base offset and the length, which the length does not count.
+const PREFIX_BYTES: usize = 12;
+/// Everything before the first record.
+pub(crate) const HEADER_BYTES: usize = 61;
+
+const CODEC_MASK: i64 = 0x07;
+const TRANSACTIONAL: i64 = 0x10;
+const CONTROL: i64 = 0x20;
+
+pub(crate) struct Batch<'a> {
+    /// The whole batch.
+    pub(crate) bytes: &'a [u8],
+    pub(crate) last_offset: i64,
+    pub(crate) producer_id: i64,
+    base_offset: i64,
+    attributes: i64,
+    count: i64,
+    /// The records, decompressed.
+    body: Cow<'a, [u8]>,
+}
+
+pub(crate) struct Record<'a> {
+    /// The whole record, with its length.
+    pub(crate) bytes: &'a [u8],
+    pub(crate) offset: i64,
+    pub(crate) key: Option<&'a [u8]>,
+    pub(crate) value: Option<&'a [u8]>,
+}
+
+/// The whole batches in `bytes`. Like a consumer, this ignores a partial batch at the end.
+pub(crate) fn batches(mut bytes: &[u8]) -> impl Iterator<Item = anyhow::Result<Batch<'_>>> {
+    std::iter::from_fn(move || {
+        let length = u32::from_be_bytes(*bytes.get(8..)?.first_chunk()?);
+        Some(Batch::parse(bytes.split_off(..PREFIX_BYTES + length as usize)?))
+    })
+}
+
+impl<'a> Batch<'a> {
+    fn parse(bytes: &'a [u8]) -> anyhow::Result<Self> {
+        let mut reader = Reader(bytes);
+        let base_offset = reader.int(8)?;
+        let _length_and_epoch = reader.take(8)?;
+        ensure!(reader.int(1)? == 2, "the batch at offset {base_offset} is not of format 2");
+        let _checksum = reader.take(4)?;
+        let attributes = reader.int(2)?;
+        let last_offset = base_offset.saturating_add(reader.int(4)?);
+        let _timestamps = reader.take(16)?;
+        let producer_id = reader.int(8)?;
+        let _epoch_and_sequence = reader.take(6)?;
+        let count = reader.int(4)?;
+
+        let body = match *CODECS.get((attributes & CODEC_MASK) as usize).context("the codec is unknown")? {
+            "none" => Cow::Borrowed(reader.0),
+            codec => Cow::Owned(decompress(codec, reader.0)?),
+        };
+        Ok(Self { bytes, last_offset, producer_id, base_offset, attributes, count, body })
+    }
+
+    pub(crate) const fn is_transactional(&self) -> bool {
+        self.attributes & TRANSACTIONAL != 0
+    }
+
+    pub(crate) const fn is_control(&self) -> bool {
+        self.attributes & CONTROL != 0
+    }
+
+    pub(crate) fn records(&self) -> anyhow::Result<Vec<Record<'_>>> {
+        let mut reader = Reader(&self.body);
+        (0..self.count).map(|_| self.record(&mut reader)).collect()
+    }
+
+    fn record<'b>(&self, batch: &mut Reader<'b>) -> anyhow::Result<Record<'b>> {
+        let rest = batch.0;
+        let mut reader = Reader(nullable_bytes(batch)?.context("a record has a negative length")?);
+        let bytes = rest.get(..rest.len() - batch.0.len()).unwrap_or_default();
+
+        let _attributes = reader.take(1)?;
+        let _timestamp_delta = reader.zigzag()?;
+        let offset = self.base_offset.saturating_add(reader.zigzag()?);
+        let key = nullable_bytes(&mut reader)?;
+        let value = nullable_bytes(&mut reader)?;
+        Ok(Record { bytes, offset, key, value })
+    }
+}
+
+fn nullable_bytes<'a>(reader: &mut Reader<'a>) -> anyhow::Result<Option<&'a [u8]>> {
+    usize::try_from(reader.zigzag()?).ok().map(|length| reader.take(length)).transpose()
+}

@@ -1,0 +1,117 @@
+//! A group's committed offsets never go back.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use super::Finding;
+use crate::workload::{Commit, Read, Resumption};
+
+/// Compares the acknowledged commits with where members resumed, and with the offsets that the coordinator has
+/// at the end, if it was asked.
+pub(crate) fn rewound(
+    group: &str,
+    commits: &[Commit],
+    resumptions: &[Resumption],
+    reads: &[Read],
+    fetched: Option<&BTreeMap<i32, i64>>,
+) -> Vec<Finding> {
+    let mut by_partition: BTreeMap<i32, Vec<Commit>> = BTreeMap::new();
+    for commit in commits {
+        by_partition.entry(commit.partition).or_default().push(*commit);
+    }
+
+    let mut findings = Vec::new();
+    for (partition, commits) in by_partition {
+        let finding = |committed, offset, is_resumption| Finding::CommitWentBack {
+            group: group.into(),
+            partition,
+            committed,
+            offset,
+            is_resumption,
+        };
+        for resumption in resumptions.iter().filter(|resumption| resumption.partition == partition) {
+            let Resumption { offset, assigned_at, .. } = *resumption;
+            // Markers and aborted records lie between the committed offset and the first record after it.
+            let candidates = || {
+                let earlier = reads.iter().filter(|read| read.partition == partition && read.offset < offset);
+                earlier.map(|read| read.offset + 1).max().unwrap_or(0)..=offset
+            };
+            let committed = undone(&commits, offset, assigned_at, candidates);
+            findings.extend(committed.map(|committed| finding(committed, offset, true)));
+        }
+        if let Some(fetched) = fetched {
+            let offset = fetched.get(&partition).copied().unwrap_or(-1);
+            let committed = undone(&commits, offset, Duration::MAX, || offset..=offset);
+            findings.extend(committed.map(|committed| finding(committed, offset, false)));
+        }
+    }
+    findings
+}
+
+/// The highest offset above `offset` that was acknowledged before `at`. Nothing if the client itself may have
+/// replaced that by one of the `candidates`: it retries commits out of order, and one that failed may still arrive.
+fn undone(
+    commits: &[Commit],
+    offset: i64,
+    at: Duration,
+    candidates: impl FnOnce() -> RangeInclusive<i64>,
+) -> Option<i64> {
+    let acknowledged = commits.iter().filter(|commit| commit.is_acknowledged && commit.done_at < at);
+    let highest = acknowledged.filter(|commit| commit.offset > offset).max_by_key(|commit| commit.offset)?;
+    let candidates = candidates();
+    let is_replaced = commits.iter().any(|commit| {
+        candidates.contains(&commit.offset) && (!commit.is_acknowledged || commit.done_at >= highest.done_at)
+    });
+    (!is_replaced).then_some(highest.offset)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn commit(offset: i64, is_acknowledged: bool, at_s: u64) -> Commit {
+        Commit { partition: 0, offset, is_acknowledged, done_at: Duration::from_secs(at_s) }
+    }
+
+    fn goes_back(commits: &[Commit], fetched: &[(i32, i64)]) -> bool {
+        !rewound("g", commits, &[], &[], Some(&fetched.iter().copied().collect())).is_empty()
+    }
+
+    #[test]
+    fn the_coordinator_keeps_an_acknowledged_offset() {
+        let commits = [commit(5, true, 1), commit(9, true, 2), commit(12, false, 3)];
+        assert!(!goes_back(&commits, &[(0, 9)]));
+        assert!(!goes_back(&commits, &[(0, 12)]));
+        assert!(goes_back(&commits, &[(0, 5)]));
+        assert!(goes_back(&commits, &[]));
+    }
+
+    #[test]
+    fn a_late_commit_of_the_client_explains_a_lower_offset() {
+        assert!(!goes_back(&[commit(9, true, 1), commit(5, true, 2)], &[(0, 5)]));
+        assert!(!goes_back(&[commit(5, false, 1), commit(9, true, 2)], &[(0, 5)]));
+    }
+
+    #[test]
+    fn a_member_resumes_no_earlier_than_what_was_committed_before_its_assignment() {
+        let read = |offset| Read {
+            reader: 0,
+            assignment: 0,
+            partition: 0,
+            offset,
+            stamp: None,
+            read_at: Duration::ZERO,
+        };
+        let reads: Vec<_> = (0..10).map(read).collect();
+        // The member that went back commits again, which must not excuse it.
+        let commits = [commit(5, true, 1), commit(9, true, 3), commit(7, true, 5)];
+        let resumes = |offset, at_s| {
+            let resumption = Resumption { partition: 0, offset, assigned_at: Duration::from_secs(at_s) };
+            rewound("g", &commits, &[resumption], &reads, None)
+        };
+        assert_eq!(resumes(5, 2), []);
+        assert_eq!(resumes(9, 4), []);
+        assert!(matches!(resumes(5, 4)[..], [Finding::CommitWentBack { committed: 9, offset: 5, .. }]));
+    }
+}

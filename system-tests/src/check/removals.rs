@@ -1,0 +1,148 @@
+//! What may be missing from a topic. It follows from what the scenario did, never from what a broker reports.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use super::settings::{
+    CLEANUP_POLICY, DELETE_RETENTION_MS, NodeSettings, PRESSURE_RETENTION_MS, Period, Property,
+    RETENTION_BYTES, RETENTION_MS,
+};
+use crate::operator::{Change, Effect, Entry};
+use crate::workload::Clock;
+
+/// Brokers learn of a change of the metadata after the controller has confirmed it.
+const PROPAGATION: Duration = Duration::from_secs(2);
+
+/// A retention limit, and the time from which records were no longer written under it.
+#[derive(Clone, Copy, Debug)]
+struct Limit {
+    value: u64,
+    until: Duration,
+}
+
+/// The facts about a record that decide whether it may have been removed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Candidate {
+    pub(super) partition: i32,
+    /// Its offset, or a lower bound.
+    pub(super) offset: i64,
+    pub(super) sent_at: Duration,
+    /// An upper bound for the size of the log from this record on.
+    pub(super) bytes_from: u64,
+}
+
+/// The ways in which the records of one topic may have been removed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Removals {
+    /// The offsets of DeleteRecords requests, by partition.
+    deleted_below: BTreeMap<i32, i64>,
+    /// When DeleteRecords last asked for everything, by partition.
+    emptied_at: BTreeMap<i32, Duration>,
+    retention_ms: Vec<Limit>,
+    retention_bytes: Vec<Limit>,
+    /// The shortest `delete.retention.ms`.
+    tombstone_ms: Option<u64>,
+    clock_skew: Duration,
+    /// Whether the topic has ever been compacted.
+    pub(crate) is_compacted: bool,
+    /// The records that were sent until then may be lost, and their offsets used again.
+    pub(crate) lost_until: Option<Duration>,
+}
+
+impl Removals {
+    /// Only the records before these offsets are removed.
+    pub(crate) fn below(starts: BTreeMap<i32, i64>) -> Self {
+        Self { deleted_below: starts, ..Self::default() }
+    }
+
+    /// For the topics of the coordinators, which are compacted and trimmed by their owners.
+    pub(crate) fn internal(partitions: impl Iterator<Item = i32>) -> Self {
+        let starts = partitions.map(|partition| (partition, i64::MAX)).collect();
+        Self { is_compacted: true, tombstone_ms: Some(0), ..Self::below(starts) }
+    }
+
+    pub(crate) fn of(topic: &str, journal: &[Entry], nodes: &[NodeSettings<'_>], clock: Clock) -> Self {
+        let periods = |property: &Property| property.periods(topic, journal, nodes);
+        let known_at = |at: Instant| clock.time_of(at) + PROPAGATION;
+        let end = |period: &Period| period.until.map_or(Duration::MAX, known_at);
+
+        let policies = periods(&CLEANUP_POLICY);
+        let deletes_until = policies.iter().filter(|policy| policy.value.contains("delete")).map(end).max();
+        let limits = |property: &Property| -> Vec<Limit> {
+            let limit = |period: &Period| {
+                Some(Limit { value: number(period)?, until: end(period).min(deletes_until?) })
+            };
+            periods(property).iter().filter_map(limit).collect()
+        };
+        let mut removals = Self {
+            retention_ms: [limits(&RETENTION_MS), limits(&PRESSURE_RETENTION_MS)].concat(),
+            retention_bytes: limits(&RETENTION_BYTES),
+            tombstone_ms: periods(&DELETE_RETENTION_MS).iter().filter_map(number).min(),
+            is_compacted: policies.iter().any(|policy| policy.value.contains("compact")),
+            ..Self::default()
+        };
+
+        for entry in journal {
+            let is_pending = entry.effect == Effect::Pending;
+            match &entry.change {
+                Change::DeleteRecords { topic: name, partition, offset } if name == topic => {
+                    let at = if is_pending { Duration::MAX } else { clock.time_of(entry.at) };
+                    removals.add_deletion(*partition, *offset, at);
+                }
+                Change::DeleteTopic(name) if name == topic => removals.lost_until = Some(known_at(entry.at)),
+                Change::DeclareLoss(name) if name == topic => {
+                    removals.lost_until = removals.lost_until.max(Some(clock.time_of(entry.at)));
+                }
+                Change::DeclareClockSkew(skew) => removals.clock_skew = removals.clock_skew.max(*skew),
+                _ => {}
+            }
+        }
+        removals
+    }
+
+    fn add_deletion(&mut self, partition: i32, offset: i64, at: Duration) {
+        if offset < 0 {
+            let emptied_at = self.emptied_at.entry(partition).or_default();
+            *emptied_at = at.max(*emptied_at);
+        } else {
+            let below = self.deleted_below.entry(partition).or_default();
+            *below = offset.max(*below);
+        }
+    }
+
+    /// Whether retention or DeleteRecords may have removed a record by `now`.
+    pub(super) fn permit(&self, record: Candidate, now: Duration) -> bool {
+        let Candidate { partition, offset, sent_at, bytes_from } = record;
+        // A broker that is cut off keeps an old limit, so the age and size count as they are now.
+        let exceeds = |limits: &[Limit], value: u64| {
+            limits.iter().any(|limit| sent_at <= limit.until && value >= limit.value)
+        };
+        self.deleted_below.get(&partition).is_some_and(|below| offset < *below)
+            || self.emptied_at.get(&partition).is_some_and(|at| sent_at <= *at)
+            || exceeds(&self.retention_ms, self.age_ms(sent_at, now))
+            || exceeds(&self.retention_bytes, bytes_from)
+    }
+
+    /// Whether a replica may start at `start`, if it holds `bytes` from there on.
+    pub(super) fn permit_start(&self, partition: i32, start: i64, bytes: u64, now: Duration) -> bool {
+        let last = Candidate { partition, offset: start - 1, sent_at: Duration::ZERO, bytes_from: bytes };
+        start <= 0 || self.lost_until.is_some() || self.permit(last, now)
+    }
+
+    /// Whether compaction may have removed a tombstone by `now`.
+    pub(super) fn permit_expiry(&self, sent_at: Duration, now: Duration) -> bool {
+        self.tombstone_ms.is_some_and(|lifetime_ms| self.age_ms(sent_at, now) >= lifetime_ms)
+    }
+
+    fn age_ms(&self, sent_at: Duration, now: Duration) -> u64 {
+        now.saturating_sub(sent_at).saturating_add(self.clock_skew).as_millis().try_into().unwrap_or(u64::MAX)
+    }
+}
+
+/// Nothing for a negative value, which stands for no limit.
+fn number(period: &Period) -> Option<u64> {
+    period.value.trim().parse().ok()
+}
+
+#[cfg(test)]
+mod tests;

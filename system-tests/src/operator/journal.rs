@@ -1,0 +1,119 @@
+//! What a scenario has asked a cluster to do with its topics. The checker derives from this which records may
+//! be missing.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use kafka_protocol::error::ResponseError;
+use parking_lot::Mutex;
+
+use super::OperatorError;
+
+/// A request, or a declaration of the scenario.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    CreateTopic(String, BTreeMap<String, String>),
+    DeleteTopic(String),
+    ConfigureTopic(String, BTreeMap<String, String>),
+    /// Dynamic properties of one broker, or the cluster's defaults.
+    ConfigureBrokers(Option<i32>, BTreeMap<String, String>),
+    /// A negative offset stands for the high watermark.
+    DeleteRecords {
+        topic: String,
+        partition: i32,
+        offset: i64,
+    },
+    /// The records that were sent to this topic until now may be lost.
+    DeclareLoss(String),
+    /// The load on this topic has tombstones.
+    DeclareTombstones(String),
+    /// Records may seem so much older to a broker than they are.
+    DeclareClockSkew(Duration),
+}
+
+/// What the operator knows of a request's effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Confirmed,
+    /// The response was an error, such as a timeout, that does not rule out an effect.
+    Possible,
+    /// There was no response, so a broker may carry the request out at any later time.
+    Pending,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) change: Change,
+    pub(crate) effect: Effect,
+    /// When the request ended.
+    pub(crate) at: Instant,
+}
+
+/// The changes to one cluster, in order. All operators of the cluster share it.
+#[derive(Debug, Default)]
+pub(crate) struct Journal(Mutex<Vec<Entry>>);
+
+impl Journal {
+    pub(crate) fn declare(&self, change: Change) {
+        self.0.lock().push(Entry { change, effect: Effect::Confirmed, at: Instant::now() });
+    }
+
+    /// Makes a request, and notes it unless it certainly had no effect.
+    pub(super) fn note(
+        &self,
+        change: Change,
+        request: impl FnOnce() -> Result<(), OperatorError>,
+    ) -> Result<(), OperatorError> {
+        let result = request();
+        if let Some(effect) = effect(&result) {
+            self.0.lock().push(Entry { change, effect, at: Instant::now() });
+        }
+        result
+    }
+
+    pub(crate) fn entries(&self) -> Vec<Entry> {
+        self.0.lock().clone()
+    }
+}
+
+fn effect(result: &Result<(), OperatorError>) -> Option<Effect> {
+    use ResponseError::{
+        ClusterAuthorizationFailed, InvalidConfig, InvalidRequest, OffsetOutOfRange, PolicyViolation,
+        TopicAlreadyExists, TopicAuthorizationFailed,
+    };
+    match result {
+        Ok(()) => Some(Effect::Confirmed),
+        Err(OperatorError::Unreachable(_)) => Some(Effect::Pending),
+        Err(
+            OperatorError::Unknown(_)
+            | OperatorError::Refused {
+                code:
+                    ClusterAuthorizationFailed
+                    | InvalidConfig
+                    | InvalidRequest
+                    | OffsetOutOfRange
+                    | PolicyViolation
+                    | TopicAlreadyExists
+                    | TopicAuthorizationFailed,
+                ..
+            },
+        ) => None,
+        Err(OperatorError::Refused { .. }) => Some(Effect::Possible),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_request_is_not_noted_and_one_that_timed_out_is() {
+        let journal = Journal::default();
+        for code in [ResponseError::InvalidConfig, ResponseError::RequestTimedOut] {
+            let refusal = OperatorError::Refused { operation: String::new(), code, message: String::new() };
+            journal.note(Change::DeleteTopic("t".into()), || Err(refusal)).unwrap_err();
+        }
+        let effects: Vec<_> = journal.entries().iter().map(|entry| entry.effect).collect();
+        assert_eq!(effects, [Effect::Possible]);
+    }
+}

@@ -1,0 +1,129 @@
+//! The checks of groups: each gets every record, and its committed offsets never go back.
+
+use anyhow::{Context as _, ensure};
+
+use super::TestContext;
+use crate::check::{self, Finding, Rules};
+use crate::cluster::Cluster;
+use crate::wait::{self, Probe, WaitError};
+use crate::workload::{Group, GroupType, History, READS_MAX, Read, RecordId, Written};
+
+/// The topic of the committed offsets.
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// A record, with its partition and offset.
+type Owed = (RecordId, (i32, i64));
+
+impl TestContext {
+    /// Like [`Self::verify`], for a topic that `groups` read. Each must get every record that is there at the
+    /// end, and must keep the offsets that it has committed.
+    ///
+    /// # Errors
+    /// When the topic cannot be read or something is wrong in the history.
+    pub fn verify_with_groups(
+        &self,
+        cluster: &Cluster,
+        written: Written,
+        groups: Vec<Group>,
+    ) -> anyhow::Result<History> {
+        self.verify_delivery(cluster, written, groups, true)
+    }
+
+    /// Like [`Self::verify_with_groups`]. Coordinators need not be available unless `is_healthy`.
+    pub(crate) fn verify_delivery(
+        &self,
+        cluster: &Cluster,
+        written: Written,
+        groups: Vec<Group>,
+        is_healthy: bool,
+    ) -> anyhow::Result<History> {
+        // Lost records also keep a group from catching up, and are the more useful finding.
+        let (mut history, rules) = self.read_back(cluster, written, Vec::new())?;
+        if groups.is_empty() || rules.removals.lost_until.is_some() {
+            return Ok(history);
+        }
+
+        let owed = check::deliverable(&history, &Rules { now: rules.now + self.timeout, ..rules.clone() });
+        let mut members = 0;
+        for group in groups {
+            let first_member = members;
+            members += group.size;
+            self.step(&format!("group {} has caught up", group.id), || {
+                let mut findings = self.undelivered(&group, owed.clone())?;
+                let (read, rewound) = self.stop_group(cluster, group, &history.topic, is_healthy)?;
+                history
+                    .read
+                    .extend(read.into_iter().map(|read| Read { reader: read.reader + first_member, ..read }));
+
+                // The final read has been judged already.
+                let anomalies = check::findings(&history, &rules).into_iter();
+                findings.splice(..0, anomalies.filter(|finding| matches!(finding, Finding::Anomaly(_))));
+                findings.extend(rewound);
+                self.report(&history.topic, &findings)
+            })?;
+        }
+        Ok(history)
+    }
+
+    /// Waits until the group has got the `owed` records, and returns those that it never gets.
+    fn undelivered(&self, group: &Group, mut owed: Vec<Owed>) -> anyhow::Result<Vec<Finding>> {
+        let waited = wait::until(self.timeout, || {
+            let last_offsets = group.last_offsets();
+            group.inspect(|consumption| {
+                owed.retain(|(_, (partition, offset))| !consumption.has_read(*partition, *offset));
+            });
+            // Only a share group goes back for a record that it has passed.
+            let may_come = |(_, (partition, offset)): &Owed| {
+                group.group_type == GroupType::Share || last_offsets.get(partition) < Some(offset)
+            };
+            Ok(Probe::holds(!owed.iter().any(may_come), String::new))
+        });
+        match waited {
+            Ok(()) | Err(WaitError::TimedOut { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+
+        let undelivered = owed.into_iter().map(|(record, (partition, offset))| Finding::Undelivered {
+            group: group.id.clone(),
+            record,
+            partition,
+            offset,
+        });
+        Ok(undelivered.collect())
+    }
+
+    /// Returns what the members have read, and the committed offsets that went back.
+    fn stop_group(
+        &self,
+        cluster: &Cluster,
+        group: Group,
+        topic: &str,
+        is_healthy: bool,
+    ) -> anyhow::Result<(Vec<Read>, Vec<Finding>)> {
+        let id = group.id.clone();
+        // Members commit twice a second, so a short scenario could end before their first commit.
+        if is_healthy && group.group_type != GroupType::Share && group.count() > 0 {
+            let has_committed = || group.inspect(|it| it.commits.iter().any(|commit| commit.is_acknowledged));
+            wait::until(self.timeout, || {
+                Ok(Probe::holds(has_committed(), || "it has committed nothing".into()))
+            })?;
+        }
+        let consumption = group.finish();
+        ensure!(
+            !consumption.is_full(),
+            "the history of group {id} has reached its limit of {READS_MAX} reads"
+        );
+        let read: Vec<_> = consumption.reads().collect();
+        if consumption.commits.is_empty() || self.removals(cluster, OFFSETS_TOPIC).lost_until.is_some() {
+            return Ok((read, Vec::new()));
+        }
+
+        let operator = cluster.operator();
+        let fetch =
+            || wait::until(self.timeout, || Ok(Probe::Ready(operator.committed_offsets(&id, topic)?)));
+        let fetched = is_healthy.then(fetch).transpose().context("fetching its committed offsets")?;
+        let rewound =
+            check::rewound(&id, &consumption.commits, &consumption.resumptions, &read, fetched.as_ref());
+        Ok((read, rewound))
+    }
+}

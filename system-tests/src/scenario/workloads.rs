@@ -1,0 +1,74 @@
+//! Starts producers and groups, and tells the checker what it cannot derive from the scenario's requests.
+
+use super::TestContext;
+use crate::cluster::Cluster;
+use crate::operator::Change;
+use crate::wait::Probe;
+use crate::workload::{Group, GroupType, Load, LoadOptions, Producers};
+
+const SHARE_CONFIGS: &[(&str, &str)] = &[
+    ("share.auto.offset.reset", "earliest"),
+    ("share.isolation.level", "read_committed"),
+    // A response that a fault cuts off counts as a delivery. These are the bounds of a default broker.
+    ("share.delivery.count.limit", "10"),
+    ("share.record.lock.duration.ms", "15000"),
+];
+
+impl TestContext {
+    /// Like [`Self::load`], with further choices.
+    ///
+    /// # Errors
+    /// When the client refuses its settings.
+    pub fn load_with(
+        &self,
+        cluster: &Cluster,
+        load: &Load,
+        options: LoadOptions,
+    ) -> anyhow::Result<Producers> {
+        if options.has_tombstones {
+            cluster.operator().journal().declare(Change::DeclareTombstones(load.topic.clone()));
+        }
+        let producers = load.start_with(&cluster.bootstrap(), self.clock(), options)?;
+        self.recorder.follow(producers.counter());
+        Ok(producers)
+    }
+
+    /// Starts a group whose members read the committed records of `topic` from its beginning.
+    ///
+    /// # Errors
+    /// When the client refuses its settings, or a share group cannot be configured.
+    pub fn group(
+        &self,
+        cluster: &Cluster,
+        group_type: GroupType,
+        id: &str,
+        topic: &str,
+        members: u32,
+    ) -> anyhow::Result<Group> {
+        if group_type == GroupType::Share {
+            self.configure_share_group(cluster, id)?;
+        }
+        Group::start_as(group_type, &cluster.bootstrap(), id, topic, members, self.clock())
+    }
+
+    /// A leader that has not learned of the configuration would start the group at the end of its partition.
+    fn configure_share_group(&self, cluster: &Cluster, id: &str) -> anyhow::Result<()> {
+        let operator = cluster.operator();
+        self.until(&format!("configure share group {id}"), || {
+            operator.configure_group(id, SHARE_CONFIGS)?;
+            for node in cluster.nodes().iter().filter(|node| node.is_running()) {
+                if !operator.knows_group_configs(node.id, id, SHARE_CONFIGS)? {
+                    return Ok(Probe::NotYet(format!("node {} has the old configuration", node.id)));
+                }
+            }
+            Ok(Probe::Ready(()))
+        })
+    }
+
+    /// Declares that the records sent to `topic` until now may be lost, as after a fault that takes every
+    /// replica. Later records are still checked, but the topic's groups are not. For `__consumer_offsets`, it
+    /// declares that committed offsets may go back.
+    pub fn may_lose(&self, cluster: &Cluster, topic: &str) {
+        cluster.operator().journal().declare(Change::DeclareLoss(topic.into()));
+    }
+}
