@@ -3,27 +3,24 @@
 //! A TCP proxy stands before each node's controller and replication listeners. It holds back the bytes of
 //! connections that cross the partition, so both ends see silence, as on a cut cable. Clients connect directly.
 
+mod peers;
+
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::{fs, io};
 
 use anyhow::Context as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::properties::{CONTROLLER_PORT, INTERNAL_PORT, add_internal_listener, move_behind_proxy};
 use super::{Node, proxy_runtime};
+use peers::{Lookup, Peer};
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// `/proc/net/tcp` can skip a socket while others open and close.
-const LOOKUP_ATTEMPTS: usize = 3;
-
-/// The latest process of each node.
-type Processes = Arc<Vec<(i32, Arc<AtomicU32>)>>;
 
 /// The proxies of one cluster. They stop when this is dropped.
 #[derive(Debug)]
@@ -37,8 +34,8 @@ impl LinkProxies {
     pub(super) fn start(nodes: &mut [Node]) -> anyhow::Result<Self> {
         let runtime = proxy_runtime()?;
         let (isolated, receiver) = watch::channel(Vec::new());
-        let processes: Processes =
-            Arc::new(nodes.iter().map(|node| (node.id, Arc::clone(&node.latest_process))).collect());
+        let processes = nodes.iter().map(|node| (node.id, Arc::clone(&node.latest_process))).collect();
+        let lookups = peers::start(processes).context("starting the proxies")?;
         for node in nodes {
             add_internal_listener(&mut node.settings, node.address.ip());
             for port in [CONTROLLER_PORT, INTERNAL_PORT] {
@@ -47,18 +44,9 @@ impl LinkProxies {
                 let listener = runtime
                     .block_on(TcpListener::bind(front))
                     .with_context(|| format!("listening at {front}"))?;
-                let proxy = Proxy {
-                    node: node.id,
-                    back,
-                    processes: Arc::clone(&processes),
-                    isolated: receiver.clone(),
-                };
-                runtime.spawn(async move {
-                    while let Ok((inbound, _)) = listener.accept().await {
-                        // After an error, such as a node that is down, the peer sees its connection close.
-                        tokio::spawn(proxy.clone().connect(inbound));
-                    }
-                });
+                let proxy =
+                    Proxy { node: node.id, back, lookups: lookups.clone(), isolated: receiver.clone() };
+                runtime.spawn(proxy.serve(listener));
             }
             node.write_properties()?;
         }
@@ -75,35 +63,50 @@ impl LinkProxies {
 struct Proxy {
     node: i32,
     back: SocketAddr,
-    processes: Processes,
+    lookups: mpsc::Sender<Lookup>,
     isolated: watch::Receiver<Vec<i32>>,
 }
 
 impl Proxy {
-    async fn connect(mut self, inbound: TcpStream) -> io::Result<()> {
-        let (ends, processes) = ((inbound.peer_addr()?, inbound.local_addr()?), Arc::clone(&self.processes));
-        let lookup = move || (0..LOOKUP_ATTEMPTS).find_map(|_| owner(ends, &processes));
-        let peer = tokio::task::spawn_blocking(lookup).await?;
-        self.wait_for_link(peer).await?;
+    async fn serve(self, listener: TcpListener) {
+        while let Ok((inbound, _)) = listener.accept().await {
+            // After an error, the peer sees its connection close.
+            tokio::spawn(self.clone().connect(inbound));
+        }
+    }
+
+    async fn connect(self, inbound: TcpStream) -> io::Result<()> {
+        // Peers retry a node that is down many times a second, so this comes before the costly lookup. Such
+        // an attempt therefore fails at once, on either side of a partition.
         let outbound = TcpStream::connect(self.back).await?;
         inbound.set_nodelay(true)?;
         outbound.set_nodelay(true)?;
-        let ((from_peer, to_peer), (from_node, to_node)) = (inbound.into_split(), outbound.into_split());
-        tokio::try_join!(self.clone().copy(peer, from_peer, to_node), self.copy(peer, from_node, to_peer))
-            .map(drop)
-    }
 
-    async fn copy(
-        mut self,
-        peer: Option<i32>,
-        mut from: OwnedReadHalf,
-        mut to: OwnedWriteHalf,
-    ) -> io::Result<()> {
+        let (lookup, peer) = Lookup::new(inbound.peer_addr()?, inbound.local_addr()?);
+        self.lookups.send(lookup).await.map_err(io::Error::other)?;
+        let link = Link { node: self.node, peer, isolated: self.isolated };
+
+        let (from_peer, to_peer) = inbound.into_split();
+        let (from_node, to_node) = outbound.into_split();
+        tokio::try_join!(link.clone().copy(from_peer, to_node), link.copy(from_node, to_peer)).map(drop)
+    }
+}
+
+/// The path between the two ends of one connection.
+#[derive(Clone)]
+struct Link {
+    node: i32,
+    peer: Peer,
+    isolated: watch::Receiver<Vec<i32>>,
+}
+
+impl Link {
+    async fn copy(mut self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> io::Result<()> {
         let mut buffer = vec![0; CHUNK_BYTES];
         loop {
             let read = from.read(&mut buffer).await;
             // The end of the connection does not cross the partition either.
-            self.wait_for_link(peer).await?;
+            self.wait_until_up().await?;
             match read? {
                 0 => return Ok(()),
                 length => to.write_all(buffer.get(..length).unwrap_or_default()).await?,
@@ -112,7 +115,13 @@ impl Proxy {
     }
 
     /// A peer that is no node, such as an admin tool, is on the side of the nodes that are not isolated.
-    async fn wait_for_link(&mut self, peer: Option<i32>) -> io::Result<()> {
+    async fn wait_until_up(&mut self) -> io::Result<()> {
+        // Without a partition the peer does not matter, and a slow lookup must not delay the bytes.
+        if self.isolated.borrow().is_empty() {
+            return Ok(());
+        }
+
+        let peer = self.peer.node().await?;
         let node = self.node;
         let is_up =
             |isolated: &Vec<i32>| isolated.contains(&node) == peer.is_some_and(|id| isolated.contains(&id));
@@ -120,50 +129,83 @@ impl Proxy {
     }
 }
 
-/// The node whose process has the socket from `local` to `remote`. On loopback, all share one source address.
-fn owner((local, remote): (SocketAddr, SocketAddr), processes: &Processes) -> Option<i32> {
-    let table = fs::read_to_string("/proc/thread-self/net/tcp").ok()?;
-    // Java connects through IPv6 sockets, whose mapped addresses end in the same digits.
-    let table = table + &fs::read_to_string("/proc/thread-self/net/tcp6").unwrap_or_default();
-    let (local, remote) = (as_in_table(local)?, as_in_table(remote)?);
-    let inode = table.lines().find_map(|line| {
-        let mut fields = line.split_whitespace().skip(1);
-        (fields.next()?.ends_with(&local) && fields.next()?.ends_with(&remote)).then(|| fields.nth(6))?
-    })?;
-    let socket = format!("socket:[{inode}]");
-    let has_socket = |process: &str| {
-        let mut descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
-        descriptors
-            .any(|entry| fs::read_link(entry.path()).is_ok_and(|target| target.as_os_str() == &*socket))
-    };
-    let found = processes.iter().find(|(_, process)| {
-        let process = process.load(Ordering::Relaxed).to_string();
-        // A wrapper, such as that of `--sabotage`, runs the broker as its child.
-        let children =
-            || fs::read_to_string(format!("/proc/{process}/task/{process}/children")).unwrap_or_default();
-        has_socket(&process) || children().split_whitespace().any(has_socket)
-    });
-    found.map(|(node, _)| *node)
-}
-
-/// An address as `/proc/net/tcp` prints it.
-fn as_in_table(address: SocketAddr) -> Option<String> {
-    let SocketAddr::V4(address) = address else { return None };
-    Some(format!("{:08X}:{:04X}", u32::from_ne_bytes(address.ip().octets()), address.port()))
-}
-
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpSocket;
+
     use super::*;
 
-    #[test]
-    fn a_connection_is_traced_to_the_process_that_opened_it() {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let stream = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let ends = (stream.local_addr().unwrap(), stream.peer_addr().unwrap());
-        let node = |id, process| (id, Arc::new(AtomicU32::new(process)));
-        let processes = Arc::new(vec![node(1, 0), node(2, std::process::id())]);
-        assert_eq!((0..LOOKUP_ATTEMPTS).find_map(|_| owner(ends, &processes)), Some(2));
-        assert_eq!(owner(ends, &Arc::new(vec![node(1, 0)])), None);
+    /// A proxy before node 1, whose lookups the test answers.
+    struct Fixture {
+        front: SocketAddr,
+        lookups: mpsc::Receiver<Lookup>,
+        isolated: watch::Sender<Vec<i32>>,
+    }
+
+    impl Fixture {
+        async fn new(back: SocketAddr) -> Self {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let front = listener.local_addr().unwrap();
+            let (sender, lookups) = mpsc::channel(1000);
+            let (isolated, receiver) = watch::channel(Vec::new());
+            tokio::spawn(Proxy { node: 1, back, lookups: sender, isolated: receiver }.serve(listener));
+            Self { front, lookups, isolated }
+        }
+
+        /// Connects and sends one byte. Returns both ends and the unanswered lookup.
+        async fn send(&mut self, node: &TcpListener, byte: u8) -> (TcpStream, TcpStream, Lookup) {
+            let mut peer = TcpStream::connect(self.front).await.unwrap();
+            peer.write_u8(byte).await.unwrap();
+            let (accepted, _) = node.accept().await.unwrap();
+            (peer, accepted, self.lookups.recv().await.unwrap())
+        }
+    }
+
+    #[tokio::test]
+    async fn attempts_to_reach_a_down_node_cause_no_lookup() {
+        // A port that is bound but not listening refuses connections, and no other test can take it.
+        let down = TcpSocket::new_v4().unwrap();
+        down.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let mut proxy = Fixture::new(down.local_addr().unwrap()).await;
+
+        for isolated in [vec![], vec![1], vec![2]] {
+            proxy.isolated.send_replace(isolated);
+            for _ in 0..20 {
+                let mut attempt = TcpStream::connect(proxy.front).await.unwrap();
+                tokio::select! {
+                    biased;
+                    _ = proxy.lookups.recv() => panic!("the peer was looked up"),
+                    read = attempt.read_u8() => assert!(read.is_err()),
+                }
+            }
+        }
+        assert!(proxy.lookups.is_empty());
+    }
+
+    #[tokio::test]
+    async fn bytes_do_not_wait_for_the_lookup_without_a_partition() {
+        let node = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut proxy = Fixture::new(node.local_addr().unwrap()).await;
+
+        let (_peer, mut accepted, _unanswered) = proxy.send(&node, 7).await;
+
+        assert_eq!(accepted.read_u8().await.unwrap(), 7);
+    }
+
+    #[tokio::test]
+    async fn a_partition_holds_back_only_the_bytes_that_cross_it() {
+        let node = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut proxy = Fixture::new(node.local_addr().unwrap()).await;
+        proxy.isolated.send_replace(vec![2]);
+
+        let (_node_2, mut from_node_2, lookup) = proxy.send(&node, 2).await;
+        lookup.answer(Some(2));
+        let (_node_3, mut from_node_3, lookup) = proxy.send(&node, 3).await;
+        lookup.answer(Some(3));
+
+        assert_eq!(from_node_3.read_u8().await.unwrap(), 3);
+        assert_eq!(from_node_2.try_read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+        proxy.isolated.send_replace(Vec::new());
+        assert_eq!(from_node_2.read_u8().await.unwrap(), 2);
     }
 }
