@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::report::{RunRecord, ScenarioRecord, TestOutcome};
+use crate::report::{RunRecord, ScenarioRecord, TestOutcome, terminal_text};
 
 /// The first line of a table with these targets.
 pub(super) fn heading<'a>(targets: impl IntoIterator<Item = &'a str>) -> String {
@@ -51,11 +51,16 @@ pub(super) fn notes(run: &RunRecord) -> Vec<String> {
                 failed.map(|step| format!("allowed failure: {}", step.name)).collect()
             }
         };
-        reasons.into_iter().map(|reason| {
-            format!("{} on {}: {}", scenario.name, scenario.target, reason.lines().next().unwrap_or_default())
-        })
+        reasons.into_iter().map(|reason| note(scenario, &reason))
     });
     notes.collect()
+}
+
+/// One line if the reason fits there, or else a heading and a few indented lines.
+fn note(scenario: &ScenarioRecord, reason: &str) -> String {
+    let heading = format!("{} on {}:", scenario.name, scenario.target);
+    let line = terminal_text(&format!("{heading} {reason}"), 0);
+    if line.contains('\n') { format!("{heading}\n{}", terminal_text(reason, 2)) } else { line }
 }
 
 fn cell(scenario: &ScenarioRecord) -> String {
@@ -65,4 +70,26 @@ fn cell(scenario: &ScenarioRecord) -> String {
         TestOutcome::Skipped(_) => return "skipped".into(),
     };
     format!("{verdict:6} {:5.1} s", scenario.duration_s)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_failure_takes_a_few_lines_below_its_heading() {
+        let failed = |name: &str, reason: String| ScenarioRecord {
+            name: name.into(),
+            target: "plimsoll".into(),
+            verdict: TestOutcome::Failed(reason),
+            ..ScenarioRecord::default()
+        };
+        let scenarios = vec![failed("short", "timed out".into()), failed("long", "replica ".repeat(500))];
+
+        let notes = notes(&RunRecord { scenarios, ..RunRecord::default() });
+
+        assert_eq!(notes[0], "short on plimsoll: timed out");
+        assert!(notes[1].starts_with("long on plimsoll:\n  replica replica"), "{}", notes[1]);
+        assert_eq!(notes[1].lines().count(), 4);
+    }
 }

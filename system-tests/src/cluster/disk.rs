@@ -9,10 +9,12 @@ use parking_lot::Mutex;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 
+use super::events::EventSource;
 use crate::backend::{Host, Medium, Usage, Volume};
 
 /// The file that stands for whatever else uses up a disk.
 const STRANGER: &str = "not-the-brokers.bin";
+const FILLED: &str = "filled";
 /// Uses up all space, in ever smaller pieces so that the last block is taken too, and looks why it ended.
 const FILL: &str = r#"
 fill() { LC_ALL=C dd if=/dev/zero bs="$1" status=none 2>&1 >>"$2"; }
@@ -28,6 +30,8 @@ pub struct Disk {
     host: Arc<dyn Host>,
     /// The rules last set, for volumes that do not list their own.
     rules: Mutex<Vec<Rule>>,
+    /// Names its faults in the report.
+    pub(crate) events: EventSource,
 }
 
 /// Puts a disk's suspended rules back in effect when dropped.
@@ -75,7 +79,13 @@ impl Disk {
             host.disk(&name, medium)
         };
         let volume = volume.with_context(|| format!("making {name}"))?;
-        Ok(Self { name, volume, host: Arc::clone(host), rules: Mutex::default() })
+        Ok(Self {
+            name,
+            volume,
+            host: Arc::clone(host),
+            rules: Mutex::default(),
+            events: EventSource::default(),
+        })
     }
 
     /// Where it is mounted on its host.
@@ -113,6 +123,7 @@ impl Disk {
         self.volume
             .set_faults(rules.clone())
             .with_context(|| format!("setting the faults of {}", self.name))?;
+        self.events.replace("rule ", rules.iter().map(|rule| format!("“{}”", rule.name)));
         *self.rules.lock() = rules;
         Ok(())
     }
@@ -188,7 +199,11 @@ impl Disk {
     /// When the cluster was not made for it (see [`super::Layout::power_loss`]).
     pub fn lose_power(&self) -> anyhow::Result<()> {
         let _suspension = self.suspend_blocking_faults()?;
-        self.volume.lose_power().with_context(|| format!("cutting the power of {}", self.name))
+        self.volume.lose_power().with_context(|| format!("cutting the power of {}", self.name))?;
+        self.events.instant("power loss");
+        // The file that fills a disk is never synced.
+        self.events.set(FILLED, false);
+        Ok(())
     }
 
     /// Lets no file be made beyond those that there are and `more`; without a number, as many as anyone
@@ -198,7 +213,9 @@ impl Disk {
     /// When the filesystem refuses.
     pub fn limit_files(&self, more: Option<u64>) -> anyhow::Result<()> {
         let files = more.map(|more| Ok::<_, anyhow::Error>(self.usage()?.files + more)).transpose()?;
-        self.volume.limit_files(files).with_context(|| format!("limiting the files of {}", self.name))
+        self.volume.limit_files(files).with_context(|| format!("limiting the files of {}", self.name))?;
+        self.events.set("inodes limited", more.is_some());
+        Ok(())
     }
 
     /// The files of exactly this size that are not empty inside, the broker's ballast among them.
@@ -222,6 +239,9 @@ impl Disk {
     /// # Errors
     /// When one cannot be removed.
     pub fn remove(&self, names: &str) -> anyhow::Result<()> {
+        if names != STRANGER {
+            self.events.instant("files deleted");
+        }
         self.shell(&format!("rm -rf -- {names}"))
     }
 
@@ -231,7 +251,7 @@ impl Disk {
     /// When something cannot be removed.
     pub fn clear(&self) -> anyhow::Result<()> {
         const ALL: &str = "* .[!.]*";
-        self.remove(ALL).or_else(|_| self.remove(ALL))
+        self.remove(ALL).or_else(|_| self.remove(ALL)).inspect(|()| self.events.set(FILLED, false))
     }
 
     /// Does by hand what a shell on the disk understands.
@@ -259,6 +279,7 @@ impl Disk {
         let _suspension = self.suspend_blocking_faults()?;
         let mut shell = Command::new("sh");
         shell.args(["-c", FILL, "fill"]).arg(self.path().join(STRANGER));
+        self.events.set(FILLED, true);
         self.succeed(shell).map(drop)
     }
 
@@ -267,7 +288,7 @@ impl Disk {
     /// # Errors
     /// When the file cannot be removed.
     pub fn unfill(&self) -> anyhow::Result<()> {
-        self.remove(STRANGER)
+        self.remove(STRANGER).inspect(|()| self.events.set(FILLED, false))
     }
 
     /// Runs a command on the disk's host; what it printed.

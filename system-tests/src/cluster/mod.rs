@@ -2,6 +2,7 @@
 
 mod delay;
 mod disk;
+mod events;
 mod layout;
 mod link_proxy;
 mod metrics;
@@ -35,6 +36,7 @@ use crate::operator::Operator;
 use crate::report::Recorder;
 use crate::target::{ClusterSpec, Target};
 use crate::wait::{self, Probe, TIMEOUT};
+use events::EventSource;
 use link_proxy::LinkProxies;
 use properties::{Addresses, CONTROLLER_ID, Role};
 use secure::Security;
@@ -148,6 +150,7 @@ impl Cluster {
                 _ => {}
             }
         }
+        events::attach(self.nodes.iter().chain(&self.controller), recorder);
         self.watch = Some(Watch::start(&self.nodes, self.operator(), recorder));
     }
 
@@ -245,6 +248,9 @@ impl Cluster {
                 let cut_from = others.map(|other| other.address.ip()).collect();
                 node.link(&Link { cut_from, ..Link::default() })?;
             }
+        }
+        for node in &self.nodes {
+            node.events.set("isolated", away.contains(&node.id));
         }
         self.isolated = away.to_vec();
         if !away.is_empty() {
@@ -366,6 +372,7 @@ fn create_node(
         next: None,
         latest_process: Arc::default(),
         paused: false.into(),
+        events: EventSource::default(),
         command_config: None,
         host,
     })

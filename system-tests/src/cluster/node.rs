@@ -12,6 +12,7 @@ use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 
 use super::disk::{Disk, Suspension};
+use super::events::EventSource;
 use super::wall_clock::WallClock;
 use super::{metrics, properties};
 use crate::backend::{Host, Link, Process};
@@ -46,6 +47,8 @@ pub struct Node {
     /// The id of its latest process, for the link proxies.
     pub(super) latest_process: Arc<AtomicU32>,
     pub(super) paused: AtomicBool,
+    /// Names its outages and faults in the report.
+    pub(crate) events: EventSource,
     /// The TLS address and the client properties for the target's own commands, in a secured cluster.
     pub(super) command_config: Option<(SocketAddr, PathBuf)>,
 }
@@ -117,7 +120,7 @@ impl Node {
             clock.given_to(process.id());
         }
         self.latest_process.store(process.id(), Ordering::Relaxed);
-        self.process = Some(process);
+        self.process = Some(self.events.watch(process));
         Ok(())
     }
 
@@ -220,7 +223,9 @@ impl Node {
         self.clock
             .as_ref()
             .with_context(|| format!("node {} goes by its host's clock", self.id))?
-            .set(ahead_s)
+            .set(ahead_s)?;
+        self.events.replace("clock ", (ahead_s != 0).then(|| format!("{ahead_s:+} s")));
+        Ok(())
     }
 
     /// Has the running node put deleted files back. One that knows no way to do that is restarted, as its

@@ -1,24 +1,33 @@
 //! The directory that `--report` names.
 
-use std::fs;
 use std::path::Path;
+use std::{fs, io};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 
+use super::events::{self, EventsFile, RunEvents};
 use super::record::RunRecord;
 use super::{html, junit};
 
 const RECORD: &str = "run.json";
+const EVENTS: &str = "events.json";
 
-/// Writes the record, the page and the XML of a run.
+/// Writes the record, the page and the XML of a run. The page shows the outages and faults that the run has
+/// left in the directory's `events.json`.
 ///
 /// # Errors
-/// When a file cannot be written.
+/// When a file cannot be written, or `events.json` is invalid.
 pub fn write(folder: &Path, run: &RunRecord) -> anyhow::Result<()> {
+    write_with_events(folder, run, &read_events(folder, run)?)
+}
+
+/// Writes every file of the report.
+pub(crate) fn write_with_events(folder: &Path, run: &RunRecord, events: &RunEvents) -> anyhow::Result<()> {
     fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
     for (name, content) in [
         (RECORD, serde_json::to_string(run)?),
-        ("report.html", html::page(run)),
+        (EVENTS, serde_json::to_string(&EventsFile::new(run, events))?),
+        ("report.html", html::page(run, events)),
         ("junit.xml", junit::document(run)),
     ] {
         let path = folder.join(name);
@@ -35,4 +44,26 @@ pub fn read(folder: &Path) -> anyhow::Result<RunRecord> {
     let path = folder.join(RECORD);
     let text = fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
     serde_json::from_str(&text).with_context(|| format!("{} is not a run record", path.display()))
+}
+
+/// The events of `run`. Earlier releases recorded none.
+fn read_events(folder: &Path, run: &RunRecord) -> anyhow::Result<RunEvents> {
+    let path = folder.join(EVENTS);
+    let text = match fs::read_to_string(&path) {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+            return Ok(RunEvents::default());
+        }
+        result => result.with_context(|| format!("reading {}", path.display()))?,
+    };
+
+    let file: EventsFile =
+        serde_json::from_str(&text).with_context(|| format!("{} is not a list of events", path.display()))?;
+    ensure!(
+        file.version == events::VERSION,
+        "{} has version {}, and this release reads version {}",
+        path.display(),
+        file.version,
+        events::VERSION
+    );
+    Ok(if file.started_at_ms == run.started_at_ms { file.scenarios } else { RunEvents::default() })
 }

@@ -1,11 +1,20 @@
 //! The report for people: one file that needs no network.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::plot;
+use super::events::RunEvents;
+use super::excerpt::shorten;
 use super::record::{RunRecord, ScenarioRecord, TestOutcome};
+use super::timeline::timeline;
 
 const STYLE: &str = include_str!("report.css");
+const TITLE: &str = "Plimsoll system tests";
+/// The characters in a line of a failure on a wide screen.
+const FAILURE_COLUMNS: usize = 125;
+/// The start of the year 10000, which RFC 3339 cannot express.
+const TIME_LIMIT_MS: u64 = 253_402_300_800_000;
 
 /// A page with everything in it that it needs.
 pub(crate) fn document(title: &str, body: &Markup) -> String {
@@ -25,41 +34,92 @@ pub(crate) fn document(title: &str, body: &Markup) -> String {
     .into_string()
 }
 
-/// The whole report.
+/// The whole report: the failures, the table of results, and the other scenarios.
 #[must_use]
-pub(super) fn page(run: &RunRecord) -> String {
+pub(super) fn page(run: &RunRecord, events: &RunEvents) -> String {
+    let (failed, others): (Vec<_>, Vec<_>) =
+        run.scenarios.iter().enumerate().partition(|(_, scenario)| scenario.verdict.failure().is_some());
     let body = html! {
-        h1 { "Plimsoll system tests" }
-        p { (verdict(run)) " Seed " code { (run.seed) } "." }
-        (table(run))
-        @for (index, scenario) in run.scenarios.iter().enumerate() {
-            (section(index, scenario))
+        header {
+            h1 { (TITLE) }
+            p { (counts(run)) }
+            p.quiet { (start_time(run)) "seed " code { (run.seed) } }
         }
+        @if !failed.is_empty() {
+            h2 { "Failures" " " a.quiet href="#results" { "all results" } }
+            @if failed.len() > 1 { (failure_table(run, &failed)) }
+            @for (index, scenario) in &failed { (section(*index, scenario, events)) }
+        }
+        h2 #results { "Results" }
+        (results(run))
+        @for (index, scenario) in &others { (section(*index, scenario, events)) }
     };
-    document("Plimsoll system tests", &body)
+    let title = if failed.is_empty() { TITLE.into() } else { format!("{} failed: {TITLE}", failed.len()) };
+    document(&title, &body)
 }
 
-fn verdict(run: &RunRecord) -> String {
-    let held = run.scenarios.iter().filter(|scenario| scenario.verdict == TestOutcome::Held).count();
-    format!("{held} of {} runs passed.", run.scenarios.len())
-}
-
-/// A row for each scenario, a column for each target.
-fn table(run: &RunRecord) -> Markup {
+fn counts(run: &RunRecord) -> Markup {
+    let failed = run.scenarios.iter().filter(|scenario| scenario.verdict.failure().is_some()).count();
+    let passed = run.scenarios.iter().filter(|scenario| scenario.verdict == TestOutcome::Held).count();
+    let skipped = run.scenarios.len() - failed - passed;
     html! {
-        table {
-            tr { th { "scenario" } @for target in run.targets() { th { (target) } } }
-            @for name in run.names() {
+        @if failed > 0 { b.broken { (failed) " failed" } ", " }
+        b.held[passed > 0] { (passed) " passed" }
+        @if skipped > 0 { ", " (skipped) " skipped" }
+    }
+}
+
+fn start_time(run: &RunRecord) -> Markup {
+    html! {
+        @if (1..TIME_LIMIT_MS).contains(&run.started_at_ms) {
+            @let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(run.started_at_ms));
+            "started " (time.to_string().replace('T', " ").replace('Z', " UTC")) ", "
+        }
+    }
+}
+
+/// A row for each failure, with the scenario's results on the other targets beside it.
+fn failure_table(run: &RunRecord, failed: &[(usize, &ScenarioRecord)]) -> Markup {
+    let targets = run.targets();
+    html! {
+        table.failures {
+            tr { th { "scenario" } @for target in &targets { th { (target) } } th { "failure" } }
+            @for (index, scenario) in failed {
+                @let reason = shorten(scenario.verdict.failure().unwrap_or_default(), FAILURE_COLUMNS);
                 tr {
-                    td { (name) }
-                    @for target in run.targets() {
-                        td { @if let Some((index, scenario)) = run.find(name, target) {
-                            a href=(format!("#run-{index}")) { (badge(scenario)) }
-                        } }
+                    td { a href=(format!("#run-{index}")) { (scenario.name) } }
+                    @for target in &targets {
+                        @let own = (*target == scenario.target).then_some((*index, *scenario));
+                        td { (link(own.or_else(|| run.find(&scenario.name, target)))) }
                     }
+                    td.reason { (reason.first().map(|rows| rows.concat()).unwrap_or_default()) }
                 }
             }
         }
+    }
+}
+
+/// A row for each scenario, a column for each target.
+fn results(run: &RunRecord) -> Markup {
+    let targets = run.targets();
+    html! {
+        table.results {
+            tr { th { "scenario" } @for target in &targets { th { (target) } } th { "shows" } }
+            @for name in run.names() {
+                @let first = run.scenarios.iter().find(|scenario| scenario.name == name);
+                tr {
+                    td { (name) }
+                    @for target in &targets { td { (link(run.find(name, target))) } }
+                    td.reason { @if let Some(first) = first { (first.shows) } }
+                }
+            }
+        }
+    }
+}
+
+fn link(result: Option<(usize, &ScenarioRecord)>) -> Markup {
+    html! {
+        @if let Some((index, scenario)) = result { a href=(format!("#run-{index}")) { (badge(scenario)) } }
     }
 }
 
@@ -83,28 +143,36 @@ fn clocks(scenario: &ScenarioRecord) -> String {
     format!("Clocks, compared with the runner's: {}.", clocks.join(", "))
 }
 
-fn section(index: usize, scenario: &ScenarioRecord) -> Markup {
+fn section(index: usize, scenario: &ScenarioRecord, events: &RunEvents) -> Markup {
+    let events = events.of(scenario);
     html! {
         section id=(format!("run-{index}")) {
-            h2 { (scenario.name) " " small { (scenario.target) " " (badge(scenario)) } }
+            h3 { (scenario.name) " " small { "on " (scenario.target) " " (badge(scenario)) } }
             p { (scenario.shows) }
-            @match &scenario.verdict {
-                TestOutcome::Held => {}
-                TestOutcome::Failed(reason) => pre.broken { (reason) },
-                TestOutcome::Skipped(reason) => p.quiet { "Not played: " (reason) "." },
+            @if let Some(reason) = scenario.verdict.failure() { (failure(scenario, reason)) }
+            @if let TestOutcome::Skipped(reason) = &scenario.verdict {
+                p.quiet { "Skipped: " (reason) "." }
+            } @else {
+                (timeline(scenario, events.unwrap_or_default()))
+                @if events.is_none() { p.quiet { "This record has no node outages or fault rules. See its steps." } }
             }
             @if !scenario.clocks.is_empty() { p.quiet { (clocks(scenario)) } }
-            (plot::plots(scenario))
-            details open[scenario.verdict.failure().is_some()] {
-                summary { (scenario.steps.len()) " steps" }
-                ol {
-                    @for step in &scenario.steps {
-                        li.(if step.held { "held" } else { "broken" }) {
-                            span { (step.name) } " " span.quiet { (format!("{:.1} s, took {:.1} s", step.from_s, step.to_s - step.from_s)) }
-                        }
-                    }
-                }
+        }
+    }
+}
+
+/// The first lines of a failure, and the whole text if that is longer.
+fn failure(scenario: &ScenarioRecord, reason: &str) -> Markup {
+    let lines: Vec<_> = shorten(reason, FAILURE_COLUMNS).iter().map(|rows| rows.concat()).collect();
+    let excerpt = lines.join("\n");
+    html! {
+        div.failure {
+            @if let Some((number, step)) = scenario.failed_step() {
+                b.broken { "Step " (number) " failed at " (format!("{:.1} s", step.to_s)) }
+                " " span.quiet { "(the dashed red line)" }
             }
+            pre { (excerpt) }
+            @if excerpt != reason.trim() { details { summary { "Whole message" } pre { (reason) } } }
         }
     }
 }

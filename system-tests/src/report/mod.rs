@@ -1,12 +1,20 @@
 //! The reports of a run.
 
+mod events;
+mod excerpt;
 mod folder;
 mod html;
 mod junit;
-mod plot;
 mod record;
 mod recorder;
+#[cfg(test)]
+mod tests;
+mod throughput;
+mod timeline;
 
+pub(crate) use events::{EventKind, EventLog, RunEvents, Subject};
+pub(crate) use excerpt::terminal_text;
+pub(crate) use folder::write_with_events;
 pub use folder::{read, write};
 pub(crate) use html::document;
 pub use record::{DiskSeries, LoadSeries, RunRecord, ScenarioRecord, Step, TestOutcome};

@@ -73,6 +73,22 @@ pub struct ScenarioRecord {
     pub clocks: BTreeMap<i32, f64>,
 }
 
+impl ScenarioRecord {
+    /// The step whose failure ended the scenario, and its number from 1.
+    pub(super) fn failed_step(&self) -> Option<(usize, &Step)> {
+        let reason = self.verdict.failure()?;
+        // A step that was allowed to fail has its error in its name, so the reason does not contain that.
+        let (index, step) = self.steps.iter().enumerate().rfind(|(_, step)| !step.held)?;
+        reason.contains(&step.name).then_some((index + 1, step))
+    }
+}
+
+/// The topic and the index in a name such as `orders-2`.
+pub(super) fn split_partition(name: &str) -> (&str, u32) {
+    let parts = name.rsplit_once('-').and_then(|(topic, index)| Some((topic, index.parse().ok()?)));
+    parts.unwrap_or((name, 0))
+}
+
 /// The outcome of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

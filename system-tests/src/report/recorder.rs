@@ -1,16 +1,19 @@
 //! Takes down what happens while a scenario runs, and shows it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use super::record::{DiskSeries, LoadSeries, ScenarioRecord, Step, TestOutcome};
+use super::events::{Event, EventKind, EventLog, Subject};
+use super::excerpt::terminal_text;
+use super::record::{DiskSeries, LoadSeries, ScenarioRecord, Step, TestOutcome, split_partition};
+use super::throughput::Throughput;
 use crate::view::View;
 use crate::wait::{WaitError, is_interrupted};
-use crate::workload::{Clock, Outcome, Written};
+use crate::workload::{Clock, Load, Outcome, Written};
 
 /// Shared by the scenario and the threads that watch its cluster.
 #[derive(Debug)]
@@ -18,6 +21,7 @@ pub struct Recorder {
     clock: Clock,
     view: View,
     record: Mutex<ScenarioRecord>,
+    events: Mutex<EventLog>,
     running: Mutex<Running>,
     metrics: Mutex<BTreeMap<i32, String>>,
     /// The latest activity and its time.
@@ -42,9 +46,23 @@ pub(crate) enum Activity {
 struct Running {
     /// Counts the acknowledged records of each.
     counters: Vec<Arc<AtomicU64>>,
+    /// The acknowledged records of the loads that have ended.
+    finished: u64,
+    throughputs: Vec<Throughput>,
     counted: u64,
     counted_at: Duration,
     per_second: u64,
+}
+
+impl Running {
+    /// The records acknowledged so far. Releases the counters of producers that are gone, which ends their
+    /// throughput series.
+    fn count(&mut self) -> u64 {
+        for counter in self.counters.extract_if(.., |counter| Arc::strong_count(counter) == 1) {
+            self.finished += counter.load(Ordering::Relaxed);
+        }
+        self.finished + self.counters.iter().map(|counter| counter.load(Ordering::Relaxed)).sum::<u64>()
+    }
 }
 
 /// The most recent samples.
@@ -68,6 +86,7 @@ impl Recorder {
             clock,
             view,
             record: Mutex::new(record),
+            events: Mutex::default(),
             running: Mutex::default(),
             metrics: Mutex::default(),
             activity: Mutex::default(),
@@ -110,7 +129,9 @@ impl Recorder {
         let result = self.attempt_silently(name, step);
         match &result {
             Ok(()) => self.view.step_ends(name, self.now_s() - from_s, true),
-            Err(error) => self.say(&format!("  ! {name} failed, which is allowed: {error:#}")),
+            Err(error) => {
+                self.say(&terminal_text(&format!("! {name} failed, which is allowed: {error:#}"), 2))
+            }
         }
         result
     }
@@ -175,11 +196,20 @@ impl Recorder {
         self.running.lock().counters.push(counter);
     }
 
+    /// Like [`Self::follow`], and records the load's throughput even if [`Self::load`] is never called for it.
+    pub(crate) fn follow_load(&self, load: &Load, counter: Arc<AtomicU64>) {
+        let throughput = Throughput::new(&load.topic, load.record_bytes, &counter, self.now_s());
+        self.running.lock().throughputs.push(throughput);
+        self.follow(counter);
+    }
+
     /// Shows how many records are acknowledged a second.
     pub fn show_rate(&self) {
         let mut running = self.running.lock();
-        let (now, all) = (self.clock.now(), &running.counters);
-        let counted = all.iter().map(|counter| counter.load(Ordering::Relaxed)).sum::<u64>();
+        let now = self.clock.now();
+        let counted = running.count();
+        running.throughputs.iter_mut().for_each(|throughput| throughput.sample(now.as_secs_f64()));
+
         let since_s = now.saturating_sub(running.counted_at).as_secs_f64();
         if since_s >= 1.0 {
             running.per_second = (counted.saturating_sub(running.counted) as f64 / since_s) as u64;
@@ -238,6 +268,28 @@ impl Recorder {
                 series.push((now_s, leader));
             }
         }
+
+        // Without this, the page could not tell a deleted topic from one that has no leader.
+        let listed = topics(leaders);
+        let mut events = self.events.lock();
+        for topic in topics(&record.leaders) {
+            let subject = Subject::Topic(topic.into());
+            if listed.contains(topic) {
+                events.end(&subject, |_| true, now_s);
+            } else {
+                events.begin(&subject, EventKind::Absence, "deleted", now_s);
+            }
+        }
+    }
+
+    /// Begins or ends outages and faults. `change` is given the current time.
+    pub(crate) fn update_events(&self, change: impl FnOnce(&mut EventLog, f64)) {
+        change(&mut self.events.lock(), self.now_s());
+    }
+
+    /// The outages and faults so far.
+    pub(crate) fn events(&self) -> Vec<Event> {
+        self.events.lock().to_vec()
     }
 
     /// Takes down how far a node's clock is ahead.
@@ -282,6 +334,10 @@ impl Recorder {
     #[must_use]
     pub fn finish(&self, verdict: TestOutcome) -> ScenarioRecord {
         let mut record = std::mem::take(&mut *self.record());
+        let running = self.running.lock();
+        let unrecorded: Vec<_> =
+            running.throughputs.iter().filter_map(|throughput| throughput.unless_in(&record.loads)).collect();
+        record.loads.extend(unrecorded);
         record.duration_s = self.now_s();
         record.verdict = verdict;
         record
@@ -294,4 +350,8 @@ impl Recorder {
     fn record(&self) -> MutexGuard<'_, ScenarioRecord> {
         self.record.lock()
     }
+}
+
+fn topics<T>(by_partition: &BTreeMap<String, T>) -> BTreeSet<&str> {
+    by_partition.keys().map(|partition| split_partition(partition).0).collect()
 }

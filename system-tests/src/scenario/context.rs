@@ -188,7 +188,7 @@ impl TestContext {
     /// When the client refuses its settings.
     pub fn load(&self, cluster: &Cluster, load: &Load) -> anyhow::Result<Producers> {
         let producers = load.start(&cluster.bootstrap(), self.recorder.clock())?;
-        self.recorder.follow(producers.counter());
+        self.recorder.follow_load(load, producers.counter());
         Ok(producers)
     }
 

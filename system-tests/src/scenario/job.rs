@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::results::Results;
 use super::{TestContext, watchdog};
 use crate::backend::Skip;
-use crate::report::{Recorder, ScenarioRecord, TestOutcome};
+use crate::report::{Recorder, ScenarioRecord, TestOutcome, terminal_text};
 use crate::target::ClusterSpec;
 use crate::view::View;
 use crate::wait::WaitError;
@@ -119,7 +119,7 @@ impl JobRunner<'_> {
         verdict: TestOutcome,
     ) -> anyhow::Result<()> {
         if let TestOutcome::Skipped(reason) | TestOutcome::Failed(reason) = &verdict {
-            view.say(&format!("  {reason}"));
+            view.say(&terminal_text(reason, 2));
         }
         view.clear();
         let scenario = context.recorder.finish(verdict);

@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 
 use super::TestContext;
-use crate::report::{self, RunRecord, ScenarioRecord};
+use crate::report::{self, RunEvents, RunRecord, ScenarioRecord};
 
 #[derive(Debug)]
 pub(super) struct Results {
     pub(super) record: RunRecord,
+    events: RunEvents,
     /// The position in the run of each scenario of `record`. Scenarios may end in another order.
     positions: Vec<usize>,
     /// The directory of the report, once there is to be one.
@@ -21,8 +22,8 @@ pub(super) struct Results {
 }
 
 impl Results {
-    pub(super) const fn new(record: RunRecord, report: Option<PathBuf>) -> Self {
-        Self { record, positions: Vec::new(), report, failure_report: None }
+    pub(super) fn new(record: RunRecord, report: Option<PathBuf>) -> Self {
+        Self { record, events: RunEvents::default(), positions: Vec::new(), report, failure_report: None }
     }
 
     /// A position after those of all recorded scenarios.
@@ -43,6 +44,7 @@ impl Results {
     ) -> anyhow::Result<()> {
         let logs = format!("logs/{}-{}", scenario.name, scenario.target.replace(' ', "-"));
         let index = self.positions.partition_point(|other| *other < position);
+        self.events.add(&scenario, context.recorder.events());
         self.positions.insert(index, position);
         self.record.scenarios.insert(index, scenario);
 
@@ -52,7 +54,7 @@ impl Results {
     }
 
     pub(super) fn write(&self, directory: &Path) -> anyhow::Result<()> {
-        report::write(directory, &self.record)
+        report::write_with_events(directory, &self.record, &self.events)
     }
 }
 

@@ -1,0 +1,131 @@
+//! Outages and faults, as `events.json` holds them. Times are on the axis of the scenario's record.
+
+use serde::{Deserialize, Serialize};
+
+use super::record::{RunRecord, ScenarioRecord};
+
+/// The version of the format of `events.json`.
+pub(super) const VERSION: u32 = 1;
+
+/// What an event happened to.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Subject {
+    Node(i32),
+    /// A name such as `1/data-0`.
+    Disk(String),
+    Topic(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum EventKind {
+    /// The runner killed, stopped or paused the node.
+    Outage,
+    /// The node's process ended by itself.
+    Exit,
+    Fault,
+    /// The brokers no longer list the topic.
+    Absence,
+}
+
+impl EventKind {
+    pub(crate) const fn is_down(self) -> bool {
+        matches!(self, Self::Outage | Self::Exit)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Event {
+    pub(crate) subject: Subject,
+    pub(crate) kind: EventKind,
+    pub(crate) name: String,
+    pub(crate) from_s: f64,
+    /// `None` if it lasted to the end of the scenario.
+    pub(crate) to_s: Option<f64>,
+}
+
+/// The events of a running scenario, in the order in which they began.
+#[derive(Debug, Default)]
+pub(crate) struct EventLog(Vec<Event>);
+
+impl EventLog {
+    /// Begins an event, unless one of this name is in effect.
+    pub(crate) fn begin(&mut self, subject: &Subject, kind: EventKind, name: &str, now_s: f64) {
+        if !self.in_effect(subject).any(|event| event.name == name) {
+            self.0.push(Event {
+                subject: subject.clone(),
+                kind,
+                name: name.into(),
+                from_s: now_s,
+                to_s: None,
+            });
+        }
+    }
+
+    /// Ends the selected events that are in effect.
+    pub(crate) fn end(&mut self, subject: &Subject, is_selected: impl Fn(&Event) -> bool, now_s: f64) {
+        for event in self.in_effect(subject).filter(|event| is_selected(event)) {
+            event.to_s = Some(now_s);
+        }
+    }
+
+    fn in_effect(&mut self, subject: &Subject) -> impl Iterator<Item = &mut Event> {
+        self.0.iter_mut().filter(move |event| event.to_s.is_none() && event.subject == *subject)
+    }
+
+    pub(super) fn to_vec(&self) -> Vec<Event> {
+        self.0.clone()
+    }
+}
+
+/// The events of the finished scenarios of a run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct RunEvents(Vec<ScenarioEvents>);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct ScenarioEvents {
+    name: String,
+    target: String,
+    /// Tells apart two runs of one scenario on one target.
+    duration_s: f64,
+    events: Vec<Event>,
+}
+
+impl RunEvents {
+    pub(crate) fn add(&mut self, scenario: &ScenarioRecord, events: Vec<Event>) {
+        self.0.push(ScenarioEvents {
+            name: scenario.name.clone(),
+            target: scenario.target.clone(),
+            duration_s: scenario.duration_s,
+            events,
+        });
+    }
+
+    /// The events of a scenario, or `None` if they were not recorded.
+    pub(super) fn of(&self, scenario: &ScenarioRecord) -> Option<&[Event]> {
+        // Parsing JSON can change the last bit of a number.
+        let found = self.0.iter().find(|found| {
+            found.name == scenario.name
+                && found.target == scenario.target
+                && (found.duration_s - scenario.duration_s).abs() < 1e-9
+        });
+        found.map(|found| found.events.as_slice())
+    }
+}
+
+/// The content of `events.json`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct EventsFile {
+    pub(super) version: u32,
+    /// As in [`RunRecord`], since a directory can hold the file of an earlier run.
+    pub(super) started_at_ms: u64,
+    pub(super) scenarios: RunEvents,
+}
+
+impl EventsFile {
+    pub(super) fn new(run: &RunRecord, events: &RunEvents) -> Self {
+        Self { version: VERSION, started_at_ms: run.started_at_ms, scenarios: events.clone() }
+    }
+}

@@ -1,0 +1,37 @@
+//! The steps of a scenario.
+
+use maud::{Markup, html};
+
+use super::Timeline;
+use super::shapes::{bar, lane};
+use crate::report::record::Step;
+
+impl Timeline<'_> {
+    /// All steps in one row.
+    pub(super) fn step_lane(&self) -> Markup {
+        let bars = html! {
+            @for (number, step) in (1..).zip(&self.record.steps) { (self.step_bar(step, &format!("{number} {}", step.name))) }
+        };
+        lane(&html! { b { "Steps" } }, &bars)
+    }
+
+    /// A row for each step, so that the short ones can be read too.
+    pub(super) fn step_rows(&self) -> Markup {
+        let steps = &self.record.steps;
+        html! {
+            details.steps open[self.record.verdict.failure().is_some()] {
+                summary { (steps.len()) @if steps.len() == 1 { " step" } @else { " steps" } }
+                @for (number, step) in (1..).zip(steps) {
+                    @let label = html! {
+                        span.broken[!step.held] title=(step.name) { (number) " " @if !step.held { "✗ " } (step.name) }
+                    };
+                    (lane(&label, &self.step_bar(step, &format!("{:.1} s", step.to_s - step.from_s))))
+                }
+            }
+        }
+    }
+
+    fn step_bar(&self, step: &Step, text: &str) -> Markup {
+        bar(self.axis, if step.held { "step" } else { "failed" }, step.from_s, step.to_s, text)
+    }
+}
