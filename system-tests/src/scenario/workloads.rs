@@ -29,7 +29,7 @@ impl TestContext {
             cluster.operator().journal().declare(Change::DeclareTombstones(load.topic.clone()));
         }
         let producers = load.start_with(&cluster.bootstrap(), self.clock(), options)?;
-        self.recorder.follow(producers.counter());
+        self.recorder.follow_load(load, producers.counter());
         Ok(producers)
     }
 
