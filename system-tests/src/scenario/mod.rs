@@ -47,7 +47,7 @@ pub enum Tier {
     Long,
 }
 
-/// Every scenario, in the order in which they start.
+/// Every scenario, in the order of a report.
 pub const ALL: &[Scenario] = &[
     scenarios::one_directory_fills::SCENARIO,
     scenarios::every_directory_fills::SCENARIO,
@@ -116,6 +116,11 @@ pub const ALL: &[Scenario] = &[
     scenarios::tiering_survives_kills::S3,
     scenarios::tiering_object_lost::S3,
 ];
+
+/// The default scenarios that take longest. Side by side they start first, so that the run does not end with one
+/// of them alone.
+const SLOWEST: [&str; 2] =
+    [scenarios::tiering_outgrows_disk::DIRECTORY.name, scenarios::tiering_survives_kills::DIRECTORY.name];
 
 /// The scenario called `name`.
 #[must_use]

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::job::{Job, JobRunner, Observer};
 use super::results::Results;
-use super::{Scenario, TestContext};
+use super::{SLOWEST, Scenario, TestContext};
 use crate::cluster::RunFolder;
 use crate::report::RunRecord;
 use crate::target::ClusterSpec;
@@ -126,7 +126,12 @@ impl Suite {
         F: FnOnce(&TestContext) -> anyhow::Result<()> + Send,
     {
         let workers = at_once.get().min(jobs.len());
-        let queue = Mutex::new(VecDeque::from_iter((self.results.next_position()..).zip(jobs)));
+        let mut queue = Vec::from_iter((self.results.next_position()..).zip(jobs));
+        if workers > 1 {
+            queue.sort_by_key(|(_, job)| !SLOWEST.contains(&job.name));
+        }
+        let queue = Mutex::new(VecDeque::from(queue));
+
         let runner = self.runner(observer);
         let next = || queue.lock().pop_front().filter(|_| !wait::is_interrupted());
         let work = || {
