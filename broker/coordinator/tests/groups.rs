@@ -2,23 +2,18 @@
 //! the log accepts and refuses records: no partition ever has two readers; once all is quiet every partition
 //! has one; and the log knows the same as the coordinator.
 
-#![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, reason = "a test fails by panicking")]
-
-mod clients;
-mod log;
-mod topics;
-
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use clients::{Consumer, GROUP, Identity, TOPICS, classic, consumer};
 use coordinator::group::{Commit, CommittedOffset, Groups};
 use coordinator::journal::{AppendError, CoordinatorShard, Millis, Reply};
 use kafka_protocol::protocol::StrBytes;
-use log::Log;
 use proptest::prelude::*;
-use topics::FixedTopics;
 use wire::ids::{LeaderEpoch, Offset, TopicPartition};
+
+use crate::clients::{Consumer, GROUP, Identity, TOPICS, classic, consumer};
+use crate::log::Log;
+use crate::topics::FixedTopics;
 
 #[derive(Clone, Debug)]
 enum Event {

@@ -2,10 +2,6 @@
 //! move, and the log accepts and refuses: no record is with two members, none comes back that was accepted,
 //! and each is finished or was tried as often as it may be.
 
-#![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, reason = "a test fails by panicking")]
-
-mod log;
-
 use std::collections::BTreeMap;
 
 use coordinator::journal::{AppendError, Millis, Reply};
@@ -15,11 +11,12 @@ use coordinator::share::{
 };
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
-use log::Log;
 use proptest::prelude::*;
 use tokio::sync::oneshot::Receiver;
 use wire::ids::{LeaderEpoch, Offset, TopicId};
 use wire::records::share_state::SharePartitionKey;
+
+use crate::log::Log;
 
 const LIMITS: DeliveryLimits = DeliveryLimits { deliveries_max: 3, in_flight_max: 20, lock_ms: 1_000 };
 const STATE_EPOCH: i32 = 1;

@@ -2,10 +2,6 @@
 //! each other while the log accepts and refuses records: all that one transaction wrote is committed, or none
 //! of it, and as its producer was told.
 
-#![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, reason = "a test fails by panicking")]
-
-mod log;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -13,11 +9,12 @@ use coordinator::journal::{AppendError, CoordinatorShard, Millis, Producer, Repl
 use coordinator::transaction::{Answer, Decision, EndRequest, Ending, Init, Status, Transactions};
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
-use log::Log;
 use proptest::prelude::*;
 use tokio::sync::oneshot::Receiver;
 use tokio::sync::oneshot::error::TryRecvError;
 use wire::ids::{ProducerEpoch, ProducerId, TopicPartition};
+
+use crate::log::Log;
 
 const TIMEOUT_MS: i32 = 20_000;
 

@@ -16,7 +16,7 @@ use tokio::sync::oneshot::Receiver;
 use uuid::Uuid;
 use wire::records::group::GroupRecord;
 
-use crate::harness::{GROUP, Harness, PLAIN};
+use super::harness::{GROUP, Harness, PLAIN};
 
 fn beat(member: &'static str, epoch: i32) -> Request {
     Request::default()

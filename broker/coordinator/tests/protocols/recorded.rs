@@ -9,7 +9,7 @@ use wire::records::group::{GroupRecord, ObsoleteGroupRecord};
 use wire::records::share_state::{SharePartitionKey, ShareStateRecord};
 use wire::records::streams_group::StreamsGroupRecord;
 
-use crate::harness::Harness;
+use super::harness::Harness;
 
 const KAFKA_3_9: &str = include_str!("recorded/kafka-3.9.1.txt");
 const KAFKA_4_4: &str = include_str!("recorded/kafka-4.4.0.txt");

@@ -11,7 +11,7 @@ use wire::messages::streams::{
     TaskIds, TopicInfo, Topology,
 };
 
-use crate::harness::{GROUP, Harness, PLAIN};
+use super::harness::{GROUP, Harness, PLAIN};
 
 fn internal(name: &'static str) -> Vec<TopicInfo> {
     vec![TopicInfo { name: name.into(), ..TopicInfo::default() }]

@@ -11,8 +11,8 @@ use tokio::sync::oneshot::Receiver;
 use tokio::sync::oneshot::error::TryRecvError;
 use wire::messages::streams::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TaskIds};
 
-use crate::harness::{GROUP, Harness};
-use crate::streams::{beat, counting, join};
+use super::harness::{GROUP, Harness};
+use super::streams::{beat, counting, join};
 
 const THREADS: usize = 4;
 

@@ -1,7 +1,5 @@
 //! The cluster's topics, without a cluster.
 
-#![allow(dead_code, reason = "each test uses a part")]
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
