@@ -28,6 +28,7 @@ impl<K: Ord + Clone> Timers<K> {
             self.by_time.remove(&(later, key.clone()));
         }
         self.by_time.insert((at, key.clone()));
+        debug_assert_eq!(self.by_time.len(), self.by_key.len(), "a key has exactly one timer");
     }
 
     /// A key whose alarm has rung. It has none then.

@@ -23,6 +23,7 @@ pub(super) struct PendingBatch<T> {
 
 /// Puts entries into as few batches as their order and their transactions allow.
 pub(super) fn pack<T>(entries: Vec<Entry<T>>, now: Millis) -> Vec<PendingBatch<T>> {
+    let count = entries.len();
     let mut packs = Vec::new();
     let mut open = Open::new();
     for Entry { content, then } in entries {
@@ -50,6 +51,11 @@ pub(super) fn pack<T>(entries: Vec<Entry<T>>, now: Millis) -> Vec<PendingBatch<T
         }
     }
     packs.extend(open.close());
+    debug_assert_eq!(
+        packs.iter().map(|pack| pack.thens.len()).sum::<usize>(),
+        count,
+        "every entry gets an outcome"
+    );
     packs
 }
 

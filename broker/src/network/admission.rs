@@ -218,6 +218,7 @@ impl Drop for RequestMemory {
 impl Drop for Place {
     fn drop(&mut self) {
         let mut connections = self.admission.connections.lock();
+        debug_assert!(connections.contains_key(&self.ip), "every open connection is counted");
         if let Some(count) = connections.get_mut(&self.ip) {
             *count -= 1;
             if *count == 0 {
@@ -230,6 +231,7 @@ impl Drop for Place {
 /// Lowers a count of bytes, and wakes the waiters if that takes it below `max`.
 pub(super) fn subtract(count: &AtomicUsize, bytes: usize, max: usize, has_room: &Notify) {
     let before = count.fetch_sub(bytes, Ordering::AcqRel);
+    debug_assert!(before >= bytes, "{bytes} bytes are released, and only {before} are held");
     if before >= max && before - bytes < max {
         has_room.notify_waiters();
     }

@@ -67,6 +67,7 @@ impl Isr {
         }
         let mut isr = self.committed.clone();
         change(&mut isr);
+        debug_assert_ne!(isr, self.committed, "a proposal changes the ISR");
         let with_epochs = isr.iter().map(|&replica| (replica, epoch_of(replica))).collect();
         self.proposed = Some(isr);
         Some(IsrChange { isr: with_epochs, leader_epoch, partition_epoch: self.partition_epoch })

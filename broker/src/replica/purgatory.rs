@@ -73,6 +73,7 @@ impl Purgatory {
             let number = waiting.next_watcher;
             waiting.next_watcher += 1;
             waiting.watchers.insert(number, (awaited, Arc::clone(notify)));
+            debug_assert!(waiting.watchers.len() <= WATCHERS_MAX, "the watchers of a partition are bounded");
             number
         });
         Watcher { purgatory: Arc::clone(self), number }

@@ -176,6 +176,51 @@ pub(crate) struct Outcome {
 impl Role {
     /// Takes in an event; see the table above.
     pub(crate) fn transition(&mut self, event: Event) -> Outcome {
+        let former_epoch = self.epoch();
+        let led = self.leadership().map(|leader| (leader.epoch, leader.high_watermark));
+        let outcome = self.apply(event);
+
+        let epoch = self.epoch();
+        debug_assert!(
+            epoch.is_none() || epoch >= former_epoch,
+            "the leader epoch goes back from {former_epoch:?} to {epoch:?}"
+        );
+        let leads = self.leadership().map(|leader| (leader.epoch, leader.high_watermark));
+        debug_assert!(
+            leads.is_none() || leads >= led,
+            "the high watermark goes back within a leader epoch: {led:?} to {leads:?}"
+        );
+        debug_assert!(
+            leads.is_none()
+                || outcome.role_changed
+                || leads.map(|(epoch, _)| epoch) == led.map(|(epoch, _)| epoch),
+            "a new leader epoch wakes the requests of the former one"
+        );
+        debug_assert!(
+            outcome.high_watermark.is_none() || outcome.high_watermark == leads.map(|(_, offset)| offset),
+            "only the leader advances the high watermark"
+        );
+        debug_assert!(
+            outcome
+                .propose
+                .as_ref()
+                .is_none_or(|change| leads.is_some_and(|(epoch, _)| epoch == change.leader_epoch)),
+            "only the leader proposes an ISR, in its own epoch"
+        );
+        outcome
+    }
+
+    /// The newest leader epoch that the role remembers.
+    fn epoch(&self) -> Option<LeaderEpoch> {
+        match self {
+            Self::Leader(Leadership { epoch, .. })
+            | Self::Follower(Following { epoch, .. })
+            | Self::Impaired(_, Some(Suspended { epoch, .. })) => Some(*epoch),
+            Self::Idle | Self::Impaired(_, None) => None,
+        }
+    }
+
+    fn apply(&mut self, event: Event) -> Outcome {
         match (&mut *self, event) {
             (_, Event::Assigned { me, assignment, end, high_watermark, now }) => {
                 self.assign(me, assignment, end, high_watermark, now)
@@ -410,6 +455,7 @@ impl Leadership {
         if late.is_empty() {
             return None;
         }
+        debug_assert!(!late.contains(&self.me), "the leader never proposes to leave the ISR");
         let followers = &self.followers;
         let stays = |replica: &BrokerId| !late.contains(replica);
         self.isr.propose(self.epoch, now, |replica| epoch_of(followers, replica), |isr| isr.retain(stays))
@@ -427,6 +473,11 @@ impl Leadership {
         if committed <= self.high_watermark {
             return None;
         }
+        debug_assert!(committed <= self.end, "the high watermark never passes the log end offset");
+        debug_assert!(
+            self.followers.iter().all(|f| !self.isr().contains(&f.replica) || held(f) >= committed),
+            "every in-sync replica has the committed records"
+        );
         self.high_watermark = committed;
         Some(committed)
     }

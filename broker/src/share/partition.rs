@@ -165,6 +165,10 @@ impl SharePartition {
             self.stepped.notify_one();
             if let (Some(first), Some(last)) = (acquired.first(), acquired.last()) {
                 let records = found.records(first.first, last.last);
+                debug_assert!(
+                    !records.is_empty(),
+                    "a member gets the batches of the records that it acquires"
+                );
                 self.replica.traffic.add_consumed(records.len());
                 return Ok(Some(AcquiredBatches { acquired, records }));
             }

@@ -89,6 +89,7 @@ impl ShareSessions {
             let member =
                 Member { group_id: owned_text(&member.group_id), member_id: owned_text(&member.member_id) };
             sessions.insert(member, session);
+            debug_assert!(sessions.len() <= self.count_max, "the share sessions are bounded");
             return Ok(SessionAction::Read(partitions));
         }
         let session = sessions.get_mut(member).ok_or(ResponseError::ShareSessionNotFound)?;

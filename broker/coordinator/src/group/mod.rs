@@ -114,6 +114,7 @@ impl Context<'_> {
 }
 
 fn entry(producer: Option<Producer>, records: Vec<impl Into<Record>>, step: Step) -> Entry<PostCommit> {
+    debug_assert!(!records.is_empty(), "the log refuses a batch without records");
     Entry {
         content: Content::Records(producer, records.into_iter().map(Into::into).collect()),
         then: PostCommit(step),

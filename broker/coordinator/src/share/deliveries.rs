@@ -252,6 +252,8 @@ impl Deliveries {
                 let state = RecordState::Acquired(lock.clone());
                 self.records.set(first, last, Delivery { state, count: deliveries, is_dirty: false });
                 count += last - first + 1;
+                debug_assert!(!size.is_limit_strict || count <= size.records_max, "the record limit is kept");
+                debug_assert!(self.start <= first && last < self.end, "only in-flight records are acquired");
                 let got = Acquired { first: Offset(first), last: Offset(last), deliveries };
                 push(&mut acquired, got, size.portion);
             }
@@ -360,6 +362,7 @@ impl Deliveries {
         }
         let open = self.records.iter().find(|(.., delivery)| !delivery.is_complete());
         let start = open.map_or(self.end, |(first, ..)| first);
+        debug_assert!(start >= self.start, "the persisted start offset never goes back");
         let news = self.records.iter().filter(|(.., delivery)| delivery.is_dirty);
         let news: Vec<_> =
             news.map(|(first, last, delivery)| (first, last, delivery.batch(first, last))).collect();
@@ -404,7 +407,14 @@ impl Deliveries {
         let is_over =
             |delivery: &Delivery| matches!(delivery.state, RecordState::Over(_)) && delivery.is_complete();
         let open = self.records.iter().find(|(.., delivery)| !is_over(delivery));
-        self.start = open.map_or(self.end, |(first, ..)| first);
+        let start = open.map_or(self.end, |(first, ..)| first);
+        debug_assert!(
+            (self.start..=self.end).contains(&start),
+            "the start offset moves from {} to {start}, and the end offset is {}",
+            self.start,
+            self.end
+        );
+        self.start = start;
         self.records.remove_before(self.start);
     }
 }

@@ -184,7 +184,8 @@ impl ShareStates {
             }
         }
         if self.slots.get(key).is_some_and(|slot| slot.state.is_none() && !slot.writing) {
-            self.slots.remove(key);
+            let removed = self.slots.remove(key);
+            debug_assert!(removed.is_some_and(|slot| slot.waiting.is_empty()), "no operation is dropped");
         }
     }
 
@@ -198,7 +199,8 @@ impl ShareStates {
     fn apply(&mut self, key: &SharePartitionKey, state: Option<ShareState>, at: Offset) {
         let slot = self.slots.entry(key.clone()).or_default();
         if slot.state.is_some() {
-            self.snapshots.remove(&(slot.snapshot_at, key.clone()));
+            let was_listed = self.snapshots.remove(&(slot.snapshot_at, key.clone()));
+            debug_assert!(was_listed, "every state has a snapshot that keeps the log from being cut");
         }
         if state.is_some() {
             self.snapshots.insert((at, key.clone()));
@@ -366,6 +368,7 @@ impl CoordinatorShard for ShareStates {
     fn appended(&mut self, then: PostCommit, appended: Appended, now: Millis) {
         let PostCommit(key, step) = then;
         if let Some(slot) = self.slots.get_mut(&key) {
+            debug_assert!(slot.writing, "a share partition has one append in flight at a time");
             slot.writing = false;
         }
         if let Ok(at) = appended {

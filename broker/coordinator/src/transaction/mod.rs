@@ -259,6 +259,8 @@ impl Transactions {
 
     fn write(&mut self, id: &StrBytes, next: Option<Transaction>, reply: Option<(Reply<Answer>, Answer)>) {
         if let Some(slot) = self.slots.get_mut(id) {
+            debug_assert!(!slot.writing, "a transactional id has one append in flight at a time");
+            debug_assert!(slot.may_become(next.as_ref()), "{slot:?} becomes {next:?}");
             slot.writing = true;
             let content = Content::Records(None, vec![record::record(id, next.as_ref())]);
             self.entries
@@ -310,6 +312,7 @@ impl CoordinatorShard for Transactions {
     fn appended(&mut self, then: PostCommit, appended: Appended, now: Millis) {
         let PostCommit { transactional_id: id, next, reply } = then;
         let Some(slot) = self.slots.get_mut(&id) else { return };
+        debug_assert!(slot.writing, "a transactional id is not replaced while its change is written");
         slot.writing = false;
         match (appended, next) {
             (Ok(_), Some(next)) => {

@@ -3,7 +3,7 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Ending, Status, Transaction, TransactionConfig};
+use super::{Decision, Ending, Status, Transaction, TransactionConfig};
 use crate::journal::Millis;
 
 #[derive(Debug)]
@@ -24,6 +24,24 @@ impl Slot {
 
     pub(super) fn ready(&self) -> Result<&Transaction, ResponseError> {
         if self.writing { Err(ResponseError::ConcurrentTransactions) } else { Ok(&self.transaction) }
+    }
+
+    /// Whether this is a legal transition; `None` forgets the transactional id. A decision is final, and is
+    /// complete only once every partition has its marker. An epoch goes back only under a new producer id.
+    pub(super) fn may_become(&self, next: Option<&Transaction>) -> bool {
+        let known = &self.transaction;
+        let is_between_transactions = matches!(known.status, Status::Empty | Status::Complete(_));
+        let Some(next) = next else { return is_between_transactions };
+        let may_follow = match next.status {
+            Status::Empty => is_between_transactions,
+            Status::Ongoing | Status::Prepare(Decision::Abort) => !matches!(known.status, Status::Prepare(_)),
+            Status::Prepare(Decision::Commit) => known.status == Status::Ongoing,
+            Status::Complete(decision) => known.status == Status::Prepare(decision) && self.marked,
+        };
+        let may_change_id = known.is_epoch_spent() || known.successor.is_some();
+        let is_same_producer =
+            next.producer.id == known.producer.id && next.producer.epoch >= known.producer.epoch;
+        may_follow && (is_same_producer || may_change_id)
     }
 
     /// When time alone changes the transaction.

@@ -213,7 +213,7 @@ impl Active {
             let followed = std::mem::take(&mut *self.followed.lock());
             followed.into_iter().for_each(|(broker, applied)| self.sessions.note_applied(broker, applied));
             let (mut replies, now) = (Vec::new(), self.began.elapsed());
-            let proposal = long_work::over_partitions(&image, || {
+            let (proposal, end) = long_work::over_partitions(&image, || {
                 let mut draft =
                     Draft::new(image.as_ref().clone(), base, &mut self.sessions, &*self.rules, now);
                 while draft.records().len() < BATCH_RECORDS
@@ -221,10 +221,16 @@ impl Active {
                 {
                     replies.push(request(&mut draft));
                 }
-                proposal(base, draft.records())
+                (proposal(base, draft.records()), draft.next_offset())
             });
             let committed = match proposal {
-                Some(proposal) => self.member.propose(proposal).await.map(|_| ()),
+                Some(proposal) => self.member.propose(proposal).await.map(|committed_end| {
+                    // Broker epochs are the offsets of records.
+                    debug_assert_eq!(
+                        committed_end, end,
+                        "records are committed at the offsets of their draft"
+                    );
+                }),
                 None => Ok(()),
             };
             replies.into_iter().for_each(|reply| reply(committed));

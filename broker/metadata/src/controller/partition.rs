@@ -57,9 +57,34 @@ impl Draft<'_> {
         eligibility::prune(&mut next, min_isr);
         self.elect((topic, index), &mut next, election);
         eligibility::prune(&mut next, min_isr);
+        self.debug_check(&before, &next, min_isr);
         let Some(change) = difference(&before, &next) else { return false };
         self.push(PartitionChangeRecord { partition_id: index, topic_id: topic, ..change });
         true
+    }
+
+    /// The invariants of every decision. `before` may come from another controller's log, so they do not assume
+    /// that it is consistent.
+    fn debug_check(&self, before: &PartitionImage, next: &PartitionImage, min_isr: usize) {
+        let has_isr_of_replicas =
+            |it: &PartitionImage| it.isr.iter().all(|broker| it.replicas.contains(broker));
+        debug_assert!(
+            has_isr_of_replicas(next) || !has_isr_of_replicas(before),
+            "only replicas are in the ISR: {next:?}"
+        );
+        debug_assert_eq!(next.directories.len(), next.replicas.len(), "each replica has a directory");
+        debug_assert!(
+            next.leader.is_none_or(|leader| next.isr.contains(&leader) && self.can_lead(next, leader)),
+            "the leader is in the ISR, on an active broker and in a usable directory: {next:?}"
+        );
+        debug_assert!(
+            next.eligible.iter().all(|broker| !next.isr.contains(broker)),
+            "the ISR and the ELR are disjoint: {next:?}"
+        );
+        debug_assert!(
+            next.isr.len() < min_isr || next.eligible.is_empty(),
+            "no replica stays eligible while records are committed without it: {next:?}"
+        );
     }
 
     /// Ends the reassignments that have waited for it, once they may continue.

@@ -35,7 +35,12 @@ impl Draft<'_> {
             let rest = down.iter().copied().cycle().skip(turn % down.len().max(1));
             self.replicas(&up, turn, replicas).into_iter().chain(rest).take(replicas).collect()
         };
-        Ok(partitions.map(|index| choose(start + index)).collect())
+        let placed: Vec<Vec<BrokerId>> = partitions.map(|index| choose(start + index)).collect();
+        debug_assert!(
+            placed.iter().all(|brokers| brokers.iter().collect::<HashSet<_>>().len() == replicas),
+            "each partition has {replicas} different brokers"
+        );
+        Ok(placed)
     }
 
     /// Leaves out the brokers at the worst levels of disk pressure, as long as enough brokers and racks remain.

@@ -171,6 +171,7 @@ impl Parts {
             self.kept_bytes -= batch.len();
             self.start = SnapshotId { end: header.next_offset(), epoch: header.leader_epoch };
         }
+        debug_assert_eq!(self.kept_bytes == 0, self.batches.is_empty(), "the size counts the kept batches");
     }
 
     /// Where the last epoch that is not above `epoch` ends.

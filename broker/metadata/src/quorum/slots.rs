@@ -116,11 +116,17 @@ impl Slots {
         // Both files grow, because the next start copies everything into the other one, perhaps on a full
         // disk.
         self.reserve(self.value_bytes + at + bytes.len() as u64)?;
+        debug_assert!(at >= self.mark.appended_bytes, "durable additions are never overwritten");
         self.current.write(HEADER_BYTES + self.value_bytes + at, bytes)
     }
 
     /// Makes the first `appended_bytes` of the additions durable, and records that in the other file.
     pub(super) fn sync(&mut self, appended_bytes: u64) -> Result<(), SlotError> {
+        debug_assert!(appended_bytes >= self.mark.appended_bytes, "the mark never goes back in a generation");
+        debug_assert!(
+            self.value_bytes + appended_bytes <= self.current.capacity_bytes,
+            "the mark is within the allocated space"
+        );
         self.current.sync()?;
         self.mark.appended_bytes = appended_bytes;
         self.write_mark()

@@ -146,6 +146,7 @@ impl Sessions {
             session.put((key.detached(), partition.clone()));
         }
         sessions.insert(id, session);
+        debug_assert!(sessions.len() <= self.max, "the fetch sessions are bounded");
         id
     }
 
@@ -213,6 +214,7 @@ impl Session {
         self.places.insert(wanted.0.clone(), self.next_place);
         self.wanted.insert(self.next_place, Entry { wanted, told: None, was_known: false });
         self.next_place += 1;
+        debug_assert_eq!(self.places.len(), self.wanted.len(), "a session has each partition once");
     }
 
     /// Records the values sent to the client, and returns whether they changed.

@@ -247,6 +247,7 @@ impl ClassicGroup {
             };
             self.leader = Some(leader);
         }
+        debug_assert!(self.leader.as_ref().is_some_and(joined), "the leader of a generation has joined it");
         self.generation += 1;
         self.protocol = self.choose_protocol();
         self.sync_by = context.now + self.rebalance_timeout_ms();
@@ -265,6 +266,7 @@ impl ClassicGroup {
     }
 
     fn become_empty(&mut self, context: &mut Context<'_>) {
+        debug_assert!(self.members.is_empty(), "an empty group has no members");
         self.generation += 1;
         self.protocol = None;
         self.leader = None;

@@ -55,6 +55,15 @@ pub(crate) struct FirstRebalance {
 }
 
 impl State {
+    /// Whether the table above has this transition.
+    fn may_become(self, next: Self) -> bool {
+        match next {
+            Self::PreparingRebalance { .. } => !matches!(self, Self::PreparingRebalance { .. }),
+            Self::Empty | Self::CompletingRebalance => matches!(self, Self::PreparingRebalance { .. }),
+            Self::Stable => self == Self::CompletingRebalance,
+        }
+    }
+
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -100,6 +109,11 @@ impl ClassicGroup {
     }
 
     fn enter(&mut self, state: State, now: Millis) {
+        debug_assert!(
+            self.state.may_become(state),
+            "a classic group goes from {:?} to {state:?}",
+            self.state
+        );
         self.state = state;
         self.state_since = now;
     }

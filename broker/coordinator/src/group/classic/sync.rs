@@ -54,6 +54,7 @@ impl ClassicGroup {
             member.phase = Phase::Idle;
             return reply.send(answer);
         }
+        debug_assert!(!member.is_joining(), "every JoinGroup is answered before a generation syncs");
         member.phase = Phase::Syncing(reply);
         if self.is_leader(&request.member_id) {
             let given = request.assignments.into_iter();

@@ -44,16 +44,29 @@ impl Assignor {
     }
 
     pub(crate) fn assign(self, spec: &GroupSpec, present: &Assignment) -> Assignment {
-        match self {
+        let assignment = match self {
             Self::Uniform => uniform(spec, present),
             Self::Range => range(spec),
-        }
+        };
+        debug_assert!(
+            spec.is_served_by(&assignment),
+            "{self:?} gives each partition to at most one subscriber"
+        );
+        assignment
     }
 }
 
 impl GroupSpec {
     fn partitions(&self) -> impl Iterator<Item = (TopicId, i32)> {
         self.topics.iter().flat_map(|(topic, count)| (0..*count).map(|partition| (*topic, partition)))
+    }
+
+    /// Whether no partition is assigned twice, or to a member that does not subscribe to its topic.
+    fn is_served_by(&self, assignment: &Assignment) -> bool {
+        let mut seen = BTreeSet::new();
+        assignment.iter().all(|(member, partitions)| {
+            partitions.iter().all(|partition| self.wants(member, &partition.0) && seen.insert(partition))
+        })
     }
 
     pub(super) fn wants(&self, member: &StrBytes, topic: &TopicId) -> bool {
@@ -149,6 +162,7 @@ impl<'a> Shares<'a> {
             *load = change(*load);
             self.by_load.insert((*load, member.clone()));
         }
+        debug_assert_eq!(self.by_load.len(), self.loads.len(), "a member has exactly one load");
     }
 
     fn least_loaded(&self, topic: &TopicId) -> Option<(usize, StrBytes)> {

@@ -269,6 +269,7 @@ impl ConsumerGroup {
             (listener, answer)
         });
         let answers: Vec<_> = answers.collect();
+        debug_assert!(next.epoch >= self.state.epoch, "the group epoch never goes back");
         let records = self.records(&next, &settings);
         let leaving = self.state.members.keys().filter(|id| !next.members.contains_key(*id));
         let leaving = leaving.cloned().collect();
@@ -282,6 +283,7 @@ impl ConsumerGroup {
 
     /// The log has a change, or has refused it: then nothing was said.
     pub(crate) fn changed(&mut self, change: Change, appended: Appended, context: &mut Context<'_>) {
+        debug_assert!(self.writing, "a group is neither replaced nor removed while its change is written");
         self.writing = false;
         self.leaving.clear();
         match appended {

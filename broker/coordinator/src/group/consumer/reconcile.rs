@@ -40,6 +40,7 @@ impl GroupState {
         }
         member.assignment_epochs.retain(|partition, _| kept.contains(partition));
         member.assignment_epochs.extend(free.iter().map(|partition| (*partition, target_epoch)));
+        debug_assert!(kept.is_disjoint(&free), "a kept partition keeps the epoch of its assignment");
         member.assigned = kept.union(&free).copied().collect();
         member.state = if member.assigned == target { MemberState::Stable } else { MemberState::Waiting };
         member.revoking.clear();

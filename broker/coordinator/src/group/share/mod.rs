@@ -257,6 +257,7 @@ impl ShareGroup {
     }
 
     fn ask(&mut self, kind: PersisterOperation, reply: Option<Answer>, context: &mut Context<'_>) {
+        debug_assert!(matches!(self.stage, Stage::Idle), "a persister request begins in {:?}", self.stage);
         self.stage = Stage::Away(reply);
         context.send(PersisterRequest { group_id: self.id.clone(), kind });
     }
@@ -300,6 +301,11 @@ impl ShareGroup {
         done: Option<Answer>,
         context: &mut Context<'_>,
     ) {
+        debug_assert!(
+            matches!(self.stage, Stage::Idle),
+            "a change is based on a state that is {:?}",
+            self.stage
+        );
         let records = record::changes(&self.id, &self.state, &next);
         let change = Change { next: Box::new(next), answers, done };
         if records.is_empty() {
@@ -311,6 +317,7 @@ impl ShareGroup {
 
     /// The log has a change, or has refused it: then nothing was said.
     pub(crate) fn changed(&mut self, change: Change, appended: Appended, context: &mut Context<'_>) {
+        debug_assert!(matches!(self.stage, Stage::Writing), "an append ends in {:?}", self.stage);
         self.stage = Stage::Idle;
         match appended {
             Ok(_) => self.settle(change, context),

@@ -41,7 +41,12 @@ pub(super) fn assign(
     let standbys = standbys.min(builder.processes.len().saturating_sub(1));
     let total = active.len() + stateful.len() * standbys;
     let history = History::new(members);
-    builder.place(Role::Active, active.len(), active, &history);
+    let active_count = active.len();
+    builder.place(Role::Active, active_count, active, &history);
+    debug_assert!(
+        members.is_empty() || builder.assigned.iter().map(Tasks::len).sum::<usize>() == active_count,
+        "every task is active on exactly one member"
+    );
     let replicas = std::iter::repeat_n(stateful, standbys).flatten().collect();
     builder.place(Role::Standby, total, replicas, &history);
     builder.assigned

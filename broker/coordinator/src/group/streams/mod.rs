@@ -195,6 +195,7 @@ impl StreamsGroup {
                 Err(error) => heartbeat.reply.send(error.into()),
             }
         }
+        debug_assert!(next.epoch >= self.state.epoch, "the group epoch never goes back");
         let changes = record::changes(&self.id, &self.state, &next);
         let change = Change { next: Box::new(next), results };
         if changes.is_empty() {
@@ -210,6 +211,7 @@ impl StreamsGroup {
 
     /// Handles the outcome of a change's append.
     pub(crate) fn changed(&mut self, change: Change, appended: Appended, context: &mut Context<'_>) {
+        debug_assert!(self.writing, "a group is neither replaced nor removed while its change is written");
         self.writing = false;
         match appended {
             Ok(_) => self.commit(change, context),
