@@ -9,6 +9,7 @@
 )]
 
 mod clients;
+mod generated;
 mod groups;
 mod log;
 mod protocols;

@@ -1,16 +1,22 @@
 //! The partition that a coordinator writes to, in memory.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use coordinator::journal::{AppendError, Content, CoordinatorShard, Millis, Record};
 use wire::ids::{Offset, ProducerId};
 
 /// Records as any later coordinator finds them.
-#[derive(Debug, Default)]
-pub(crate) struct Log(Vec<Written>);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Log {
+    written: Vec<Written>,
+    start: usize,
+}
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Written {
     Record(Option<ProducerId>, Record),
     End(ProducerId, bool),
+    Compacted,
 }
 
 impl Log {
@@ -22,30 +28,72 @@ impl Log {
         now: Millis,
     ) {
         for entry in machine.take_entries() {
-            let first = Offset(self.0.len() as i64);
-            if outcome.is_ok() {
-                match entry.content {
-                    Content::Records(producer, records) => {
-                        let producer = producer.map(|producer| producer.id);
-                        self.0.extend(records.into_iter().map(|record| Written::Record(producer, record)));
-                    }
-                    Content::Marker { producer, marker, .. } => {
-                        self.0.push(Written::End(producer.id, marker.committed))
+            machine.appended(entry.then, outcome.map(|()| self.write(entry.content)), now);
+        }
+    }
+
+    /// Appends one batch, and returns its first offset.
+    pub(crate) fn write(&mut self, content: Content) -> Offset {
+        let first = Offset(self.written.len() as i64);
+        match content {
+            Content::Records(producer, records) => {
+                let producer = producer.map(|producer| producer.id);
+                self.written.extend(records.into_iter().map(|record| Written::Record(producer, record)));
+            }
+            Content::Marker { producer, marker, .. } => {
+                self.written.push(Written::End(producer.id, marker.committed))
+            }
+        }
+        first
+    }
+
+    /// The number of offsets from the log start offset on.
+    pub(crate) fn retained(&self) -> usize {
+        self.written.len() - self.start
+    }
+
+    /// Advances the log start offset.
+    pub(crate) fn delete_before(&mut self, start: Offset) {
+        self.start = self.start.max(start.0 as usize);
+    }
+
+    /// Below the last stable offset, keeps only each key's last value, and no tombstone or aborted record.
+    pub(crate) fn compact(&mut self) {
+        let mut open = BTreeMap::new();
+        for (at, written) in self.written.iter().enumerate() {
+            match written {
+                Written::Record(Some(producer), _) => drop(open.entry(*producer).or_insert(at)),
+                Written::End(producer, _) => drop(open.remove(producer)),
+                Written::Record(None, _) | Written::Compacted => {}
+            }
+        }
+        let last_stable = open.into_values().min().unwrap_or(self.written.len());
+
+        let mut decisions = BTreeMap::new();
+        let mut later_keys = BTreeSet::new();
+        for (at, written) in self.written.iter_mut().enumerate().rev() {
+            match written {
+                Written::End(producer, committed) => drop(decisions.insert(*producer, *committed)),
+                Written::Record(producer, record) if at < last_stable => {
+                    let is_aborted = producer.is_some_and(|producer| !decisions[&producer]);
+                    if is_aborted || !later_keys.insert(record.key.clone()) || record.value.is_none() {
+                        *written = Written::Compacted;
                     }
                 }
+                Written::Record(..) | Written::Compacted => {}
             }
-            machine.appended(entry.then, outcome.map(|()| first), now);
         }
     }
 
     /// Gives a new coordinator all that there is to go by.
     pub(crate) fn load<M: CoordinatorShard>(&self, mut machine: M, now: Millis) -> M {
-        for (at, written) in (0..).zip(&self.0) {
+        for (at, written) in (0..).zip(&self.written).skip(self.start) {
             match written {
                 Written::Record(producer, record) => {
                     machine.replay(record.clone(), Offset(at), *producer, now)
                 }
                 Written::End(producer, committed) => machine.end_transaction(*producer, *committed),
+                Written::Compacted => {}
             }
         }
         machine.loaded(now);

@@ -1,10 +1,11 @@
 //! A group coordinator with a log in memory, topics, and a clock.
 
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use coordinator::group::{
-    Client, Commit, CommittedOffset, Groups, ProtocolSettings, StreamsHeartbeat, StreamsHeartbeatResult,
-    Topic, Topics, check_streams_heartbeat,
+    Client, Commit, CommittedOffset, GroupConfig, Groups, ProtocolSettings, StreamsHeartbeat,
+    StreamsHeartbeatResult, Topic, Topics, check_streams_heartbeat,
 };
 use coordinator::journal::{CoordinatorShard, Millis, Producer, Reply};
 use kafka_protocol::ResponseError;
@@ -17,24 +18,52 @@ use crate::log::Log;
 
 pub(crate) const GROUP: &str = "app";
 
+/// A coordinator that looks at the cluster so often while the clock stands still is in an endless loop.
+const LOOKUPS_MAX: usize = 20_000;
+
 /// The cluster's topics, and the group's settings.
 #[derive(Debug, Default)]
 pub(crate) struct Cluster {
     topics: Mutex<Vec<Topic>>,
+    version: AtomicI64,
+    lookups: AtomicUsize,
     pub(crate) settings: Mutex<ProtocolSettings>,
 }
 
 impl Cluster {
     pub(crate) fn create(&self, name: &str, partitions: i32) {
-        let mut topics = self.topics.lock().unwrap();
-        let id = TopicId(Uuid::from_u128(topics.len() as u128 + 1));
-        topics.push(Topic { id, name: name.into(), partitions });
+        let id = TopicId(Uuid::from_u128(self.next_version() as u128));
+        self.topics.lock().unwrap().push(Topic { id, name: name.into(), partitions });
+    }
+
+    pub(crate) fn add_partition(&self, id: TopicId) {
+        self.next_version();
+        self.topics.lock().unwrap().iter_mut().find(|topic| topic.id == id).unwrap().partitions += 1;
+    }
+
+    pub(crate) fn delete(&self, id: TopicId) {
+        self.next_version();
+        self.topics.lock().unwrap().retain(|topic| topic.id != id);
+    }
+
+    /// Starts the count towards [`LOOKUPS_MAX`] again.
+    pub(crate) fn reset_lookups(&self) {
+        self.lookups.store(0, Ordering::Relaxed);
+    }
+
+    fn next_version(&self) -> i64 {
+        self.version.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    fn count_lookup(&self) {
+        assert!(self.lookups.fetch_add(1, Ordering::Relaxed) < LOOKUPS_MAX, "the coordinator never returns");
     }
 }
 
 impl Topics for Cluster {
     fn version(&self) -> i64 {
-        self.topics.lock().unwrap().len() as i64
+        self.count_lookup();
+        self.version.load(Ordering::Relaxed)
     }
 
     fn by_name(&self, name: &str) -> Option<Topic> {
@@ -47,6 +76,11 @@ impl Topics for Cluster {
 
     fn names(&self) -> Vec<TopicName> {
         self.topics.lock().unwrap().iter().map(|topic| topic.name.clone()).collect()
+    }
+
+    fn settings_of(&self, _group_id: &str, _common: &GroupConfig) -> Option<GroupConfig> {
+        self.count_lookup();
+        None
     }
 
     fn protocol_settings(&self, _group_id: &str) -> ProtocolSettings {

@@ -17,7 +17,7 @@ fn internal(name: &'static str) -> Vec<TopicInfo> {
     vec![TopicInfo { name: name.into(), ..TopicInfo::default() }]
 }
 
-fn reading(id: &'static str, topics: &[&'static str]) -> Subtopology {
+pub(crate) fn reading(id: &'static str, topics: &[&'static str]) -> Subtopology {
     Subtopology {
         subtopology_id: id.into(),
         source_topics: topics.iter().map(|name| (*name).into()).collect(),

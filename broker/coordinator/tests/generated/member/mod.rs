@@ -1,0 +1,232 @@
+//! A group member of any protocol. It sends a request only when the plan says so, and handles a response as
+//! soon as there is one, so the checks know what every member believes at every moment.
+
+mod classic;
+mod heartbeat;
+mod streams;
+
+use coordinator::group::{Client, Groups, StreamsHeartbeatResult, Topics};
+use coordinator::journal::Millis;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{
+    ConsumerGroupHeartbeatResponse, JoinGroupResponse, ShareGroupHeartbeatResponse, SyncGroupResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+use tokio::sync::oneshot::Receiver;
+use tokio::sync::oneshot::error::TryRecvError;
+use wire::messages::streams::TaskIds;
+
+use super::fault::Faults;
+use super::plan::{MemberSetup, Protocol, TopicSet};
+use super::topics::{self, Partitions};
+
+pub(super) const SESSION_MS: i32 = 10_000;
+const REBALANCE_MS: i32 = 15_000;
+
+#[derive(Debug)]
+enum Pending {
+    Join(Receiver<JoinGroupResponse>),
+    Sync(Receiver<SyncGroupResponse>),
+    Consumer(Receiver<ConsumerGroupHeartbeatResponse>),
+    Share(Receiver<ShareGroupHeartbeatResponse>),
+    Streams(Receiver<StreamsHeartbeatResult>),
+}
+
+#[derive(Debug)]
+pub(super) struct Member {
+    index: usize,
+    pub(super) setup: MemberSetup,
+    /// The number of ids that it has used. Each id starts with it, so that the random rest of a classic
+    /// member's id never decides the order of members.
+    ids: usize,
+    pub(super) process: Option<Process>,
+    pub(super) is_muted: bool,
+}
+
+/// The state that a crash loses.
+#[derive(Debug, Default)]
+pub(super) struct Process {
+    pub(super) id: StrBytes,
+    pub(super) instance_id: Option<StrBytes>,
+    /// The member epoch, or the generation.
+    pub(super) epoch: i32,
+    pub(super) owned: Partitions,
+    pending: Option<Pending>,
+    sent_at: Millis,
+    /// The subscription when the last request was sent.
+    sent_topics: TopicSet,
+    /// When it sent the last request that succeeded. The coordinator's session began no earlier.
+    confirmed_at: Option<Millis>,
+    /// Whether the coordinator has every field, so that the next heartbeat can leave them out.
+    is_known: bool,
+    /// Whether the coordinator knows that the member has its last assignment.
+    has_reported: bool,
+    classic: classic::State,
+    tasks: Vec<TaskIds>,
+}
+
+impl Member {
+    pub(super) fn new(index: usize, mut setup: MemberSetup) -> Self {
+        if setup.protocol == Protocol::Streams {
+            setup.topics = streams::SOURCES;
+        }
+        Self { index, setup, ids: 0, process: None, is_muted: false }
+    }
+
+    /// The process, if the coordinator cannot have expired its session yet.
+    pub(super) fn in_session(&self, now: Millis) -> Option<&Process> {
+        let is_recent = |at: Millis| now - at < SESSION_MS.into();
+        self.process.as_ref().filter(|process| process.confirmed_at.is_some_and(is_recent))
+    }
+
+    /// When it sent the request that it still waits for.
+    pub(super) fn waits_since(&self) -> Option<Millis> {
+        self.process.as_ref().filter(|process| process.pending.is_some()).map(|process| process.sent_at)
+    }
+
+    /// The partitions that the group must assign for this member's sake.
+    pub(super) fn wanted(&self, cluster: &dyn Topics) -> Partitions {
+        let is_missing = |name| cluster.by_name(name).is_none();
+        if self.setup.protocol == Protocol::Streams && topics::names(self.setup.topics).any(is_missing) {
+            return Partitions::new();
+        }
+        topics::partitions(self.setup.topics, cluster)
+    }
+
+    pub(super) fn subscribe(&mut self, topics: TopicSet) {
+        // As in Kafka, a static classic member that restarts with another subscription causes no rebalance.
+        let is_static_classic = self.setup.is_static && matches!(self.setup.protocol, Protocol::Classic(..));
+        if self.setup.protocol != Protocol::Streams && !is_static_classic {
+            self.setup.topics = topics;
+        }
+    }
+
+    /// Sends the next request, unless it waits for a response.
+    pub(super) fn step(&mut self, groups: &mut Groups, cluster: &dyn Topics, now: Millis) {
+        if self.is_muted {
+            return;
+        }
+        if self.process.is_none() {
+            self.start();
+        }
+        let Some(process) = self.process.as_mut().filter(|process| process.pending.is_none()) else { return };
+        process.sent_at = now;
+        let topics = self.setup.topics;
+        if self.setup.repeats_fields && !matches!(self.setup.protocol, Protocol::Classic(..)) {
+            process.is_known = false;
+        }
+        match self.setup.protocol {
+            Protocol::Classic(claimed, actual) => {
+                self.ids += 1;
+                let client =
+                    Client { id: format!("m{}.{}", self.index, self.ids).into(), ..Client::default() };
+                process.step_classic(
+                    classic::Subscription { topics, claimed, actual },
+                    client,
+                    groups,
+                    cluster,
+                );
+            }
+            Protocol::Consumer => process.send_consumer(topics, false, groups),
+            Protocol::Pattern => process.send_consumer(topics, true, groups),
+            Protocol::Share => process.send_share(topics, groups),
+            Protocol::Streams => process.send_streams(groups),
+        }
+    }
+
+    fn start(&mut self) {
+        self.ids += 1;
+        let mut process = Process::default();
+        if !matches!(self.setup.protocol, Protocol::Classic(..)) {
+            process.id = format!("m{}.{}", self.index, self.ids).into();
+        }
+        if self.setup.is_static && self.setup.protocol != Protocol::Share {
+            process.instance_id = Some(format!("instance{}", self.index).into());
+        }
+        self.process = Some(process);
+    }
+
+    /// Says that it leaves, and exits without waiting for the response.
+    pub(super) fn leave(&mut self, groups: Option<&mut Groups>, now: Millis) {
+        let Some((mut process, groups)) = self.process.take().zip(groups) else { return };
+        process.sent_at = now;
+        process.epoch = if process.instance_id.is_some() { -2 } else { -1 };
+        match self.setup.protocol {
+            Protocol::Classic(..) => process.leave_classic(groups),
+            Protocol::Consumer | Protocol::Pattern => process.send_consumer(self.setup.topics, false, groups),
+            Protocol::Share => process.send_share(self.setup.topics, groups),
+            Protocol::Streams => process.send_streams(groups),
+        }
+    }
+
+    pub(super) fn disconnect(&mut self) {
+        if let Some(process) = &mut self.process
+            && process.pending.take().is_some()
+        {
+            process.is_known = false;
+        }
+    }
+
+    /// Handles the response, if it has come.
+    pub(super) fn poll(&mut self, cluster: &dyn Topics, faults: &mut Faults) {
+        let Some(process) = &mut self.process else { return };
+        let handled = match &mut process.pending {
+            None => return,
+            Some(Pending::Join(response)) => response.try_recv().map(|it| process.joined(it)),
+            Some(Pending::Sync(response)) => response.try_recv().map(|it| process.synced(it, cluster)),
+            Some(Pending::Consumer(response)) => response.try_recv().map(|it| process.handle_consumer(it)),
+            Some(Pending::Share(response)) => response.try_recv().map(|it| process.handle_share(it)),
+            Some(Pending::Streams(response)) => {
+                response.try_recv().map(|it| process.handle_streams(it.response, cluster))
+            }
+        };
+        if handled == Err(TryRecvError::Empty) {
+            return;
+        }
+        process.pending = None;
+        process.is_known = handled == Ok(Ok(()));
+        match handled {
+            Ok(Ok(())) => self.check_subscription(cluster, faults),
+            Ok(Err(error)) => self.handle_error(error, faults),
+            Err(_) => faults.report("heartbeat-dropped", format!("member {} gets no response", self.index)),
+        }
+    }
+
+    fn handle_error(&mut self, error: ResponseError, faults: &mut Faults) {
+        use ResponseError::*;
+
+        let Some(process) = &mut self.process else { return };
+        let is_classic = matches!(self.setup.protocol, Protocol::Classic(..));
+        match error {
+            CoordinatorNotAvailable | UnreleasedInstanceId => {}
+            MemberIdRequired | RebalanceInProgress | IllegalGeneration if is_classic => {}
+            UnknownMemberId | FencedMemberEpoch => {
+                let id = if is_classic { StrBytes::default() } else { process.id.clone() };
+                *process = Process { id, instance_id: process.instance_id.clone(), ..Process::default() };
+            }
+            // These are fatal, and the application is restarted.
+            GroupIdNotFound | InconsistentGroupProtocol | FencedInstanceId => self.start(),
+            // The member has a task of a topic that was created again with fewer partitions.
+            InvalidRequest if self.setup.protocol == Protocol::Streams => self.start(),
+            _ => faults.report("unexpected-error", format!("member {} gets {error:?}", self.index)),
+        }
+    }
+
+    /// The response to a heartbeat that drops a topic no longer assigns it.
+    fn check_subscription(&self, cluster: &dyn Topics, faults: &mut Faults) {
+        let name = match self.setup.protocol {
+            Protocol::Consumer => "consumer-keeps-unsubscribed-topic",
+            Protocol::Share => "share-member-keeps-unsubscribed-topic",
+            Protocol::Classic(..) | Protocol::Pattern | Protocol::Streams => return,
+        };
+        let Some(process) = &self.process else { return };
+        let unsubscribed = topics::partitions(!process.sent_topics, cluster);
+        if let Some(partition) = process.owned.intersection(&unsubscribed).next() {
+            faults.report(name, format!("{} still has {:?}", process.id, topics::named(*partition, cluster)));
+        }
+    }
+}
+
+fn check_code(error_code: i16) -> Result<(), ResponseError> {
+    ResponseError::try_from_code(error_code).map_or(Ok(()), Err)
+}

@@ -1,0 +1,169 @@
+//! The input of a run. Any subsequence of a plan's events is a valid plan too, which shrinking relies on.
+
+use coordinator::journal::Millis;
+use coordinator::share::{AcknowledgeType, DeliveryLimits};
+
+#[derive(Clone, Debug)]
+pub(super) struct Plan {
+    pub(super) setup: Setup,
+    pub(super) events: Vec<Event>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Setup {
+    pub(super) members: Vec<MemberSetup>,
+    /// The partition count of each topic.
+    pub(super) partitions: [i32; 3],
+    /// Whether the initial rebalance delay and the assignment intervals are on, as they are by default.
+    pub(super) delays_assignments: bool,
+    pub(super) offsets_retention_ms: Millis,
+    pub(super) limits: DeliveryLimits,
+    pub(super) has_dead_letter_queue: bool,
+    /// The health of the group coordinator's log at the start.
+    pub(super) group_log: Health,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MemberSetup {
+    pub(super) protocol: Protocol,
+    pub(super) is_static: bool,
+    pub(super) topics: TopicSet,
+    /// Whether its heartbeats repeat the fields that have not changed.
+    pub(super) repeats_fields: bool,
+    pub(super) periodic_commit: PeriodicCommit,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Protocol {
+    /// The subscription claims the first version, and has the fields of the second.
+    Classic(i16, i16),
+    Consumer,
+    /// The consumer protocol, with a regular expression.
+    Pattern,
+    Share,
+    Streams,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PeriodicCommit {
+    Never,
+    Plain,
+    InTransaction,
+}
+
+/// One bit for each topic.
+pub(super) type TopicSet = u8;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Coordinator {
+    Group,
+    Share,
+}
+
+/// Something that a request waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Component {
+    GroupLog,
+    ShareLog,
+    /// The responses of the share coordinator.
+    Persister,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Health {
+    /// Completes everything at once.
+    #[default]
+    Healthy,
+    /// Completes nothing before [`Event::Complete`] or [`Event::Fail`].
+    Slow,
+    /// Other clients keep a log busy all the time, and each round of appends takes so long. The persister is
+    /// not affected.
+    Lagging(Millis),
+    /// A log refuses every write, and the persister loses every response.
+    Failing,
+}
+
+/// Members and topics are named by their indexes.
+#[derive(Clone, Debug)]
+pub(super) enum Event {
+    Wait(Millis),
+    /// So many times, every member sends its next request and does its periodic commit, and a second passes.
+    Rounds(usize),
+
+    /// A member sends its next request, and starts first if it is not running. Between its steps it is paused.
+    Step(usize),
+    /// A member's heartbeats stop or continue. It can still commit and fetch.
+    Mute(usize, bool),
+    /// A member's connection closes, and the response that it waits for is lost.
+    Disconnect(usize),
+    Crash(usize),
+    Leave(usize),
+    AllLeave,
+    Subscribe(usize, TopicSet),
+
+    Commit(usize),
+    CommitInTransaction(usize),
+    EndTransaction {
+        member: usize,
+        commits: bool,
+    },
+
+    /// Appends a batch after `gap` compacted offsets. A poison record crashes every consumer that gets it.
+    Produce {
+        topic: usize,
+        partition: i32,
+        records: i64,
+        gap: i64,
+        poison: Option<i64>,
+    },
+    DeleteRecords {
+        topic: usize,
+        count: i64,
+    },
+    ChangeLeaders {
+        topic: usize,
+    },
+    ShareFetch {
+        member: usize,
+        records_max: i64,
+        is_limit_strict: bool,
+    },
+    /// Acknowledges up to so many of the ranges that a member has acquired.
+    Acknowledge(usize, AcknowledgeType, usize),
+
+    /// Creates the topic with so many partitions, or adds one if it exists.
+    CreateOrGrowTopic(usize, i32),
+    DeleteTopic(usize),
+    DeleteGroup,
+    /// OffsetDelete, or DeleteShareGroupOffsets.
+    DeleteOffsets {
+        topic: usize,
+    },
+    /// OffsetCommit without a member, or AlterShareGroupOffsets to this share of the log.
+    AlterOffsets {
+        topic: usize,
+        percent: i64,
+    },
+    FetchOffsets,
+    /// Another group uses the same partition of `__consumer_offsets`.
+    OtherGroupCommits,
+    /// Another group writes so many times to the same partition of `__share_group_state`.
+    OtherGroupAcknowledges(usize),
+
+    Set(Component, Health),
+    /// What is in flight succeeds.
+    Complete(Component),
+    /// What is in flight fails.
+    Fail(Component),
+    /// The next leader's log has the first `surviving` of the batches that were in flight.
+    Stop {
+        coordinator: Coordinator,
+        surviving: usize,
+    },
+    Start(Coordinator),
+    Failover {
+        coordinator: Coordinator,
+        surviving: usize,
+    },
+    CompactGroupLog,
+}

@@ -1,0 +1,90 @@
+//! Runs a state machine as the broker does: one round of appends is in flight at a time, and timers fire only
+//! between rounds.
+
+use coordinator::journal::{AppendError, Content, CoordinatorShard, Entry, Millis};
+
+use super::plan::Health;
+use crate::log::Log;
+
+pub(super) struct Shard<M: CoordinatorShard> {
+    /// `None` while no broker is the coordinator.
+    pub(super) machine: Option<M>,
+    pub(super) log: Log,
+    pub(super) health: Health,
+    /// The batches that the machine has asked for. Those with only tombstones do not count, because offsets
+    /// expire in an idle coordinator too.
+    pub(super) writes: usize,
+    in_flight: Vec<Entry<M::Then>>,
+    /// When the current round began, if one is in flight. In a lagging log it may have no entry of this machine.
+    round_began_at: Option<Millis>,
+}
+
+impl<M: CoordinatorShard> Shard<M> {
+    pub(super) fn new(machine: M) -> Self {
+        Self {
+            machine: Some(machine),
+            log: Log::default(),
+            health: Health::Healthy,
+            writes: 0,
+            in_flight: Vec::new(),
+            round_began_at: None,
+        }
+    }
+
+    /// Begins a round unless one is in flight, and ends it unless the log is slow. Returns whether it ended one.
+    pub(super) fn run(&mut self, now: Millis, after_append: impl FnMut(&M)) -> bool {
+        let Some(machine) = &mut self.machine else { return false };
+        let is_lagging = matches!(self.health, Health::Lagging(_));
+        if self.round_began_at.is_none() || (self.in_flight.is_empty() && !is_lagging) {
+            self.round_began_at = None;
+            if machine.deadline().is_some_and(|at| at <= now) {
+                machine.tick(now);
+            }
+            self.in_flight = machine.take_entries();
+            self.writes += self.in_flight.iter().filter(|entry| !has_only_tombstones(&entry.content)).count();
+        }
+        let began_at = *self.round_began_at.get_or_insert(now);
+        match self.health {
+            Health::Lagging(time_ms) if now - began_at < time_ms => return false,
+            Health::Lagging(_) => {}
+            _ if self.in_flight.is_empty() => {
+                self.round_began_at = None;
+                return false;
+            }
+            Health::Slow => return false,
+            Health::Healthy | Health::Failing => {}
+        }
+        self.end_round(self.health != Health::Failing, now, after_append);
+        true
+    }
+
+    /// `after_append` sees the machine after each batch, so in the order of the log.
+    pub(super) fn end_round(&mut self, succeeds: bool, now: Millis, mut after_append: impl FnMut(&M)) {
+        let Some(machine) = &mut self.machine else { return };
+        self.round_began_at = None;
+        for entry in self.in_flight.drain(..) {
+            let appended =
+                if succeeds { Ok(self.log.write(entry.content)) } else { Err(AppendError::Unavailable) };
+            machine.appended(entry.then, appended, now);
+            after_append(machine);
+        }
+    }
+
+    /// Drops the machine, and with it every reply that it holds.
+    pub(super) fn stop(&mut self, surviving: usize) {
+        self.machine = None;
+        self.round_began_at = None;
+        for entry in self.in_flight.drain(..).take(surviving) {
+            self.log.write(entry.content);
+        }
+    }
+
+    /// Loads the log into `empty`, unless a machine is running.
+    pub(super) fn start(&mut self, empty: M, now: Millis) {
+        self.machine.get_or_insert_with(|| self.log.load(empty, now));
+    }
+}
+
+fn has_only_tombstones(content: &Content) -> bool {
+    matches!(content, Content::Records(_, records) if records.iter().all(|record| record.value.is_none()))
+}
