@@ -11,15 +11,19 @@ use kafka_protocol::messages::{
     ElectLeadersRequest, TopicName as KafkaTopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use metadata::controller::{self, Draft, Rules, Sessions};
+use metadata::controller::{self, ApiError, Draft, Rules, Sessions};
 use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage, SUPPORTED_FEATURES};
 use proptest::prelude::*;
+use proptest::test_runner::TestRunner;
 use uuid::Uuid;
 use wire::ids::{BrokerId, Offset, TopicId};
 
+use crate::known_failures;
+
 const SESSION: Duration = Duration::from_secs(9);
 const MIN_ISR: usize = 2;
+const COPY_REPLACES_BROKER: &str = "copy-replaces-live-broker";
 
 struct Plain;
 
@@ -49,6 +53,10 @@ enum Step {
         broker: i32,
         clean: bool,
     },
+    /// A second process starts on a copy of a broker's directories.
+    StartCopy {
+        broker: i32,
+    },
     /// A living broker reports directories that have failed, or that are back.
     Heartbeat {
         broker: i32,
@@ -73,6 +81,7 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     let broker = 1..=4i32;
     prop_oneof![
+        1 => broker.clone().prop_map(|broker| Step::StartCopy { broker }),
         3 => (broker.clone(), any::<bool>()).prop_map(|(broker, clean)| Step::Start { broker, clean }),
         4 => (broker, prop::collection::vec(0..2usize, 0..2), prop::bool::weighted(0.1))
             .prop_map(|(broker, offline, leave)| Step::Heartbeat { broker, offline, leave }),
@@ -128,14 +137,27 @@ impl World {
     }
 
     fn start(&mut self, broker: i32, clean: bool) {
-        let life = self.lives.get(&broker).copied().unwrap_or_default() + 1;
-        self.lives.insert(broker, life);
-        let previous = self.image.broker(BrokerId(broker)).map_or(-1, |broker| broker.epoch.0);
         if !clean {
             for holders in self.holders.values_mut() {
                 holders.retain(|holder| holder.0 != broker);
             }
         }
+        self.register(broker, clean).unwrap();
+    }
+
+    /// The copy takes the broker's place only if that has no session. It lacks what was not synced.
+    fn start_copy(&mut self, broker: i32) {
+        if self.image.broker(BrokerId(broker)).is_some_and(|broker| broker.is_active()) {
+            assert!(self.register(broker, false).is_err(), "{COPY_REPLACES_BROKER}");
+        } else {
+            self.start(broker, false);
+        }
+    }
+
+    fn register(&mut self, broker: i32, clean: bool) -> Result<(), ApiError> {
+        let life = self.lives.get(&broker).copied().unwrap_or_default() + 1;
+        self.lives.insert(broker, life);
+        let previous = self.image.broker(BrokerId(broker)).map_or(-1, |broker| broker.epoch.0);
         let features = SUPPORTED_FEATURES.iter().map(|(name, levels)| {
             kafka_protocol::messages::broker_registration_request::Feature::default()
                 .with_name(StrBytes::from_static_str(name))
@@ -148,7 +170,7 @@ impl World {
             .with_features(features.collect())
             .with_log_dirs(vec![directory(broker, 0), directory(broker, 1)])
             .with_previous_broker_epoch(if clean { previous } else { -1 });
-        self.decide(|draft| controller::register(draft, request)).unwrap();
+        self.decide(|draft| controller::register(draft, request)).map(drop)
     }
 
     fn heartbeat(&mut self, broker: i32, offline: &[usize], leave: bool) {
@@ -207,6 +229,7 @@ impl World {
     fn take(&mut self, step: Step) {
         match step {
             Step::Start { broker, clean } => self.start(broker, clean),
+            Step::StartCopy { broker } => self.start_copy(broker),
             Step::Heartbeat { broker, offline, leave } => self.heartbeat(broker, &offline, leave),
             Step::InSync { partition, followers } => self.in_sync(partition, &followers),
             Step::Create { replicas } => self.create(replicas),
@@ -279,20 +302,47 @@ impl World {
     }
 }
 
+fn run(steps: Vec<Step>) {
+    let mut world = World::new();
+    world.check(&MetadataImage::default());
+    for step in steps {
+        let before = world.image.clone();
+        world.take(step);
+        world.check(&before);
+    }
+    let mut copy = MetadataImage::default();
+    world.image.to_records().for_each(|record| copy.apply(record));
+    assert_eq!(copy, world.image, "a snapshot says the same");
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    prop::collection::vec(step(), 1..60)
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn a_leader_has_every_acknowledged_record(steps in prop::collection::vec(step(), 1..60)) {
-        let mut world = World::new();
-        world.check(&MetadataImage::default());
-        for step in steps {
-            let before = world.image.clone();
-            world.take(step);
-            world.check(&before);
+    fn a_leader_has_every_acknowledged_record(mut steps in steps()) {
+        if known_failures::is_listed(COPY_REPLACES_BROKER) {
+            steps.retain(|step| !matches!(step, Step::StartCopy { .. }));
         }
-        let mut copy = MetadataImage::default();
-        world.image.to_records().for_each(|record| copy.apply(record));
-        assert_eq!(copy, world.image, "a snapshot says the same");
+        run(steps);
+    }
+}
+
+#[test]
+fn soak_every_step_fails_only_as_listed() {
+    let outcome = TestRunner::deterministic().run(&steps(), |steps| {
+        run(steps);
+        Ok(())
+    });
+    let failure = outcome.err().map(|error| error.to_string());
+    println!("{failure:?}");
+    if known_failures::is_listed(COPY_REPLACES_BROKER) {
+        let is_found = failure.is_some_and(|failure| failure.contains(COPY_REPLACES_BROKER));
+        assert!(is_found, "delete {COPY_REPLACES_BROKER} from ci/known-failures.txt");
+    } else {
+        assert_eq!(failure, None);
     }
 }

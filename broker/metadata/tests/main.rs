@@ -9,6 +9,7 @@
 
 mod decisions_keep_acknowledged_records;
 mod election_rules;
+mod known_failures;
 mod migration;
 mod openraft_accepts_the_storage;
 mod quorum_files;

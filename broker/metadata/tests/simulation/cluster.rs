@@ -20,7 +20,7 @@ use crate::network::{Port, SimNetwork};
 
 pub(crate) const IDS: RangeInclusive<i32> = 1..=5;
 /// Small enough that the log is replaced by snapshots now and then.
-const FILE_BYTES: u64 = 32 << 10;
+pub(crate) const FILE_BYTES: u64 = 32 << 10;
 const HEARTBEAT: Duration = Duration::from_millis(100);
 /// A controller may wait half a minute before it tries its disk again.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -82,7 +82,14 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// The first so many found the quorum.
     pub(crate) async fn start(seed: u64, initial_voters: i32) -> Self {
-        let mut cluster = Self {
+        let mut cluster = Self::stopped(seed, initial_voters);
+        cluster.heal().await;
+        cluster
+    }
+
+    /// The same with empty disks, before any controller has started.
+    pub(crate) fn stopped(seed: u64, initial_voters: i32) -> Self {
+        Self {
             network: SimNetwork::new(seed),
             disks: IDS.map(|id| (id, SimDisk::default())).collect(),
             random: StdRng::seed_from_u64(seed),
@@ -92,9 +99,7 @@ impl Cluster {
             written: Vec::new(),
             reigns: BTreeMap::new(),
             images: BTreeMap::new(),
-        };
-        cluster.heal().await;
-        cluster
+        }
     }
 
     /// Repairs a controller's disk, and starts it unless it runs.
@@ -214,6 +219,7 @@ impl Cluster {
     pub(crate) async fn heal(&mut self) {
         self.network.set_loss(0.0);
         self.network.split(BTreeSet::new());
+        self.network.set_firewalled(BTreeSet::new());
         for id in IDS {
             self.revive(id).await;
         }

@@ -5,9 +5,12 @@
 //! A failing seed is run alone by `SEED=n cargo nextest run -p metadata controllers_agree`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test may panic")]
 
+mod availability;
 mod cluster;
 mod damage;
 mod disk;
+#[path = "../known_failures.rs"]
+mod known_failures;
 mod network;
 mod scenarios;
 mod seeds;
@@ -123,8 +126,7 @@ async fn run(seed: u64) {
 #[test]
 fn controllers_agree() {
     let Ok(seed) = std::env::var("SEED") else { return seeds::play_all(0..SEEDS) };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    runtime.unwrap().block_on(run(seed.parse().unwrap()));
+    seeds::block_on(run(seed.parse().unwrap()));
 }
 
 #[test]

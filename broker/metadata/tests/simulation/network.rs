@@ -16,6 +16,8 @@ struct State {
     members: BTreeMap<i32, Weak<Member>>,
     /// Controllers that reach only each other.
     apart: BTreeSet<i32>,
+    /// Controllers that can connect to others, and that nobody can connect to.
+    firewalled: BTreeSet<i32>,
     loss: f64,
     messages: u64,
     round_trip: Duration,
@@ -35,6 +37,7 @@ impl SimNetwork {
             random,
             members,
             apart,
+            firewalled: BTreeSet::new(),
             loss: 0.0,
             messages: 0,
             round_trip: Duration::ZERO,
@@ -53,6 +56,10 @@ impl SimNetwork {
 
     pub(crate) fn split(&self, apart: BTreeSet<i32>) {
         self.0.lock().unwrap().apart = apart;
+    }
+
+    pub(crate) fn set_firewalled(&self, firewalled: BTreeSet<i32>) {
+        self.0.lock().unwrap().firewalled = firewalled;
     }
 
     /// The number of messages sent.
@@ -109,6 +116,9 @@ impl Transport for Port {
         // A bootstrap server's port is its id.
         let to = if to == BrokerId::NONE { BrokerId(voter.port.into()) } else { to };
         self.1.pass(self.0, to.0).await;
+        if to.0 != self.0 && self.1.0.lock().unwrap().firewalled.contains(&to.0) {
+            return std::future::pending().await;
+        }
         let member = self.1.0.lock().unwrap().members.get(&to.0).and_then(Weak::upgrade);
         let member = member.filter(|_| !self.1.0.lock().unwrap().status_only || is_status_request(&request));
         let down = || CallError::Unreachable(io::ErrorKind::ConnectionRefused.into());

@@ -19,15 +19,26 @@ unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> i
     length.cast_signed()
 }
 
+/// Runs one seed's future in this process, on a paused clock.
+pub(crate) fn block_on(run: impl Future<Output = ()>) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    runtime.unwrap().block_on(run);
+}
+
 /// Runs a seed; the story of its run.
 pub(crate) fn play(seed: u64) -> String {
+    play_in(TEST, seed)
+}
+
+/// The same for another test that takes `$SEED`.
+pub(crate) fn play_in(name: &str, seed: u64) -> String {
     let mut test = Command::new(std::env::current_exe().unwrap());
-    let output = test.args([TEST, "--exact", "--nocapture"]).env("SEED", seed.to_string()).output().unwrap();
+    let output = test.args([name, "--exact", "--nocapture"]).env("SEED", seed.to_string()).output().unwrap();
     let story = String::from_utf8(output.stderr).unwrap();
     // A task that panics ends no test by itself.
     assert!(
         output.status.success() && story.contains("all agree") && !story.contains("panicked"),
-        "{story}\nseed {seed} fails; again: SEED={seed} cargo nextest run -p metadata {TEST}"
+        "{story}\nseed {seed} fails; again: SEED={seed} cargo nextest run -p metadata {name}"
     );
     story
 }

@@ -1,0 +1,148 @@
+//! Voters start late, crash, and get a firewall that lets no connection in, in a new or an imported quorum.
+//! Whenever a majority is running and reachable, a reachable leader must take writes.
+//!
+//! A failing seed is run alone by `SEED=n cargo nextest run -p metadata a_reachable_majority_has_a_leader`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::ops::Range;
+use std::time::Duration;
+
+use metadata::quorum::migration::{Handover, SavedLog};
+use metadata::quorum::{StorageState, Voter};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use tokio::time::{Instant, sleep};
+use wire::batch::BatchBuilder;
+use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, Offset};
+use wire::records::metadata::{FeatureLevelRecord, MetadataRecord};
+
+use crate::cluster::{Cluster, FILE_BYTES};
+use crate::damage::FILES;
+use crate::disk::Files;
+use crate::{known_failures, seeds};
+
+const TEST: &str = "availability::a_reachable_majority_has_a_leader";
+const CI_SEEDS: Range<u64> = 0..6;
+const SOAK_SEEDS: Range<u64> = 0..60;
+const STEPS: usize = 10;
+/// Simulated time for many elections.
+const ELECTION_TIME: Duration = Duration::from_secs(15);
+
+const UNREACHABLE_LEADER: &str = "unreachable-leader-stays";
+const IMPORT_WITHOUT_LEADER: &str = "imported-majority-has-no-leader";
+
+#[derive(Debug)]
+enum Step {
+    Start(i32),
+    Crash(i32),
+    Firewall(i32),
+    RemoveFirewalls,
+}
+
+/// The files that `plimsoll migrate import` makes of a Kafka quorum's log.
+fn imported_files(voters: i32) -> Files {
+    let directory = tempfile::tempdir().unwrap();
+    let kafkas = directory.path().join("__cluster_metadata-0");
+    let record =
+        MetadataRecord::from(FeatureLevelRecord { name: "metadata.version".into(), feature_level: 25 });
+    let mut batch = BatchBuilder::new(Offset(0)).leader_epoch(LeaderEpoch(1));
+    batch.append(0, None, Some(&record.encode()));
+    fs::create_dir(&kafkas).unwrap();
+    fs::write(kafkas.join(format!("{:020}.log", 0)), batch.build()).unwrap();
+
+    let voters: BTreeMap<_, _> = (1..=voters).map(|id| (BrokerId(id), Voter::default())).collect();
+    let read =
+        |id: &BrokerId| SavedLog::read(&kafkas, ("cluster", *id, DirectoryId::UNASSIGNED), &voters).unwrap();
+    let logs: Vec<_> = voters.keys().map(read).collect();
+    Handover::choose(&logs, &BTreeSet::new()).unwrap().import(&kafkas, FILE_BYTES).unwrap();
+    FILES.iter().map(|name| ((*name).to_owned(), fs::read(kafkas.join(name)).unwrap())).collect()
+}
+
+/// The name of the fault, unless a reachable leader takes a write in time.
+async fn await_leader(
+    cluster: &mut Cluster,
+    firewalled: &BTreeSet<i32>,
+    is_imported: bool,
+) -> Option<&'static str> {
+    let deadline = Instant::now() + ELECTION_TIME;
+    while Instant::now() < deadline {
+        let is_reachable = cluster.leader().is_some_and(|(id, _)| !firewalled.contains(&id));
+        if is_reachable && cluster.write("available".to_owned()).await {
+            return None;
+        }
+        sleep(Duration::from_millis(200)).await;
+    }
+    Some(match cluster.leader() {
+        Some((id, _)) if firewalled.contains(&id) => UNREACHABLE_LEADER,
+        _ if is_imported => IMPORT_WITHOUT_LEADER,
+        _ => "majority-has-no-leader",
+    })
+}
+
+/// Prints each step on standard error.
+async fn run(seed: u64) {
+    let mut random = StdRng::seed_from_u64(seed);
+    let voters = if random.random_bool(0.75) { 3 } else { 5 };
+    let is_imported = random.random_bool(0.5);
+    let mut cluster = Cluster::stopped(random.random(), voters);
+    if is_imported {
+        let files = imported_files(voters);
+        (1..=voters).for_each(|id| cluster.disks[&id].restore(files.clone()));
+    }
+    eprintln!("{voters} voters, imported: {is_imported}");
+
+    let mut firewalled = BTreeSet::new();
+    for _ in 0..STEPS {
+        let id = random.random_range(1..=voters);
+        let step = match random.random_range(0..8) {
+            _ if cluster.storage_state(id).is_none() => Step::Start(id),
+            0..4 => Step::Crash(id),
+            4..6 => Step::Firewall(id),
+            _ => Step::RemoveFirewalls,
+        };
+        eprintln!("{cluster}  {step:?}");
+        match step {
+            Step::Start(id) => cluster.revive(id).await,
+            Step::Crash(id) => cluster.crash(id).await,
+            Step::Firewall(id) => drop(firewalled.insert(id)),
+            Step::RemoveFirewalls => firewalled.clear(),
+        }
+        cluster.network.set_firewalled(firewalled.clone());
+        sleep(Duration::from_millis(random.random_range(0..2_000))).await;
+
+        // A new voter without files cannot be told from one that has lost them, so it counts only once it has
+        // joined. An imported voter has files from the start.
+        let counts = |id: &i32| {
+            let state = cluster.storage_state(*id).filter(|_| !firewalled.contains(id));
+            state.is_some_and(|state| is_imported || state == StorageState::Online)
+        };
+        if 2 * (1..=voters).filter(counts).count() > voters as usize
+            && let Some(fault) = await_leader(&mut cluster, &firewalled, is_imported).await
+        {
+            eprintln!("{cluster}  fault: {fault}");
+            assert!(known_failures::is_listed(fault), "{fault} is not in ci/known-failures.txt");
+        }
+        cluster.check();
+    }
+    cluster.heal().await;
+    cluster.agree().await;
+    eprintln!("{cluster}  all agree");
+}
+
+#[test]
+fn a_reachable_majority_has_a_leader() {
+    match std::env::var("SEED") {
+        Ok(seed) => seeds::block_on(run(seed.parse().unwrap())),
+        Err(_) => CI_SEEDS.for_each(|seed| drop(seeds::play_in(TEST, seed))),
+    }
+}
+
+#[test]
+fn soak_a_reachable_majority_has_a_leader() {
+    let stories: Vec<_> = SOAK_SEEDS.map(|seed| seeds::play_in(TEST, seed)).collect();
+    for fault in [UNREACHABLE_LEADER, IMPORT_WITHOUT_LEADER] {
+        let is_found = stories.iter().any(|story| story.contains(fault));
+        assert!(is_found || !known_failures::is_listed(fault), "delete {fault} from ci/known-failures.txt");
+    }
+}
