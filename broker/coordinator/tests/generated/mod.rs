@@ -19,6 +19,7 @@ mod member;
 mod offsets;
 mod operator;
 mod plan;
+mod regressions;
 mod replay;
 mod request;
 mod settle;

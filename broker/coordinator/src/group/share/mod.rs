@@ -287,7 +287,9 @@ impl ShareGroup {
                     next.keep(state_epoch, &partitions, context.topics);
                     self.write(next, Vec::new(), reply, context);
                 } else {
-                    self.fresh = (state_epoch, partitions);
+                    // An earlier request's partitions may still wait for the same change.
+                    self.fresh.0 = state_epoch;
+                    self.fresh.1.extend(partitions);
                 }
             }
         }

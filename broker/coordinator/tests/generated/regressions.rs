@@ -1,0 +1,33 @@
+//! Shrunk plans of faults that are fixed. They stay when a change to the generator gives the seeds other plans.
+
+use coordinator::share::DeliveryLimits;
+
+use super::plan::Event::*;
+use super::plan::{Component, Event, Health, MemberSetup, PeriodicCommit, Plan, Protocol, Setup, TopicSet};
+
+/// Runs members with these subscriptions, and expects no fault.
+fn check(protocol: Protocol, subscriptions: &[TopicSet], events: &[Event]) {
+    let member = |topics: &TopicSet| MemberSetup {
+        protocol,
+        is_static: false,
+        topics: *topics,
+        repeats_fields: false,
+        periodic_commit: PeriodicCommit::Never,
+    };
+    let setup = Setup {
+        members: subscriptions.iter().map(member).collect(),
+        partitions: [1, 1, 1],
+        delays_assignments: true,
+        offsets_retention_ms: 604_800_000,
+        limits: DeliveryLimits { deliveries_max: 5, in_flight_max: 10, lock_ms: 4_000 },
+        has_dead_letter_queue: false,
+        group_log: Health::Healthy,
+    };
+    let faults = super::world::run(&Plan { setup, events: events.to_vec() });
+    assert!(faults.is_empty(), "{faults:#?}");
+}
+
+#[test]
+fn share_members_with_different_topics_join_together() {
+    check(Protocol::Share, &[0b01, 0b10], &[Set(Component::Persister, Health::Slow), Step(0), Step(1)]);
+}
