@@ -31,3 +31,9 @@ fn check(protocol: Protocol, subscriptions: &[TopicSet], events: &[Event]) {
 fn share_members_with_different_topics_join_together() {
     check(Protocol::Share, &[0b01, 0b10], &[Set(Component::Persister, Health::Slow), Step(0), Step(1)]);
 }
+
+#[test]
+fn a_share_group_is_deleted_while_its_partitions_are_initialized() {
+    let alter = AlterOffsets { topic: 0, percent: 0 };
+    check(Protocol::Share, &[0b01], &[Set(Component::ShareLog, Health::Slow), Step(0), alter, DeleteGroup]);
+}

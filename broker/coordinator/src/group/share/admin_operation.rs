@@ -59,6 +59,11 @@ impl ShareGroup {
             return reply.send(Err(ResponseError::NonEmptyGroup));
         }
         let mut next = self.state.clone();
+        if !matches!(admin_operation, AdminOperation::Reset(_)) {
+            // Partitions that were just initialized have state to delete too.
+            let (epoch, fresh) = std::mem::take(&mut self.fresh);
+            next.keep(epoch, &fresh, context.topics);
+        }
         match admin_operation {
             AdminOperation::Delete => {
                 next.forget(|_| true);
