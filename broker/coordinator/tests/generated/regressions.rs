@@ -37,3 +37,8 @@ fn a_share_group_is_deleted_while_its_partitions_are_initialized() {
     let alter = AlterOffsets { topic: 0, percent: 0 };
     check(Protocol::Share, &[0b01], &[Set(Component::ShareLog, Health::Slow), Step(0), alter, DeleteGroup]);
 }
+
+#[test]
+fn a_share_member_loses_an_unsubscribed_topic_at_once() {
+    check(Protocol::Share, &[0b01], &[Step(0), Subscribe(0, 0b10), Step(0)]);
+}

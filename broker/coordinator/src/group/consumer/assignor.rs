@@ -69,7 +69,7 @@ impl GroupSpec {
         })
     }
 
-    pub(super) fn wants(&self, member: &StrBytes, topic: &TopicId) -> bool {
+    pub(crate) fn wants(&self, member: &StrBytes, topic: &TopicId) -> bool {
         self.members.get(member).is_some_and(|topics| topics.contains(topic))
     }
 }

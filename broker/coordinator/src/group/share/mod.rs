@@ -247,7 +247,7 @@ impl ShareGroup {
         {
             next.assign(&spec, context.now);
         }
-        result.iter().for_each(|heartbeat| next.catch_up(&heartbeat.request.member_id));
+        result.iter().for_each(|heartbeat| next.catch_up(&heartbeat.request.member_id, &spec));
         let answers = result.into_iter().map(|heartbeat| {
             let answer = self.answer(&next, &heartbeat.request, context);
             (heartbeat.reply, answer)

@@ -130,15 +130,16 @@ impl ShareGroupState {
     }
 
     /// Tells a member what it reads now.
-    pub(super) fn catch_up(&mut self, member_id: &StrBytes) {
+    pub(super) fn catch_up(&mut self, member_id: &StrBytes, spec: &GroupSpec) {
         let target = self.target.get(member_id).cloned().unwrap_or_default();
-        if let Some(member) = self.members.get_mut(member_id)
-            && member.epoch != self.target_epoch
-        {
+        let Some(member) = self.members.get_mut(member_id) else { return };
+        if member.epoch != self.target_epoch {
             member.former_epoch = member.epoch;
             member.epoch = self.target_epoch;
             member.assigned = target;
         }
+        // The target can be older than the subscription, while the assignment interval runs.
+        member.assigned.retain(|(topic, _)| spec.wants(member_id, topic));
     }
 
     /// Notes that the deliveries of partitions are kept from now on, in an epoch of the group that is theirs.
