@@ -23,13 +23,20 @@ impl Subscription {
     /// Reads a subscription of any version, or `None` where it is none.
     pub(crate) fn read(mut bytes: Bytes) -> Option<Self> {
         let version = bytes.try_get_i16().ok()?;
-        let topics = (0..read_count(&mut bytes)?).map(|_| read_text(&mut bytes)).collect::<Option<_>>()?;
+        let topics = read_names(&mut bytes)?;
         let user_data_bytes = usize::try_from(bytes.try_get_i32().ok()?).unwrap_or(0);
         if version < 1 || bytes.remaining() < user_data_bytes {
             return Some(Self { topics, owned: BTreeMap::new() });
         }
         bytes.advance(user_data_bytes);
         Some(Self { topics, owned: read_partitions(&mut bytes)? })
+    }
+
+    /// Reads only the topics. As in Kafka, the fields of later versions may be missing: some clients claim a
+    /// version whose fields they do not write.
+    pub(crate) fn read_topics(mut bytes: Bytes) -> Option<Vec<String>> {
+        let _version = bytes.try_get_i16().ok()?;
+        read_names(&mut bytes)
     }
 }
 
@@ -65,6 +72,10 @@ fn read_partitions(bytes: &mut Bytes) -> Option<BTreeMap<String, Vec<i32>>> {
         topics.entry(topic).or_default().extend(partitions);
     }
     Some(topics)
+}
+
+fn read_names(bytes: &mut Bytes) -> Option<Vec<String>> {
+    (0..read_count(bytes)?).map(|_| read_text(bytes)).collect()
 }
 
 fn read_count(bytes: &mut Bytes) -> Option<i32> {

@@ -42,3 +42,8 @@ fn a_share_group_is_deleted_while_its_partitions_are_initialized() {
 fn a_share_member_loses_an_unsubscribed_topic_at_once() {
     check(Protocol::Share, &[0b01], &[Step(0), Subscribe(0, 0b10), Step(0)]);
 }
+
+#[test]
+fn offset_delete_reads_a_subscription_that_lacks_later_fields() {
+    check(Protocol::Classic(1, 0), &[0b01], &[Rounds(6), DeleteOffsets { topic: 1 }]);
+}

@@ -80,7 +80,7 @@ impl ClassicGroup {
             return None;
         }
         for member in self.members.values() {
-            topics.extend(Subscription::read(member.metadata(self.protocol.as_ref()))?.topics);
+            topics.extend(Subscription::read_topics(member.metadata(self.protocol.as_ref()))?);
         }
         Some(topics)
     }
