@@ -232,13 +232,15 @@ impl Deliveries {
         let (mut acquired, mut count, mut next) = (Vec::new(), 0, from.0);
         for (first, last) in batches {
             let is_full = last.0 >= self.end && self.end - self.start >= self.limits.in_flight_max;
-            if count >= size.records_max || is_full {
+            // After a restart the end offset can be inside a batch. The records before it are in flight already,
+            // and must be delivered for the start offset to move.
+            if count >= size.records_max || (is_full && first.0 >= self.end) {
                 self.advance();
                 return acquired;
             }
             self.give_up(next, first.0 - 1);
             next = last.0 + 1;
-            if last.0 >= self.end {
+            if last.0 >= self.end && !is_full {
                 let never = Delivery { state: RecordState::Waiting, count: 0, is_dirty: false };
                 self.records.set(self.end, last.0, never);
                 self.end = next;
@@ -256,6 +258,10 @@ impl Deliveries {
                 debug_assert!(self.start <= first && last < self.end, "only in-flight records are acquired");
                 let got = Acquired { first: Offset(first), last: Offset(last), deliveries };
                 push(&mut acquired, got, size.portion);
+            }
+            if is_full {
+                self.advance();
+                return acquired;
             }
         }
         self.give_up(next, upto.0 - 1);

@@ -1,6 +1,6 @@
 //! Shrunk plans of faults that are fixed. They stay when a change to the generator gives the seeds other plans.
 
-use coordinator::share::DeliveryLimits;
+use coordinator::share::{AcknowledgeType, DeliveryLimits};
 
 use super::plan::Event::*;
 use super::plan::{Component, Event, Health, MemberSetup, PeriodicCommit, Plan, Protocol, Setup, TopicSet};
@@ -46,4 +46,16 @@ fn a_share_member_loses_an_unsubscribed_topic_at_once() {
 #[test]
 fn offset_delete_reads_a_subscription_that_lacks_later_fields() {
     check(Protocol::Classic(1, 0), &[0b01], &[Rounds(6), DeleteOffsets { topic: 1 }]);
+}
+
+#[test]
+fn a_share_partition_resumes_inside_a_large_batch() {
+    let events = [
+        Produce { topic: 0, partition: 0, records: 36, gap: 0, poison: None },
+        Step(0),
+        ShareFetch { member: 0, records_max: 20, is_limit_strict: true },
+        Acknowledge(0, AcknowledgeType::Release, 1),
+        ChangeLeaders { topic: 0 },
+    ];
+    check(Protocol::Share, &[0b01], &events);
 }
