@@ -59,3 +59,16 @@ fn a_share_partition_resumes_inside_a_large_batch() {
     ];
     check(Protocol::Share, &[0b01], &events);
 }
+
+#[test]
+fn a_member_that_is_being_removed_cannot_commit() {
+    for protocol in [Protocol::Consumer, Protocol::Streams] {
+        for commit in [Commit(0), CommitInTransaction(0)] {
+            check(
+                protocol,
+                &[0b01],
+                &[Rounds(6), Set(Component::GroupLog, Health::Slow), Wait(11_000), commit],
+            );
+        }
+    }
+}

@@ -16,7 +16,10 @@ impl ConsumerGroup {
         has_member_epochs: bool,
         topics: &dyn Topics,
     ) -> Result<(), ResponseError> {
-        let member = self.state.members.get(&commit.member_id).ok_or(ResponseError::UnknownMemberId)?;
+        // The commit would follow the member's removal in the log, when others may have its partitions.
+        let member =
+            self.state.members.get(&commit.member_id).filter(|_| !self.leaving.contains(&commit.member_id));
+        let member = member.ok_or(ResponseError::UnknownMemberId)?;
         if !has_member_epochs && member.terms.is_none() {
             return Err(ResponseError::UnsupportedVersion);
         }

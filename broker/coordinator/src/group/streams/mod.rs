@@ -21,6 +21,8 @@ mod tasks;
 mod topology;
 mod validate;
 
+use std::collections::BTreeSet;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::streams::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TopicInfo};
@@ -89,6 +91,8 @@ pub(crate) struct StreamsGroup {
     waiting: Vec<Heartbeat>,
     /// Whether a change is on its way to the log.
     writing: bool,
+    /// The members that the pending change removes.
+    leaving: BTreeSet<StrBytes>,
 }
 
 impl StreamsGroup {
@@ -206,6 +210,8 @@ impl StreamsGroup {
         let records: Vec<Record> =
             replaced.into_iter().map(Into::into).chain(changes.into_iter().map(Into::into)).collect();
         self.writing = true;
+        self.leaving =
+            self.state.members.keys().filter(|id| !change.next.members.contains_key(*id)).cloned().collect();
         context.append(records, Step::Streams { group_id: self.id.clone(), change });
     }
 
@@ -213,6 +219,7 @@ impl StreamsGroup {
     pub(crate) fn changed(&mut self, change: Change, appended: Appended, context: &mut Context<'_>) {
         debug_assert!(self.writing, "a group is neither replaced nor removed while its change is written");
         self.writing = false;
+        self.leaving.clear();
         match appended {
             Ok(_) => self.commit(change, context),
             Err(error) => {

@@ -12,8 +12,10 @@ use crate::group::Commit;
 impl StreamsGroup {
     /// An earlier member epoch is accepted for the inputs of tasks that the member has owned since that epoch.
     pub(crate) fn may_commit(&self, commit: &Commit, has_member_epochs: bool) -> Result<(), ResponseError> {
-        let current =
-            &self.state.members.get(&commit.member_id).ok_or(ResponseError::UnknownMemberId)?.current;
+        // The commit would follow the member's removal in the log, when others may have its tasks.
+        let member =
+            self.state.members.get(&commit.member_id).filter(|_| !self.leaving.contains(&commit.member_id));
+        let current = &member.ok_or(ResponseError::UnknownMemberId)?.current;
         if !has_member_epochs {
             return Err(ResponseError::UnsupportedVersion);
         }
