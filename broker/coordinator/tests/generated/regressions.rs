@@ -72,3 +72,19 @@ fn a_member_that_is_being_removed_cannot_commit() {
         }
     }
 }
+
+#[test]
+fn share_offsets_are_altered_while_their_deletion_waits_for_a_retry() {
+    let deletion_fails = [
+        Step(0),
+        AllLeave,
+        Set(Component::Persister, Health::Failing),
+        DeleteOffsets { topic: 0 },
+        Set(Component::Persister, Health::Healthy),
+    ];
+    check(
+        Protocol::Share,
+        &[0b01],
+        &[&deletion_fails[..], &[AlterOffsets { topic: 0, percent: 0 }]].concat(),
+    );
+}

@@ -74,6 +74,10 @@ impl ShareGroup {
                 next.forget(|topic| topics.contains(topic));
                 self.write(next, Vec::new(), Some(reply), context);
             }
+            // A deletion that waits for its retry would delete the new state.
+            AdminOperation::Reset(_) if !self.state.forgetting.is_empty() => {
+                reply.send(Err(ResponseError::CoordinatorNotAvailable));
+            }
             AdminOperation::Reset(partitions) => {
                 let kind = PersisterOperation::Initialize {
                     state_epoch: self.state.epoch.max(FIRST_EPOCH) + 1,
