@@ -154,7 +154,7 @@ fn section(index: usize, scenario: &ScenarioRecord, events: &RunEvents) -> Marku
                 p.quiet { "Skipped: " (reason) "." }
             } @else {
                 (timeline(scenario, events.unwrap_or_default()))
-                @if events.is_none() { p.quiet { "This record has no node outages or fault rules. See its steps." } }
+                @if events.is_none() { p.quiet { "Outages and faults were not recorded in this run; the steps name them." } }
             }
             @if !scenario.clocks.is_empty() { p.quiet { (clocks(scenario)) } }
         }

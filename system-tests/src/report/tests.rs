@@ -167,7 +167,7 @@ fn the_record_of_an_earlier_release_still_renders() {
     write(directory.path(), &read(directory.path()).unwrap()).unwrap();
 
     let page = fs::read_to_string(directory.path().join("report.html")).unwrap();
-    assert_in_order(&page, &["1 failed", "Topic orders", "saturated", "has no node outages"]);
+    assert_in_order(&page, &["1 failed", "Topic orders", "saturated", "were not recorded"]);
 }
 
 #[test]

@@ -52,7 +52,10 @@ impl Timeline<'_> {
     fn throughput(&self, topic: &str, series: &[Vec<Sample>]) -> Markup {
         let peak = series.iter().flatten().map(|sample| sample.bytes_per_second).fold(0.0, f64::max);
         let unit = 1024_f64.powf(peak.max(1.0).log(1024.0).floor());
-        let top = round_up(peak.max(1.0) / unit) * unit;
+        let top = match round_up(peak.max(1.0) / unit) {
+            1000.0.. => 1024.0 * unit,
+            round => round * unit,
+        };
 
         let shapes = html! {
             @for samples in series {

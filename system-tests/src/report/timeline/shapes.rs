@@ -8,8 +8,6 @@ use super::axis::Axis;
 
 /// A curve keeps at most two points in each of this many columns.
 const COLUMNS: f64 = 500.0;
-/// A bar narrower than this percentage of the axis has no room for text.
-const TEXT_PERCENT_MIN: f64 = 2.0;
 
 /// A time, and a height from 0 to 1.
 pub(super) type Point = (f64, f64);
@@ -49,7 +47,7 @@ pub(super) fn bar(axis: Axis, class: &str, from_s: f64, to_s: f64, text: &str) -
         if to_s > from_s { format!("{from_s:.1} to {to_s:.1} s") } else { format!("at {from_s:.1} s") };
     html! {
         span.bar.(class) style=(format!("left:{left:.2}%;width:{width:.2}%")) title=(format!("{text}: {times}")) {
-            @if width >= TEXT_PERCENT_MIN { (text) }
+            span { (text) }
         }
     }
 }

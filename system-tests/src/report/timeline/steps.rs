@@ -24,8 +24,9 @@ impl Timeline<'_> {
                 @for (number, step) in (1..).zip(steps) {
                     @let label = html! {
                         span.broken[!step.held] title=(step.name) { (number) " " @if !step.held { "✗ " } (step.name) }
+                        small { (format!("{:.1} s", step.to_s - step.from_s)) }
                     };
-                    (lane(&label, &self.step_bar(step, &format!("{:.1} s", step.to_s - step.from_s))))
+                    (lane(&label, &self.step_bar(step, &step.name)))
                 }
             }
         }
