@@ -67,6 +67,7 @@ impl Injector<'_> {
     fn corrupt(&mut self, id: i32, selected: Disks) -> anyhow::Result<()> {
         for disk in self.disks(id, selected)? {
             if !disk.output(CORRUPT)?.is_empty() {
+                disk.events.instant("segment corrupted");
                 let name = disk.name.clone();
                 self.state(id).marks.insert((name, CORRUPTED));
                 return Ok(());

@@ -37,7 +37,7 @@ struct Destination {
 }
 
 impl EventSource {
-    fn attach(&self, recorder: &Arc<Recorder>, subject: Subject) {
+    pub(super) fn attach(&self, recorder: &Arc<Recorder>, subject: Subject) {
         *self.0.lock() = Some(Destination { recorder: Arc::clone(recorder), subject });
     }
 

@@ -3,12 +3,14 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use rustix::process::Signal;
 
 use super::{Disk, Layout, MIB};
 use crate::backend::{Backend as _, Loopback, Medium, Process, Skip};
+use crate::report::{Recorder, Subject};
 use crate::wait::{self, Probe, TIMEOUT};
 
 const BUCKET: &str = "cold";
@@ -80,10 +82,18 @@ impl RemoteStore {
             .property("rsm.config.secret.access.key", SECRET_KEY)
     }
 
+    /// Names the store's faults in the report from now on.
+    pub(crate) fn record(&self, recorder: &Arc<Recorder>) {
+        self.disk.events.attach(recorder, Subject::Disk("remote store".into()));
+    }
+
     /// Leaves requests without a response, or lets them go on.
     pub(crate) fn set_hung(&self, is_hung: bool) -> anyhow::Result<()> {
         match (&self.server, is_hung) {
-            (Some((server, _)), _) => server.signal(if is_hung { Signal::STOP } else { Signal::CONT }),
+            (Some((server, _)), _) => {
+                server.signal(if is_hung { Signal::STOP } else { Signal::CONT });
+                self.disk.events.set("paused", is_hung);
+            }
             (None, true) => self.disk.hang()?,
             (None, false) => self.disk.repair()?,
         }

@@ -32,6 +32,7 @@ impl TestContext {
             return Err(Skip("Apache Kafka needs a plugin for tiered storage").into());
         }
         let store = self.step("start the remote store", || RemoteStore::start(&self.folder, kind))?;
+        store.record(&self.recorder);
         let cluster = self.cluster(&store.attach(layout))?;
         if !cluster.nodes().iter().all(|node| node.address.ip().is_loopback()) {
             return Err(Skip("the remote store needs the loopback backend").into());
