@@ -130,7 +130,8 @@ impl Recorder {
         match &result {
             Ok(()) => self.view.step_ends(name, self.now_s() - from_s, true),
             Err(error) => {
-                self.say(&terminal_text(&format!("! {name} failed, which is allowed: {error:#}"), 2))
+                let text = terminal_text(&format!("! {name} failed, which is allowed: {error:#}"), 2);
+                text.lines().for_each(|line| self.say(line));
             }
         }
         result

@@ -119,7 +119,7 @@ impl JobRunner<'_> {
         verdict: TestOutcome,
     ) -> anyhow::Result<()> {
         if let TestOutcome::Skipped(reason) | TestOutcome::Failed(reason) = &verdict {
-            view.say(&terminal_text(reason, 2));
+            terminal_text(reason, 2).lines().for_each(|line| view.say(line));
         }
         view.clear();
         let scenario = context.recorder.finish(verdict);
