@@ -21,9 +21,14 @@ fn on_one_node(text: &str) -> anyhow::Result<(Option<i32>, String)> {
     run(directory.path(), &["run", "test.toml"])
 }
 
+/// The output as one line, since failures are wrapped and indented.
+fn unwrapped(output: &str) -> String {
+    output.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 fn fails_with(text: &str, reason: &str) -> anyhow::Result<()> {
     let (code, output) = on_one_node(text)?;
-    assert!(code == Some(1) && output.contains(reason), "{text}");
+    assert!(code == Some(1) && unwrapped(&output).contains(reason), "{text}");
     Ok(())
 }
 
@@ -75,7 +80,7 @@ fn a_failing_step_fails_the_scenario() -> anyhow::Result<()> {
 fn a_failing_application_fails_the_scenario_also_in_a_step_that_may_fail() -> anyhow::Result<()> {
     let text = "application = [{ name = 'shop', command = 'echo cannot reach $BOOTSTRAP_SERVERS; exit 3' }]
         step = [{ wait = 'no-leader', may_fail = true }]";
-    fails_with(text, "application shop failed: exit status: 3; the end of its output:\ncannot reach 127.")
+    fails_with(text, "application shop failed: exit status: 3; the end of its output: cannot reach 127.")
 }
 
 #[test]
@@ -84,7 +89,7 @@ fn a_misspelt_property_and_a_producers_error_are_shown() -> anyhow::Result<()> {
         producer = [{ topic = 'orders', record_size = '8KiB', config = { message.max.bytes = 2000 } }]
         timeout = '10s'";
     let (code, output) = on_one_node(text)?;
-    assert!(code == Some(1) && output.contains("too large"));
+    assert!(code == Some(1) && unwrapped(&output).contains("too large"));
     assert!(output.lines().any(|line| line.contains("node 1 warns") && line.contains("log.retension.ms")));
     Ok(())
 }
