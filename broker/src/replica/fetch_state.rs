@@ -32,6 +32,8 @@ pub(super) struct PartitionFetchState {
     named: Option<Position>,
     /// It does not have all that is committed.
     lags: bool,
+    /// The log end offset when the leader last responded that the next records are only remote.
+    remote_from: Option<Offset>,
     pub(super) backoff: Backoff,
 }
 
@@ -39,7 +41,7 @@ impl PartitionFetchState {
     /// `None` where the replica does not follow that leader.
     pub(super) fn begin(partition: Arc<Partition>, leader: BrokerId, backoff: Backoff) -> Option<Self> {
         let following = partition.following().filter(|following| following.leader == leader)?;
-        Some(Self { partition, following, named: None, lags: true, backoff })
+        Some(Self { partition, following, named: None, lags: true, remote_from: None, backoff })
     }
 
     pub(super) fn key(&self) -> Key {
@@ -118,7 +120,13 @@ impl PartitionFetchState {
                 None => return false,
             },
             Some(ResponseError::OffsetMovedToTieredStorage) => {
+                let end = partition.log().end_offset();
                 partition.restart_from_remote(*following, self.leader_offsets(leader));
+                // A restart that has moved the log was no failure. A long backoff would let the leader offload
+                // its next segment first, each time, and the follower would never catch up.
+                if self.remote_from.replace(end) != Some(end) {
+                    self.backoff.reset();
+                }
                 return false;
             }
             Some(ResponseError::CorruptMessage) if self.backoff.failures().is_power_of_two() => {

@@ -1,8 +1,12 @@
 //! Remote records when replicas diverge, move, or lose files.
 
+use std::time::Duration;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, TopicName};
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use rustix::io::Errno;
 
 use super::tiered::*;
 use crate::cluster::{Cluster, fetch, until};
@@ -118,5 +122,43 @@ async fn an_empty_store_is_not_taken_for_deleted_records_and_gets_no_segment() {
     std::fs::rename(&aside, store.path()).unwrap();
     cluster.start_member(1).await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..20));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_catches_up_with_a_leader_that_keeps_offloading() {
+    let store = Store::new();
+    let mut cluster = store.start(2).await;
+    write(&cluster, "idle", &[1, 2], 0).await;
+    write(&cluster, "t", &[1, 2], 0).await;
+    alter(&cluster, "t", &OFFLOAD).await.unwrap();
+    cluster.stop_member(2).await;
+    append(&cluster, "t", 0..10).await;
+    until_local_segments(&cluster, 1, "t", 1).await;
+
+    // Its restarts fail until its backoff has reached the limit.
+    let rule = Rule::new("fault", Effect::Errno(ErrorNumber(Errno::IO)))
+        .on([Operation::Read])
+        .at("**/producers.snapshot");
+    store.0.faults().replace(vec![rule]).unwrap();
+    cluster.start_member(2).await;
+    until("the follower has failed often", async || {
+        store.0.faults().wait_for_hits("fault", 8, Duration::ZERO)
+    })
+    .await;
+
+    let keep_writing = async {
+        for offset in 10.. {
+            append(&cluster, "t", offset..offset + 1).await;
+            if offset == 20 {
+                store.repair();
+            }
+            tokio::time::sleep(Duration::from_millis(150)).await;
+        }
+    };
+    tokio::select! {
+        () = keep_writing => unreachable!(),
+        _ = cluster.until_partition("the follower is in sync", "t", |it| it.isr_nodes.len() == 2) => {}
+    }
     cluster.stop().await;
 }
