@@ -30,7 +30,11 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     context.progress("records are written", &producers, 400)?;
     context.is_offloaded(cluster, "orders")?;
 
+    // The disks fill within seconds. They must be nearly empty when the next records are counted.
+    producers.set_paused(true);
+    context.space_is_back(cluster, 20 * MIB)?;
     context.step("the store hangs", || store.set_hung(true))?;
+    producers.set_paused(false);
     let filled = (|| {
         context.progress("the producers continue", &producers, 400)?;
         context.metric_is(cluster, 1, "remote_storage_up", 0)?;

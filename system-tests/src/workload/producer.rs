@@ -122,6 +122,7 @@ impl Load {
             sent: Mutex::new(if options.is_unchecked { SentLog::sampled() } else { SentLog::complete() }),
             last_error: Mutex::default(),
             acknowledged: Arc::default(),
+            is_paused: AtomicBool::new(false),
             stop: AtomicBool::new(false),
             abandon: AtomicBool::new(false),
         });
@@ -191,6 +192,7 @@ struct Shared {
     sent: Mutex<SentLog>,
     last_error: Mutex<Option<String>>,
     acknowledged: Arc<AtomicU64>,
+    is_paused: AtomicBool,
     stop: AtomicBool,
     /// Nobody wants to know what comes of the records under way.
     abandon: AtomicBool,
@@ -257,6 +259,11 @@ impl Producers {
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
         self.shared.acknowledged.load(Ordering::Relaxed)
+    }
+
+    /// Holds back further records, or lets them go on. Those already sent are still delivered.
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        self.shared.is_paused.store(is_paused, Ordering::Relaxed);
     }
 
     /// The latest error of a send, a delivery or a transaction.
@@ -483,6 +490,9 @@ impl Worker {
 
     /// Serves the client until the next record is due.
     fn wait_until_due(&mut self) {
+        while self.shared.is_paused.load(Ordering::Relaxed) && !self.shared.stopped() {
+            self.client.poll(POLL);
+        }
         let Some(pace) = &mut self.pace else { return };
         let due = pace.next(self.shared.clock.now());
         while let Some(left) = due.checked_sub(self.shared.clock.now()).filter(|left| !left.is_zero()) {
