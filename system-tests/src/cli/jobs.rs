@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::cluster::MIB;
 
 /// A scenario waits for most of its time.
-const JOBS_PER_CPU: usize = 3;
+const JOBS_PER_CPU: usize = 2;
 /// The memory for the nodes, clients and disks of one scenario.
 const JOB_BYTES: u64 = 512 * MIB;
 

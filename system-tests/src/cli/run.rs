@@ -14,7 +14,7 @@ use super::{BackendName, Machines, TargetName, files, jobs, verdict};
 use crate::plan::Plan;
 use crate::sabotage::Bug;
 use crate::scenario::{self, Job, Options, Scenario, Suite, TestContext, Tier};
-use crate::target::{self, ApacheKafka, ClusterSpec, Plimsoll};
+use crate::target::{self, ApacheKafka, Build, ClusterSpec, Plimsoll};
 use crate::view::{Overview, View};
 use crate::{session, wait};
 
@@ -51,7 +51,7 @@ pub(super) struct Arguments {
     /// Write run.json, report.html, junit.xml and the nodes' logs into this directory.
     #[arg(long)]
     report: Option<PathBuf>,
-    /// The number of scenarios that run at the same time [default: three for each CPU, as far as memory allows;
+    /// The number of scenarios that run at the same time [default: two for each CPU, as far as memory allows;
     /// one with scenario files, --hosts or Apache Kafka].
     #[arg(long, short, value_name = "N")]
     jobs: Option<NonZeroUsize>,
@@ -69,13 +69,15 @@ impl Arguments {
             "--secure needs the loopback backend"
         );
         let at_once = self.jobs(&scenarios)?;
+        let build = if scenarios.iter().all(Chosen::is_default) { Build::Quick } else { Build::Complete };
         let view = View::lines();
         let names = if self.target.is_empty() { vec![TargetName::Plimsoll] } else { self.target.clone() };
-        let next = self.upgrade_to.map(|name| cast(name, &view)).transpose()?.map(|cast| cast.brokers);
+        let next =
+            self.upgrade_to.map(|name| prepare(name, build, &view)).transpose()?.map(|cast| cast.brokers);
         let casts = names
             .iter()
             .map(|name| {
-                let cast = cast(*name, &view)?.with_bug(self.sabotage)?;
+                let cast = prepare(*name, build, &view)?.with_bug(self.sabotage)?;
                 let cast = ClusterSpec { next: next.clone(), backend: self.machines.backend(), ..cast };
                 Ok(match &self.upgrade_from {
                     Some(older) => cast.upgraded_from(Plimsoll::at(older)?),
@@ -178,6 +180,10 @@ enum Chosen {
 }
 
 impl Chosen {
+    fn is_default(&self) -> bool {
+        matches!(self, Self::BuiltIn(scenario) if scenario.tier == Tier::Default)
+    }
+
     fn job<'a>(
         &'a self,
         spec: &'a ClusterSpec,
@@ -217,10 +223,16 @@ fn write_report(suite: &Suite) -> anyhow::Result<()> {
 
 /// Prepares the brokers that a name stands for.
 pub(super) fn cast(name: TargetName, view: &View) -> anyhow::Result<ClusterSpec> {
+    prepare(name, Build::Complete, view)
+}
+
+fn prepare(name: TargetName, build: Build, view: &View) -> anyhow::Result<ClusterSpec> {
     let say = |line: &str| view.say(line);
     Ok(match name {
-        TargetName::Plimsoll => ClusterSpec::new(Plimsoll::prepare(say)?),
+        TargetName::Plimsoll => ClusterSpec::new(Plimsoll::prepare_build(build, say)?),
         TargetName::ApacheKafka => ClusterSpec::new(ApacheKafka::prepare(say)?),
-        TargetName::Mixed => ClusterSpec::new(Plimsoll::prepare(say)?).under(ApacheKafka::prepare(say)?),
+        TargetName::Mixed => {
+            ClusterSpec::new(Plimsoll::prepare_build(build, say)?).under(ApacheKafka::prepare(say)?)
+        }
     })
 }

@@ -16,7 +16,7 @@ use crate::sabotage::{Sabotage, Sabotaged};
 pub use apache_kafka::ApacheKafka;
 pub(crate) use apache_kafka::cache_dir;
 pub use plimsoll::Plimsoll;
-pub(crate) use plimsoll::cargo_target_directory;
+pub(crate) use plimsoll::{Build, cargo_target_directory};
 
 /// The broker implementation and the hosts of a cluster.
 #[derive(Clone, Debug)]

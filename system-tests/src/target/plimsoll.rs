@@ -11,6 +11,15 @@ use crate::cluster::Layout;
 
 const PROGRAM: &str = "plimsoll";
 
+/// What cargo is to build.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Build {
+    Complete,
+    /// For the shortest first run, a debug build leaves out the cloud stores and the state for incremental
+    /// compilation. Other profiles are complete.
+    Quick,
+}
+
 /// The `plimsoll` binary.
 #[derive(Clone, Debug)]
 pub struct Plimsoll {
@@ -31,6 +40,10 @@ impl Plimsoll {
     /// # Errors
     /// When there is none and cargo cannot build it.
     pub fn prepare(progress: impl Fn(&str)) -> anyhow::Result<Self> {
+        Self::prepare_build(Build::Complete, progress)
+    }
+
+    pub(crate) fn prepare_build(kind: Build, progress: impl Fn(&str)) -> anyhow::Result<Self> {
         if let Some(program) = std::env::var_os("PLIMSOLL") {
             return Ok(Self { program: program.into() });
         }
@@ -47,7 +60,7 @@ impl Plimsoll {
         let is_built = std::env::var_os("NEXTEST").is_some() && program.exists();
         if !is_built && manifest.exists() && is_cargo_target(folder) {
             progress("building plimsoll");
-            build(manifest, folder)?;
+            build(kind, manifest, folder)?;
         }
         if program.exists() {
             return Ok(Self { program });
@@ -77,12 +90,17 @@ fn is_cargo_target(folder: &Path) -> bool {
     folder.join(".cargo-lock").exists()
 }
 
-fn build(manifest: &Path, folder: &Path) -> anyhow::Result<()> {
+fn build(kind: Build, manifest: &Path, folder: &Path) -> anyhow::Result<()> {
     let profile = match folder.file_name().and_then(|name| name.to_str()) {
         Some("debug") | None => "dev",
         Some(profile) => profile,
     };
     let target = folder.parent().context("the target directory")?;
+    let options: &[&str] = if kind == Build::Quick && profile == "dev" {
+        &["--no-default-features", "--config", "profile.dev.package.broker.incremental=false"]
+    } else {
+        &[]
+    };
     // With the features that dependencies have in the whole workspace, so that it is not built again after
     // that.
     let status = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
@@ -90,6 +108,7 @@ fn build(manifest: &Path, folder: &Path) -> anyhow::Result<()> {
         .arg(manifest)
         .arg("--target-dir")
         .arg(target)
+        .args(options)
         .status()
         .context("running cargo")?;
     ensure!(status.success(), "cargo could not build {PROGRAM}");

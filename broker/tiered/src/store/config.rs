@@ -2,16 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreScheme, RetryConfig};
+use object_store::{ObjectStore, ObjectStoreScheme};
 use url::Url;
 
 /// The place of the remote objects.
@@ -81,27 +77,15 @@ impl StoreConfig {
             return Err(StoreConfigError::SecretInUrl);
         }
         let (scheme, root) = ObjectStoreScheme::parse(&url).map_err(|_| StoreConfigError::Url)?;
-        // A failed operation is repeated as a whole, so the client need not try for long.
-        let retry = RetryConfig { max_retries: 2, retry_timeout: self.timeout, ..RetryConfig::default() };
-        macro_rules! cloud {
-            ($builder:ty, $kind:literal) => {{
-                let builder = <$builder>::from_env().with_url(url.as_str()).with_retry(retry);
-                let options = self.options($kind)?.into_iter();
-                let built =
-                    options.fold(builder, |builder, (key, value)| builder.with_config(key, value)).build();
-                Arc::new(built.map_err(|error| StoreConfigError::Client(error.to_string()))?)
-            }};
+        match scheme {
+            ObjectStoreScheme::Local => self.directory(&url, root),
+            #[cfg(feature = "cloud")]
+            _ => Ok(Backend { objects: self.cloud_client(&scheme, &url)?, root, directory: None }),
+            #[cfg(not(feature = "cloud"))]
+            _ => Err(StoreConfigError::Client(
+                "this build supports only a directory, because it lacks the cargo feature `cloud`".to_owned(),
+            )),
         }
-        let objects: Arc<dyn ObjectStore> = match scheme {
-            ObjectStoreScheme::AmazonS3 => cloud!(AmazonS3Builder, "S3"),
-            ObjectStoreScheme::GoogleCloudStorage => {
-                cloud!(GoogleCloudStorageBuilder, "Google Cloud Storage")
-            }
-            ObjectStoreScheme::MicrosoftAzure => cloud!(MicrosoftAzureBuilder, "Azure Blob Storage"),
-            ObjectStoreScheme::Local => return self.directory(&url, root),
-            _ => return Err(StoreConfigError::Url),
-        };
-        Ok(Backend { objects, root, directory: None })
     }
 
     fn directory(&self, url: &Url, root: Path) -> Result<Backend, StoreConfigError> {
@@ -115,25 +99,9 @@ impl StoreConfig {
             directory: Some(directory),
         })
     }
-
-    /// The options as the client names them, after those that follow from other settings.
-    fn options<K: FromStr>(&self, kind: &'static str) -> Result<Vec<(K, String)>, StoreConfigError> {
-        let mut implied = vec![("timeout", format!("{}ms", self.timeout.as_millis()))];
-        if self.options.iter().any(|(name, value)| name.contains("endpoint") && value.starts_with("http://"))
-        {
-            implied.push(("allow_http", "true".to_owned()));
-        }
-        let given = self.options.iter().map(|(name, value)| (name.as_str(), value.trim().to_owned()));
-        let parse = |(name, value): (&str, String)| match name.replace('.', "_").to_ascii_lowercase().parse()
-        {
-            Ok(key) => Ok((key, value)),
-            Err(_) => Err(StoreConfigError::UnknownOption { kind, name: name.to_owned() }),
-        };
-        implied.into_iter().chain(given).map(parse).collect()
-    }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "cloud"))]
 mod tests {
     use super::*;
 

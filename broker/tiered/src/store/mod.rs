@@ -2,6 +2,8 @@
 //! or hangs delays only its callers.
 
 mod buffers;
+#[cfg(feature = "cloud")]
+mod cloud;
 mod config;
 mod health;
 mod staged;
