@@ -122,7 +122,10 @@ async fn only_the_thousand_largest_topics_have_series() {
             .with_num_partitions(1)
             .with_replication_factor(1)
     };
-    client.call(CreateTopicsRequest::default().with_topics((0..1010).map(topic).collect())).await.unwrap();
+    // A forwarded request has five seconds, which a debug build may need for all of these at once.
+    for topics in Vec::from_iter((0..1010).map(topic)).chunks(101) {
+        client.call(CreateTopicsRequest::default().with_topics(topics.to_vec())).await.unwrap();
+    }
     produce_until(&client, create(&client, "used", &[1], &[]).await, 1, 0).await;
     node.until_metric("omitted_topics", 11.0).await;
     assert_eq!(node.get("/metrics").await.unwrap().1.matches("\nplimsoll_topic_size_bytes{").count(), 1000);
