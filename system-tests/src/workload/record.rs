@@ -103,8 +103,11 @@ impl Stamp {
 }
 
 fn checksum(bytes: &[u8]) -> u32 {
+    // `crc_fast::checksum` is inlined into this crate, and so is unoptimized in a debug build. A digest is not.
+    let mut digest = crc_fast::Digest::new(Crc32Iscsi);
+    digest.update(bytes);
     // A CRC-32 fits: the crate returns every width in 64 bits.
-    u32::try_from(crc_fast::checksum(Crc32Iscsi, bytes)).unwrap_or(0)
+    u32::try_from(digest.finalize()).unwrap_or(0)
 }
 
 #[cfg(test)]
