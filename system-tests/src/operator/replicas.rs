@@ -249,3 +249,53 @@ fn add_committed(fetched: &PartitionData, from: i64, contents: &mut ReplicaConte
     }
     Ok(next)
 }
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::fetch_response::AbortedTransaction;
+
+    use super::*;
+
+    const TRANSACTIONAL: u8 = 0x10;
+    const MARKER: u8 = 0x30;
+
+    /// A batch of one record, with a key of four zeros and no value.
+    fn batch(offset: i64, producer: i64, attributes: u8) -> Vec<u8> {
+        let record = [20, 0, 0, 0, 8, 0, 0, 0, 0, 1, 0];
+        let header: [&[u8]; 9] = [
+            &offset.to_be_bytes(),
+            &60_u32.to_be_bytes(),
+            &[0, 0, 0, 0, 2],
+            &[0; 5],
+            &[attributes],
+            &[0; 20],
+            &producer.to_be_bytes(),
+            &[0; 6],
+            &1_u32.to_be_bytes(),
+        ];
+        [&header.concat()[..], &record].concat()
+    }
+
+    #[test]
+    fn markers_aborted_records_and_a_partial_batch_are_left_out() {
+        let batches = [
+            (7, TRANSACTIONAL),
+            (7, TRANSACTIONAL),
+            (8, TRANSACTIONAL),
+            (7, MARKER),
+            (7, TRANSACTIONAL),
+            (-1, 0),
+        ];
+        let mut records: Vec<_> =
+            (0..).zip(batches).flat_map(|(offset, (id, kind))| batch(offset, id, kind)).collect();
+        records.pop();
+        let aborted = AbortedTransaction::default().with_producer_id(7.into()).with_first_offset(1);
+        let fetched = PartitionData::default()
+            .with_records(Some(records.into()))
+            .with_aborted_transactions(Some(vec![aborted]));
+
+        let mut contents = ReplicaContents::default();
+        assert_eq!(add_committed(&fetched, 0, &mut contents).unwrap(), 5);
+        assert!(contents.records.iter().map(|record| record.offset).eq([0, 2, 4]));
+    }
+}

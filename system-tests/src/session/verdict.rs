@@ -141,3 +141,32 @@ fn may_lose_commits(plan: &Plan) -> bool {
         impaired >= copies.max(1)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(broker: &str, steps: &str) -> Plan {
+        let text = format!("broker = {{ {broker} }}\nstep = [{steps}]");
+        crate::plan::parse(&text, "test.toml".as_ref()).unwrap()
+    }
+
+    #[test]
+    fn commits_may_be_lost_only_with_every_acknowledging_replica() {
+        let may_lose = |min_isr, between| {
+            let steps = format!("{{ do = 'power-loss', node = 1 }}, {between}, {{ do = 'wipe', node = 2 }}");
+            may_lose_commits(&plan(&format!("min.insync.replicas = {min_isr}"), &steps))
+        };
+        assert!(!may_lose(2, "{ wait = 'in-sync' }"));
+        assert!(may_lose(1, "{ wait = 'in-sync' }"));
+        assert!(may_lose(2, "{ do = 'start', node = 1 }"));
+        assert!(!may_lose_commits(&plan("", "{ do = 'kill', node = 'all' }")));
+    }
+
+    #[test]
+    fn the_clock_skew_spans_both_directions() {
+        let steps =
+            "{ do = 'set-clock', node = 1, offset = '-1m' }, { do = 'set-clock', node = 2, offset = '2m' }";
+        assert_eq!(clock_skew(&plan("", steps)), Duration::from_secs(180));
+    }
+}

@@ -28,6 +28,7 @@ use crate::wait;
 
 /// The delivery timeout, longer than any scenario keeps a disk full.
 const RETRY_FOR: Duration = Duration::from_secs(600);
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The size of a producer's buffer of unacknowledged records.
 const QUEUE_KIB: &str = "16384";
 
@@ -103,6 +104,11 @@ impl Load {
         !self.client.iter().any(|(key, value)| key == "enable.idempotence" && value == "false")
     }
 
+    fn transaction_timeout(&self) -> Duration {
+        let own = self.client.iter().rfind(|(key, _)| key == "transaction.timeout.ms");
+        own.and_then(|(_, ms)| ms.parse().ok()).map_or(TRANSACTION_TIMEOUT, Duration::from_millis)
+    }
+
     /// Starts the producers. They stop by themselves when their history has 5 million records.
     ///
     /// # Errors
@@ -169,7 +175,7 @@ impl Load {
                 .set("linger.ms", "5")
                 .set("message.timeout.ms", "60000")
                 .set("transactional.id", format!("{}-{number}", self.topic))
-                .set("transaction.timeout.ms", "60000");
+                .set("transaction.timeout.ms", TRANSACTION_TIMEOUT.as_millis().to_string());
         } else {
             // When a pipelined batch gets OUT_OF_ORDER_SEQUENCE_NUMBER because the batch before it was refused,
             // librdkafka bumps its epoch and resends the unacknowledged batches of all partitions. That duplicates
@@ -389,12 +395,17 @@ impl Worker {
             if self.shared.stopped() || self.client.begin_transaction().is_err() {
                 break;
             }
+            let begun = Instant::now();
             for _ in 0..records {
                 self.send(sequence, Some(transaction));
                 sequence += 1;
             }
-            fates.insert((self.number, transaction), self.end_transaction(transaction % 4 == 3));
-            if self.has_aborted_too_early(transaction) {
+            let fate = self.end_transaction(transaction % 4 == 3);
+            fates.insert((self.number, transaction), fate);
+
+            // The coordinator fences a producer whose transaction has timed out. An application starts a new one.
+            let has_timed_out = fate == Fate::Unknown && begun.elapsed() >= self.load.transaction_timeout();
+            if !self.shared.stopped() && (has_timed_out || self.has_aborted_too_early(transaction)) {
                 let Ok(client) = self.load.connect(self.number, &self.bootstrap, &self.shared) else { break };
                 self.client = client;
                 self.init_transactions();
