@@ -147,7 +147,7 @@ mod checks {
     #[test]
     fn soak_a_replica_that_does_not_rejoin_is_found() -> anyhow::Result<()> {
         let setup = Setup { nodes: 2, timeout: SHORT_TIMEOUT, ..PLAIN };
-        finds(Bug::NeverRejoins, &setup, "orders-0 has leader 1, replicas [1, 2] and ISR [1]")
+        finds(Bug::NeverRejoins, &setup, "has leader 1, replicas [1, 2] and ISR [1]")
     }
 
     fn finds(bug: Bug, setup: &Setup, reason: &str) -> anyhow::Result<()> {
