@@ -17,6 +17,8 @@ use crate::workload::{
 
 /// The least time for the final read, however short the scenario's timeout is.
 const READ_TIMEOUT_MIN: Duration = Duration::from_secs(60);
+/// The final read gets a further second for so many records.
+const READ_RATE_MIN: u64 = 10_000;
 /// An abandoned transaction stays open for its timeout of 60 s, and until its coordinator notices.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -132,7 +134,8 @@ impl TestContext {
             })
         };
 
-        let timeout = self.timeout.max(READ_TIMEOUT_MIN);
+        let allowance = Duration::from_secs(history.sent.len() as u64 / READ_RATE_MIN);
+        let timeout = self.timeout.max(READ_TIMEOUT_MIN) + allowance;
         let contents =
             read_records(&cluster.bootstrap(), topic, &ranges, self.clock(), timeout, is_exhausted)?;
         let stuck = contents.unfinished.iter().map(|partition| {
