@@ -8,6 +8,7 @@ mod file;
 pub mod log;
 mod manager;
 mod partition;
+pub mod simulation;
 
 pub use clock::now_ms;
 pub use config::{BallastFailure, StorageConfig};

@@ -5,6 +5,7 @@
 
 mod cache;
 mod catalog;
+mod clock;
 mod error;
 mod layout;
 mod log;

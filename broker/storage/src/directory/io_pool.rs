@@ -26,6 +26,8 @@ pub(crate) struct IoPool {
     queue: Arc<Queue>,
     slots: Arc<Semaphore>,
     threads: Mutex<Vec<JoinHandle<()>>>,
+    /// In a simulation there are no threads, and each job runs when it is pushed.
+    is_inline: bool,
 }
 
 #[derive(Default)]
@@ -62,7 +64,14 @@ fn size_for(configured: Option<usize>, directories: usize, cpus: usize) -> usize
 impl IoPool {
     pub(crate) fn start(name: &str, threads: usize, slots: usize) -> io::Result<Self> {
         let slots = Arc::new(Semaphore::new(slots));
-        let pool = Self { name: name.to_owned(), queue: Arc::default(), slots, threads: Mutex::default() };
+        let is_inline = crate::simulation::is_active();
+        let pool = Self {
+            name: name.to_owned(),
+            queue: Arc::default(),
+            slots,
+            threads: Mutex::default(),
+            is_inline,
+        };
         pool.resize(threads)?;
         Ok(pool)
     }
@@ -71,7 +80,7 @@ impl IoPool {
     pub(crate) fn resize(&self, wanted: usize) -> io::Result<()> {
         let mut threads = self.threads.lock();
         let mut jobs = self.queue.lock();
-        if std::mem::replace(&mut jobs.wanted_threads, wanted) == wanted || jobs.closed {
+        if std::mem::replace(&mut jobs.wanted_threads, wanted) == wanted || jobs.closed || self.is_inline {
             return Ok(());
         }
         threads.retain(|thread| !thread.is_finished());
@@ -108,6 +117,11 @@ impl IoPool {
         let mut jobs = self.queue.lock();
         if jobs.closed {
             return false;
+        }
+        if self.is_inline {
+            drop(jobs);
+            job();
+            return true;
         }
         jobs.waiting.push_back(job);
         wake_one(jobs);

@@ -27,6 +27,11 @@ impl Default for ReturnBackoff {
 }
 
 impl ReturnBackoff {
+    /// One whose wait is over.
+    pub(crate) fn elapsed() -> Self {
+        Self { not_before: Some(Instant::now()), ..Self::default() }
+    }
+
     /// Whether a directory that is saturated at `now` may try to return. Asked often.
     fn allows(&mut self, now: Instant) -> bool {
         let not_before = *self.not_before.get_or_insert_with(|| {

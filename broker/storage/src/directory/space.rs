@@ -30,6 +30,10 @@ pub(crate) struct Space {
 impl Space {
     /// Asks the filesystem that holds `path`.
     pub(super) fn of(path: &Path) -> Result<Self, FileError> {
+        if let Some(environment) = crate::simulation::current() {
+            let (usable_bytes, free_inodes) = environment.free_space(path);
+            return Ok(Self { total_bytes: usable_bytes, usable_bytes, free_inodes: Some(free_inodes) });
+        }
         let stat = rustix::fs::statvfs(path);
         stat.map(Self::from).map_err(|errno| FileError::of("ask for the free space of", path)(errno.into()))
     }

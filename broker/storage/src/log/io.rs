@@ -11,6 +11,7 @@ use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 
 use crate::FileError;
+use crate::simulation::{self, Change};
 
 #[cfg(test)]
 pub(crate) mod fault;
@@ -25,6 +26,11 @@ mod fault {
         crate::activity::record_progress();
         Ok(bytes)
     }
+}
+
+/// The hooks before a system call that changes a file.
+fn check_change(operation: &str, path: &Path, change: Change<'_>) -> Result<(), Errno> {
+    fault::check(operation).and_then(|()| simulation::admit(path, change))
 }
 
 fn error(operation: &'static str, path: &Path, errno: Errno) -> FileError {
@@ -74,6 +80,8 @@ impl DiskFile {
 
     /// Makes an empty file, also in place of one that is there.
     pub(crate) fn create(path: PathBuf) -> Result<Self, FileError> {
+        simulation::admit(&path, Change::Create)
+            .map_err(|errno| FileError { needed_bytes: NEW_FILE_BYTES, ..error("create", &path, errno) })?;
         Self::open_with("create", path, OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC, NEW_FILE_BYTES)
     }
 
@@ -160,6 +168,8 @@ impl DiskFile {
 
     fn write_some(&self, pieces: &[IoSlice<'_>], at: u64, left_bytes: usize) -> Result<usize, Errno> {
         let allowed_bytes = fault::check_write(left_bytes)?;
+        let write = Change::Write { file: self.as_fd(), position: at, size_bytes: left_bytes as u64 };
+        simulation::admit(&self.path, write)?;
         let first = pieces.get(..PIECES_MAX).unwrap_or(pieces);
         if allowed_bytes < left_bytes {
             // Only a test's fault gets here: the write is short, as on a disk that fills.
@@ -174,7 +184,8 @@ impl DiskFile {
 
     /// Cuts the file; this frees space and never needs any.
     pub(crate) fn truncate(&self, size_bytes: u64) -> Result<(), FileError> {
-        let cut = fault::check("truncate").and_then(|()| rustix::fs::ftruncate(&self.descriptor, size_bytes));
+        let cut = check_change("truncate", &self.path, Change::Metadata)
+            .and_then(|()| rustix::fs::ftruncate(&self.descriptor, size_bytes));
         cut.map_err(|errno| self.error("truncate", errno))
     }
 
@@ -192,7 +203,8 @@ impl DiskFile {
 
     /// Makes the content survive a crash. After an error nobody knows what did: never try it again.
     pub(crate) fn sync(&self) -> Result<(), FileError> {
-        let synced = fault::check("sync").and_then(|()| rustix::fs::fdatasync(&self.descriptor));
+        let synced = check_change("sync", &self.path, Change::Sync(self.as_fd()))
+            .and_then(|()| rustix::fs::fdatasync(&self.descriptor));
         synced.map_err(|errno| self.error(SYNC, errno))
     }
 }
@@ -211,7 +223,8 @@ pub(crate) fn size_bytes(path: &Path) -> Result<u64, FileError> {
 
 /// Makes a directory; one that is there is fine.
 pub(crate) fn create_folder(path: &Path) -> Result<(), FileError> {
-    let made = fault::check("create").and_then(|()| rustix::fs::mkdir(path, Mode::from_raw_mode(0o755)));
+    let made = check_change("create", path, Change::Create)
+        .and_then(|()| rustix::fs::mkdir(path, Mode::from_raw_mode(0o755)));
     match made {
         Ok(()) | Err(Errno::EXIST) => Ok(()),
         Err(errno) => Err(FileError { needed_bytes: NEW_FILE_BYTES, ..error("create", path, errno) }),
@@ -220,7 +233,7 @@ pub(crate) fn create_folder(path: &Path) -> Result<(), FileError> {
 
 /// Renames a file in its directory.
 pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), FileError> {
-    let renamed = fault::check("rename").and_then(|()| rustix::fs::rename(from, to));
+    let renamed = check_change("rename", from, Change::Metadata).and_then(|()| rustix::fs::rename(from, to));
     renamed.map_err(|errno| error("rename", from, errno))
 }
 
@@ -231,7 +244,7 @@ pub(crate) fn truncate(path: &Path) -> Result<(), FileError> {
 
 /// Removes a file; one that is not there is fine.
 pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
-    match fault::check("remove").and_then(|()| rustix::fs::unlink(path)) {
+    match check_change("remove", path, Change::Metadata).and_then(|()| rustix::fs::unlink(path)) {
         Ok(()) | Err(Errno::NOENT) => Ok(()),
         Err(errno) => Err(error("remove", path, errno)),
     }
@@ -239,7 +252,7 @@ pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
 
 /// Makes created, renamed and removed names survive a crash.
 pub(crate) fn sync_folder(path: &Path) -> Result<(), FileError> {
-    let synced = fault::check("sync").and_then(|()| {
+    let synced = check_change("sync", path, Change::Metadata).and_then(|()| {
         let folder = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
         rustix::fs::fsync(folder)
     });

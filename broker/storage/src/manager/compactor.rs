@@ -57,6 +57,15 @@ impl Compactor {
         }
     }
 
+    /// Does one round's work without waiting for `log.cleaner.backoff.ms`.
+    pub(super) fn run_once(&self) {
+        if self.directory.state() == State::Saturated {
+            self.relieve(&mut relief::Deferred::new());
+        } else if self.is_enabled {
+            self.compact_due(&mut Refused::new());
+        }
+    }
+
     fn pause(&self) -> Duration {
         *self.mailbox.compaction_backoff.lock()
     }
@@ -103,6 +112,7 @@ impl Compactor {
                 return Outcome::Interrupted;
             }
         };
+        crate::simulation::pause();
         let installed = place.with(place.log().as_mut(), Access::Append, |log| {
             result.take().map_or(Ok(false), |compacted| log.install(compacted, now_ms()))
         });

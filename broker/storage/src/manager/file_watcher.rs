@@ -40,6 +40,7 @@ pub(super) struct FileWatcher {
 }
 
 /// The watcher's state between checks.
+#[derive(Default)]
 struct WatchState {
     watches: Watches,
     /// Files that could not be rebuilt and are not retried.
@@ -52,13 +53,7 @@ struct WatchState {
 
 impl FileWatcher {
     pub(super) fn run(self) {
-        let mut state = WatchState {
-            watches: Watches::new(),
-            given_up: HashMap::new(),
-            has_checkpoints: false,
-            detached: Vec::new(),
-            files_left: 0,
-        };
+        let mut state = WatchState { watches: Watches::new(), ..WatchState::default() };
         let (mut due, mut upkeep_due) = (Instant::now(), Instant::now());
         while self.mailbox.rest(TICK) {
             let mut changed_paths = state.watches.changed_paths();
@@ -81,6 +76,13 @@ impl FileWatcher {
             if changed_paths.all {
                 due = Instant::now() + ROUND.max(now.elapsed() * SHARE);
             }
+        }
+    }
+
+    /// Compares all paths with the open files once.
+    pub(super) fn run_once(&self) {
+        if self.directory.state() != State::Offline {
+            self.look(&ChangedPaths { all: true, ..ChangedPaths::default() }, &mut WatchState::default());
         }
     }
 

@@ -133,6 +133,9 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
         }
     };
     std::thread::scope(|scope| {
+        if crate::simulation::is_active() {
+            return work();
+        }
         for _ in 0..threads.clamp(1, found.len().max(1)) {
             scope.spawn(work);
         }

@@ -94,6 +94,11 @@ impl Table {
 
     /// The logs that are in `directory`.
     pub(super) fn within(&self, directory: &Arc<LogDirectory>) -> Vec<PartitionLog> {
-        self.read().values().filter(|log| log.is_in(directory)).cloned().collect()
+        let mut logs: Vec<_> = self.read().values().filter(|log| log.is_in(directory)).cloned().collect();
+        if crate::simulation::is_active() {
+            // The order of a hash map differs from run to run.
+            logs.sort_by(|a, b| a.topic_partition().cmp(b.topic_partition()));
+        }
+        logs
     }
 }

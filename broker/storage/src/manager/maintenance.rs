@@ -1,6 +1,8 @@
 //! A log directory's periodic maintenance, on its own thread: free space checks, recovery from saturation,
 //! retention, file removal and checkpoints.
 
+mod stepped;
+
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,6 +11,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+
+use stepped::Stepped;
 
 use super::compactor::Compactor;
 use super::file_watcher::FileWatcher;
@@ -38,6 +42,8 @@ pub(super) struct MaintenanceWorker {
     pub(super) mailbox: Arc<Mailbox>,
     directory: Arc<LogDirectory>,
     threads: Mutex<Vec<JoinHandle<()>>>,
+    /// In a simulation, the workers that would run on those threads.
+    stepped: Option<Stepped>,
 }
 
 /// The directory of a deleted log, and when it may be removed.
@@ -71,26 +77,33 @@ impl MaintenanceWorker {
             mailbox: Arc::clone(&mailbox),
             is_enabled: config.compaction,
         };
-        let mut threads = vec![named("compactor").spawn(|| compactor.run())?];
         let scrubber = Scrubber {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
             mailbox: Arc::clone(&mailbox),
         };
-        threads.push(named("scrubber").spawn(|| scrubber.run())?);
         let watcher = FileWatcher {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
             mailbox: Arc::clone(&mailbox),
             directories: config.log_dirs.len(),
         };
-        threads.push(named("file-watcher").spawn(|| watcher.run())?);
-        let (watched, timer) = (Arc::clone(&directory), Arc::clone(&mailbox));
-        threads
-            .push(named("stall-detector").spawn(move || watched.detect_stalls(|pause| timer.rest(pause)))?);
         let work = Work { directory: Arc::clone(&directory), logs, config, mailbox: Arc::clone(&mailbox) };
-        threads.push(named("maintenance").spawn(|| work.run())?);
-        Ok(Self { mailbox, directory, threads: Mutex::new(threads) })
+        if crate::simulation::is_active() {
+            let stepped = Some(Stepped::new(work, compactor, scrubber, watcher));
+            return Ok(Self { mailbox, directory, threads: Mutex::default(), stepped });
+        }
+
+        let watched = Arc::clone(&directory);
+        let timer = Arc::clone(&mailbox);
+        let threads = vec![
+            named("compactor").spawn(|| compactor.run())?,
+            named("scrubber").spawn(|| scrubber.run())?,
+            named("file-watcher").spawn(|| watcher.run())?,
+            named("stall-detector").spawn(move || watched.detect_stalls(|pause| timer.rest(pause)))?,
+            named("maintenance").spawn(|| work.run())?,
+        ];
+        Ok(Self { mailbox, directory, threads: Mutex::new(threads), stepped: None })
     }
 
     /// Hands over the directory of a deleted log, to be removed after `delay`.

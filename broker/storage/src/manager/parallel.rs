@@ -4,16 +4,34 @@ use std::io;
 
 use tokio::sync::oneshot;
 
-/// Starts `work` on a thread of its own. The response never comes if it panics.
+use crate::simulation;
+
+/// Starts `work` on a thread of its own. The response never comes if it panics. A simulation does it at once.
 pub(super) fn start<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<oneshot::Receiver<T>> {
+    if !simulation::is_active() {
+        return start_interleaved(name, work);
+    }
     let (answer, answered) = oneshot::channel();
-    let thread = std::thread::Builder::new().name(name.to_owned());
-    thread.spawn(move || {
+    let _ = answer.send(work());
+    Ok(answered)
+}
+
+/// As [`start`], for work that a simulation interleaves with other operations.
+pub(super) fn start_interleaved<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<oneshot::Receiver<T>> {
+    let (answer, answered) = oneshot::channel();
+    let work = move || {
         // The caller may have stopped waiting.
         let _ = answer.send(work());
-    })?;
+    };
+    match simulation::current() {
+        Some(environment) => environment.spawn(Box::new(work)),
+        None => drop(std::thread::Builder::new().name(name.to_owned()).spawn(work)?),
+    }
     Ok(answered)
 }

@@ -117,7 +117,7 @@ impl Moves {
             drop(claim);
             drop(relocation);
         };
-        running.push(parallel::start("relocate", work).map_err(RelocateError::Thread)?);
+        running.push(parallel::start_interleaved("relocate", work).map_err(RelocateError::Thread)?);
         Ok(())
     }
 }
@@ -334,6 +334,7 @@ impl Relocation {
             })?;
             // Writes wait during the last step, so only the steps before it are paced.
             if until == Until::Near {
+                crate::simulation::pause();
                 self.wait_for_pace(source, batches.len(), began)?;
                 // A read also ends at the end of each segment.
                 if batches.len() < CHUNK_BYTES / 2 && copy.reader().end_offset() >= end {

@@ -94,12 +94,14 @@ impl Scrubber {
     }
 
     /// False if the pass was interrupted.
-    fn pass(&self) -> bool {
+    pub(super) fn pass(&self) -> bool {
         // Only names are kept: the handle of a log that is deleted meanwhile would keep its files open.
         let logs = self.logs.current.within(&self.directory).into_iter();
         let mut names: Vec<_> = logs.map(|log| log.topic_partition().clone()).collect();
         // Progress is not stored, so a random order gives every log its turn across restarts.
-        names.shuffle(&mut rand::rng());
+        if !crate::simulation::is_active() {
+            names.shuffle(&mut rand::rng());
+        }
         let mut debt = Debt::default();
         let logs = names.iter().filter_map(|name| self.logs.current.get(name));
         logs.filter(|log| log.is_in(&self.directory)).all(|log| {

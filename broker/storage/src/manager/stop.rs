@@ -65,6 +65,9 @@ fn close_all(logs: &[PartitionLog]) -> bool {
         }
         is_clean
     };
+    if crate::simulation::is_active() {
+        return work();
+    }
     std::thread::scope(|scope| {
         let closers: Vec<_> = (0..CLOSERS.min(logs.len())).map(|_| scope.spawn(work)).collect();
         closers.into_iter().fold(true, |is_clean, closer| is_clean & closer.join().unwrap_or(false))

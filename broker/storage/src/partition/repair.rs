@@ -140,7 +140,9 @@ impl Repair {
             (Arc::clone(&self.place), self.patch.take().ok_or(PartitionError::Internal)?);
         let (sender, receiver) = oneshot::channel();
         let step = move || drop(sender.send((work(&place, &mut patch), patch)));
-        if let Err(error) = std::thread::Builder::new().name("repair".to_owned()).spawn(step) {
+        if crate::simulation::is_active() {
+            step();
+        } else if let Err(error) = std::thread::Builder::new().name("repair".to_owned()).spawn(step) {
             tracing::warn!(%error, "cannot start a thread for a repair");
         }
         let (result, patch) = receiver.await.map_err(|_| PartitionError::Internal)?;

@@ -2,7 +2,7 @@
 //! another copy. It leaves alone what was uploaded in a later leader epoch than its own.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use wire::ids::Offset;
@@ -103,7 +103,7 @@ impl RemoteLog {
         situation: &Situation,
         progress: &mut Progress,
     ) -> Result<(), RemoteError> {
-        if !situation.is_leader || progress.next_cleanup.is_some_and(|at| Instant::now() < at) {
+        if !situation.is_leader || progress.next_cleanup.is_some_and(|at| crate::clock::now() < at) {
             return Ok(());
         }
         let staged = self.staged_uploads(situation).await?;
@@ -146,7 +146,7 @@ impl RemoteLog {
             let is_first =
                 progress.cleaned_in.replace(situation.leader_epoch) != Some(situation.leader_epoch);
             let delay = if is_first { SECOND_CLEANUP_DELAY } else { CLEANUP_INTERVAL };
-            progress.next_cleanup = Some(Instant::now() + delay);
+            progress.next_cleanup = Some(crate::clock::now() + delay);
         }
         Ok(())
     }

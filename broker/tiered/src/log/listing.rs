@@ -21,7 +21,7 @@ impl RemoteLog {
     /// Lists all segments, unless the last such listing is younger than `age_max`.
     pub(super) async fn list_all(&self, age_max: Duration) -> Result<(), RemoteError> {
         let mut listed_at = self.listed_at.lock().await;
-        if self.is_listed() && listed_at.is_some_and(|at| at.elapsed() < age_max) {
+        if self.is_listed() && listed_at.is_some_and(|at| crate::clock::now() - at < age_max) {
             return Ok(());
         }
         let began = Instant::now();
@@ -47,7 +47,7 @@ impl RemoteLog {
         self.restore_epochs().await?;
         self.resolve_doubtful().await?;
         self.check_remote_records().await?;
-        *listed_at = Some(Instant::now());
+        *listed_at = Some(crate::clock::now());
         if !self.is_listed.swap(true, Ordering::AcqRel) && !listed.is_empty() {
             let (partition, segments) = (self.log.topic_partition(), listed.len());
             tracing::info!(%partition, segments, took = ?began.elapsed(), "listed the remote segments");

@@ -36,9 +36,9 @@ impl Progress {
         let since = self
             .awaited
             .filter(|(awaited, _)| *awaited == from)
-            .map_or_else(Instant::now, |(_, since)| since);
+            .map_or_else(crate::clock::now, |(_, since)| since);
         self.awaited = Some((from, since));
-        since.elapsed() >= (TURN + Duration::from_secs(bytes / EXPECTED_BYTES_PER_SECOND)) * rank
+        crate::clock::now() - since >= (TURN + Duration::from_secs(bytes / EXPECTED_BYTES_PER_SECOND)) * rank
     }
 }
 

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use object_store::path::Path;
 use object_store::{GetOptions, GetResultPayload, ObjectStore, ObjectStoreExt as _, PutPayload};
+use storage::simulation::{self, Change};
 use tokio::runtime::{Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -56,15 +57,8 @@ impl Store {
     pub(crate) fn open(config: &StoreConfig, within: [&str; 2]) -> Result<Self, StoreConfigError> {
         let backend = config.backend()?;
         let own: Path = within.into_iter().collect();
-        let workers =
-            std::thread::available_parallelism().map_or(1, |count| count.get().min(WORKER_THREADS_MAX));
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(workers)
-            .max_blocking_threads(BLOCKING_THREADS_MAX)
-            .thread_name("remote-storage")
-            .enable_all()
-            .build()
-            .map_err(|error| StoreConfigError::Client(format!("cannot start its threads: {error}")))?;
+        // A simulation decides the order of requests, so they run on its own runtime.
+        let runtime = simulation::current().is_none().then(start_runtime).transpose()?;
         Ok(Self {
             url: config.url.clone(),
             health: Health::default(),
@@ -73,8 +67,8 @@ impl Store {
             root: backend.root.parts().chain(own.parts()).collect(),
             directories: backend.directory.map(|directory| (directory.clone(), directory.join(own.as_ref()))),
             timeout: config.timeout,
-            handle: runtime.handle().clone(),
-            runtime: Some(runtime),
+            handle: runtime.as_ref().map_or_else(Handle::current, |runtime| runtime.handle().clone()),
+            runtime,
         })
     }
 
@@ -146,10 +140,22 @@ impl Store {
         let (objects, location, payload) =
             (Arc::clone(&self.objects), self.locate(path), PutPayload::from_iter(pieces));
         let bytes = payload.content_length();
-        let put = async move { Ok(objects.put(&location, payload).await?) };
+        let admitted = self.admit_put(path, bytes);
+        let put = async move {
+            admitted.map_err(|error| Failure::Other(error.to_string()))?;
+            Ok(objects.put(&location, payload).await?)
+        };
         self.run(Operation::Put, path, within(self.timeout, put)).await?;
         self.health.add_bytes(Operation::Put, bytes);
         Ok(())
+    }
+
+    /// Lets a simulation refuse a write to a directory.
+    fn admit_put(&self, path: &str, bytes: usize) -> std::io::Result<()> {
+        let Some((environment, (_, own))) = simulation::current().zip(self.directories.as_ref()) else {
+            return Ok(());
+        };
+        environment.admit(&own.join(path), Change::Put(bytes as u64))
     }
 
     /// Writes an object, reads it back and compares.
@@ -225,6 +231,17 @@ impl Store {
         };
         self.run(Operation::Delete, directory, delete).await
     }
+}
+
+fn start_runtime() -> Result<Runtime, StoreConfigError> {
+    let workers = std::thread::available_parallelism().map_or(1, |count| count.get().min(WORKER_THREADS_MAX));
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(workers)
+        .max_blocking_threads(BLOCKING_THREADS_MAX)
+        .thread_name("remote-storage")
+        .enable_all()
+        .build()
+        .map_err(|error| StoreConfigError::Client(format!("cannot start its threads: {error}")))
 }
 
 async fn within<T>(

@@ -118,6 +118,7 @@ impl Compactor {
         place: &Partition,
         install: impl FnOnce(&mut Log) -> Result<bool, FileError>,
     ) -> Option<()> {
+        crate::simulation::pause();
         let mut install = Some(install);
         let installed = change(place, |log| {
             let before_bytes = log.reader().size_bytes();

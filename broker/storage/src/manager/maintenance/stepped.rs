@@ -1,0 +1,72 @@
+//! A directory's background work in a [simulation](crate::simulation), which calls for each round of it.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::{Compactor, Deleted, FileWatcher, Interval, Rounds, Scrubber, Work};
+use crate::LogManager;
+use crate::directory::{ReturnBackoff, State};
+use crate::simulation::Task;
+
+pub(super) struct Stepped {
+    work: Work,
+    compactor: Compactor,
+    scrubber: Scrubber,
+    watcher: FileWatcher,
+    /// The directories that await removal, and the state in the last round.
+    between_rounds: Mutex<(Vec<Deleted>, State)>,
+}
+
+impl std::fmt::Debug for Stepped {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Stepped").finish_non_exhaustive()
+    }
+}
+
+impl Stepped {
+    pub(super) fn new(work: Work, compactor: Compactor, scrubber: Scrubber, watcher: FileWatcher) -> Self {
+        Self { work, compactor, scrubber, watcher, between_rounds: Mutex::new((Vec::new(), State::Online)) }
+    }
+
+    fn run(&self, task: Task) {
+        match task {
+            Task::Compaction => self.compactor.run_once(),
+            Task::Scrub => drop(self.scrubber.pass()),
+            Task::WatchFiles => self.watcher.run_once(),
+            Task::Maintenance | Task::Retention | Task::Checkpoint => self.maintain(task),
+        }
+    }
+
+    fn maintain(&self, task: Task) {
+        let due_in = |due: Task| {
+            let wait = if task == due { Duration::ZERO } else { Duration::MAX };
+            Interval { wait, ..Interval::new(0) }
+        };
+        let mut between_rounds = self.between_rounds.lock();
+        let (deleted, seen) = &mut *between_rounds;
+        deleted.append(&mut self.work.mailbox.lock().deleted);
+
+        let mut rounds = Rounds {
+            backoff: ReturnBackoff::elapsed(),
+            deleted: std::mem::take(deleted),
+            retention: due_in(Task::Retention),
+            sweep: due_in(Task::Retention),
+            flush: due_in(Task::Maintenance),
+            checkpoint: due_in(Task::Checkpoint),
+            seen: *seen,
+        };
+        self.work.round(&mut rounds);
+        *between_rounds = (rounds.deleted, rounds.seen);
+    }
+}
+
+impl LogManager {
+    /// Does one round of background work in every directory. It does nothing outside a
+    /// [simulation](crate::simulation), where threads do that work.
+    pub fn run_task(&self, task: Task) {
+        for stepped in self.maintenance_workers.iter().filter_map(|worker| worker.stepped.as_ref()) {
+            stepped.run(task);
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! The monotonic clock behind the intervals of listings, uploads and cleanups.
+
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
+
+/// In a [simulation](storage::simulation), it advances with the simulated time.
+pub(crate) fn now() -> Instant {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    match storage::simulation::current() {
+        Some(environment) => *ORIGIN + Duration::from_millis(environment.now_ms().unsigned_abs()),
+        None => Instant::now(),
+    }
+}
