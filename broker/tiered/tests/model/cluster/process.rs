@@ -1,0 +1,149 @@
+//! Starts and stops a node, as `node/` and `replica/manager/local_log.rs` do.
+
+use std::fs::File;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use rustix::fs::{FallocateFlags, fallocate};
+use storage::{BallastFailure, LogManager, PartitionLog, Placement, StorageConfig};
+use tiered::Tier;
+use wire::ids::BrokerId;
+
+use super::Cluster;
+use super::node::{Process, Replica};
+use crate::model::failure::{Checked, fail, require};
+use crate::model::machine::{CLUSTER_ID, Job, ready};
+use crate::model::sequence::Shutdown;
+
+impl Cluster<'_> {
+    /// Returns whether the node was stopped, and runs now.
+    pub(super) fn start(&mut self, node: usize) -> Checked<bool> {
+        if self.nodes[node].process.is_some() {
+            return Ok(false);
+        }
+        self.allocate_ballast(node);
+        let manager = match ready(LogManager::start(self.storage_config(node))) {
+            Ok(manager) => manager,
+            Err(_) if self.is_impaired(node) => return Ok(false),
+            Err(error) => fail!(Refused, "node {node} does not start: {error}"),
+        };
+        manager.configure_scrubber(u64::MAX, Duration::ZERO);
+        let relocation = self.machine.take_spawned();
+
+        let log = match self.open_log(&manager) {
+            Ok(log) => log,
+            Err(error) => {
+                stop_manager(&manager, relocation);
+                require!(self.is_impaired(node), Refused, "node {node} cannot open its log: {error}");
+                return Ok(false);
+            }
+        };
+        if std::mem::take(&mut self.nodes[node].has_lost_power) {
+            self.accept_power_loss(node, &log);
+        }
+
+        let tier = Tier::open(&self.machine.store().config(), CLUSTER_ID, 8).unwrap();
+        let replica = Replica { remote: tier.log(log.clone()), manager, log, tier };
+        self.nodes[node].process =
+            Some(Process { replica, is_idle: true, relocation, compaction: None, round: None, repair: None });
+        Ok(true)
+    }
+
+    fn storage_config(&self, node: usize) -> StorageConfig {
+        StorageConfig {
+            log_dirs: self.nodes[node].directories.clone(),
+            node_id: BrokerId(node as i32),
+            cluster_id: Some(CLUSTER_ID.to_owned()),
+            ballast_bytes: self.setup.ballast_bytes,
+            ballast_startup_failure: BallastFailure::Saturate,
+            ..StorageConfig::default()
+        }
+    }
+
+    /// Spares a new directory the writing of its ballast, which would take longer than the whole sequence.
+    fn allocate_ballast(&self, node: usize) {
+        for directory in self.nodes[node].directories.iter().filter(|directory| !directory.exists()) {
+            std::fs::create_dir_all(directory).unwrap();
+            if self.setup.ballast_bytes > 0 {
+                let ballast = File::create(directory.join(".plimsoll_ballast")).unwrap();
+                fallocate(&ballast, FallocateFlags::empty(), 0, self.setup.ballast_bytes).unwrap();
+            }
+        }
+    }
+
+    /// Opens or creates the log, with the topic's id and settings.
+    pub(super) fn open_log(&self, manager: &LogManager) -> Result<PartitionLog, Box<dyn std::error::Error>> {
+        let log = ready(manager.create(&self.topic.id, Placement::Any, self.topic.config()))?;
+        if log.topic_id() != self.topic.id.topic_id {
+            ready(log.set_topic_id(self.topic.id.topic_id))?;
+        }
+        Ok(log)
+    }
+
+    /// Holes behind the last sync are no fault of the code. Neither is the end that a sole replica has lost.
+    fn accept_power_loss(&mut self, node: usize, log: &PartitionLog) {
+        let synced = self.nodes[node].synced;
+        let holes = log.damage().into_iter().flat_map(|damage| damage.offsets.start.0..damage.offsets.end.0);
+        self.nodes[node].harmed.extend(holes.filter(|offset| *offset >= synced));
+
+        if self.setup.replicas == 1 {
+            let allowed = &mut self.oracle.allowed;
+            allowed.committed = allowed.committed.min(log.end_offset().0.max(synced));
+            allowed.expirable = allowed.expirable.min(allowed.committed);
+        }
+    }
+
+    /// Returns whether the node ran.
+    pub(super) fn stop(&mut self, node: usize, mut how: Shutdown) -> bool {
+        let is_last_in_sync = self.isr.iter().eq([&node]);
+        if is_last_in_sync && self.setup.replicas > 1 && how != Shutdown::Clean {
+            // A power loss would lose committed records that others have, which takes an unclean election.
+            how = Shutdown::Kill;
+        }
+        if how != Shutdown::Clean {
+            self.machine.disks(node).die();
+        }
+
+        let process = self.nodes[node].process.take();
+        let has_run = process.is_some();
+        if let Some(Process { replica, relocation, compaction, round, repair, .. }) = process {
+            drop((round, repair, compaction));
+            stop_manager(&replica.manager, relocation);
+            if how == Shutdown::Clean && self.machine.disks(node).is_reliable() {
+                self.nodes[node].synced = replica.log.end_offset().0;
+            }
+        }
+
+        self.machine.disks(node).revive();
+        if let Shutdown::PowerLoss(seed) = how {
+            self.machine.disks(node).lose_power(seed);
+            self.nodes[node].has_lost_power = true;
+        }
+        self.withdraw(node);
+        has_run
+    }
+
+    /// Stops a node cleanly, changes what it finds, and starts it again.
+    pub(super) fn restart_after(&mut self, node: usize, change: impl FnOnce(&mut Self)) -> Checked<bool> {
+        self.stop(node, Shutdown::Clean);
+        change(self);
+        self.start(node)
+    }
+
+    pub(super) fn tear_down(&mut self) {
+        for node in self.node_ids() {
+            self.stop(node, Shutdown::Kill);
+        }
+    }
+}
+
+/// A stop waits for a running move, which ends at its next step.
+fn stop_manager(manager: &Arc<LogManager>, relocation: Option<Job>) {
+    let mut stopping = pin!(manager.stop(None));
+    if stopping.as_mut().now_or_never().is_none() {
+        drop(relocation);
+        ready(stopping);
+    }
+}

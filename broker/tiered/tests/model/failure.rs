@@ -1,0 +1,80 @@
+//! The ways in which a sequence fails.
+
+use std::fmt;
+
+/// The rule that was broken. Shrinking keeps it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    /// A record is gone although nothing in the sequence allows that.
+    RecordMissing,
+    /// An offset has another record than the one that was acknowledged there.
+    RecordChanged,
+    /// The log starts later than retention and deletions allow.
+    StartTooHigh,
+    /// A leader's log ends before the committed records do, or after all that were written.
+    WrongEnd,
+    /// A consumer ends with a value of a key that a tombstone has deleted.
+    DeletedKeyReturned,
+    /// `read_committed` returns a record of an aborted transaction.
+    AbortedVisible,
+    /// A consumer gets a record that is not committed, or `read_committed` one of an open transaction.
+    UndecidedVisible,
+    /// `read_committed` skips a record of a committed transaction.
+    CommittedHidden,
+    /// The last stable offset is held back by a transaction that has ended.
+    TransactionHangs,
+    /// A producer's retry is not recognized.
+    RetryNotRecognized,
+    /// An operation fails although no fault explains it.
+    Refused,
+    /// A saturated directory refuses a coordinator's write that its reserve exists for.
+    ReserveUnavailable,
+    /// Records that nothing has damaged are reported as damaged.
+    FalseDamage,
+    /// Remote records that nothing has damaged cannot be read.
+    RemoteUnreadable,
+    /// A damaged object is reported as an outage, or a failing store as working.
+    WrongStoreHealth,
+    /// A power loss leaves damage that only an operator can clear.
+    OperatorNeeded,
+    /// A replica does not rejoin, or a repair does not end, after all faults have.
+    NoProgress,
+    /// An assertion in the code has failed.
+    Panic,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Failure {
+    pub(crate) kind: Kind,
+    pub(crate) detail: String,
+}
+
+pub(crate) type Checked<T = ()> = Result<T, Failure>;
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {}", self.kind, self.detail)
+    }
+}
+
+/// Returns a failure of this kind.
+macro_rules! fail {
+    ($kind:ident, $($detail:tt)+) => {
+        return Err($crate::model::failure::Failure {
+            kind: $crate::model::failure::Kind::$kind,
+            detail: format!($($detail)+),
+        })
+    };
+}
+
+/// Returns a failure of this kind unless the condition holds.
+macro_rules! require {
+    ($condition:expr, $kind:ident, $($detail:tt)+) => {
+        let holds: bool = $condition;
+        if !holds {
+            $crate::model::failure::fail!($kind, $($detail)+);
+        }
+    };
+}
+
+pub(crate) use {fail, require};

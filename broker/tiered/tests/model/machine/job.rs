@@ -1,0 +1,62 @@
+//! Long work on a thread that runs only while the model waits for it, so that the interleaving is the same in
+//! every run.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+use super::Machine;
+
+thread_local! {
+    /// On a job's thread, the channels that report a pause and that end it.
+    static TURN: RefCell<Option<(Sender<()>, Receiver<()>)>> = const { RefCell::new(None) };
+}
+
+/// Dropping it lets the work run to its end.
+pub(crate) struct Job {
+    resume: Sender<()>,
+    paused: Receiver<()>,
+}
+
+impl Job {
+    /// The work begins with the first step.
+    pub(crate) fn new(machine: &Arc<Machine>, work: impl FnOnce() + Send + 'static) -> Self {
+        let (resume, resumed) = channel();
+        let (pause, paused) = channel();
+        let machine = Arc::clone(machine);
+        std::thread::spawn(move || {
+            resumed.recv().unwrap();
+            TURN.set(Some((pause, resumed)));
+            let on_machine = machine.enter();
+            work();
+            drop((on_machine, machine));
+            TURN.take();
+        });
+        Self { resume, paused }
+    }
+
+    /// Runs so many steps, or all. Returns the job unless it has ended.
+    pub(crate) fn run(self, steps: Option<usize>) -> Option<Self> {
+        (0..steps.unwrap_or(usize::MAX)).all(|_| self.step()).then_some(self)
+    }
+
+    fn step(&self) -> bool {
+        self.resume.send(()).is_ok() && self.paused.recv().is_ok()
+    }
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        while self.step() {}
+    }
+}
+
+/// On a job's thread, waits for the next step.
+pub(super) fn pause() {
+    TURN.with_borrow(|turn| {
+        if let Some((pause, resumed)) = turn {
+            pause.send(()).unwrap();
+            resumed.recv().unwrap();
+        }
+    });
+}

@@ -1,0 +1,137 @@
+//! The clock, the disks and the scheduler that the real code runs on.
+
+mod disks;
+mod executor;
+mod files;
+mod job;
+mod store;
+
+use std::cell::RefCell;
+use std::io;
+use std::path::Path;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Once};
+
+use parking_lot::{Mutex, MutexGuard};
+use storage::simulation::{self, Change, Entered, Environment};
+use tempfile::TempDir;
+
+pub(crate) use disks::Disks;
+pub(crate) use executor::{Executor, Step, ready};
+pub(crate) use files::{files_below, overwrite};
+pub(crate) use job::Job;
+pub(crate) use store::{CLUSTER_ID, Store};
+
+/// It is in the past, so that the real modification time of a file never makes it expire.
+const START_MS: i64 = 1_600_000_000_000;
+
+type Work = Box<dyn FnOnce() + Send>;
+
+pub(crate) struct Machine {
+    now_ms: AtomicI64,
+    /// By node.
+    disks: Vec<Mutex<Disks>>,
+    store: Mutex<Store>,
+    spawned: Mutex<Option<Work>>,
+    /// The first panic, also if the code has caught it.
+    panic: Mutex<Option<String>>,
+    _root: TempDir,
+}
+
+thread_local! {
+    static CURRENT: RefCell<Option<Arc<Machine>>> = const { RefCell::new(None) };
+}
+
+/// Keeps the current thread on the machine.
+pub(crate) struct OnMachine {
+    _entered: Entered,
+}
+
+impl Drop for OnMachine {
+    fn drop(&mut self) {
+        CURRENT.take();
+    }
+}
+
+impl Machine {
+    pub(crate) fn new(nodes: usize) -> Arc<Self> {
+        // Durability is simulated, so a filesystem in memory only saves the time of the real syncs.
+        let root = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap();
+        let disks = (0..nodes).map(|node| Mutex::new(Disks::new(root.path().join(format!("node-{node}")))));
+        Arc::new(Self {
+            now_ms: AtomicI64::new(START_MS),
+            disks: disks.collect(),
+            store: Mutex::new(Store::new(root.path())),
+            spawned: Mutex::default(),
+            panic: Mutex::default(),
+            _root: root,
+        })
+    }
+
+    pub(crate) fn enter(self: &Arc<Self>) -> OnMachine {
+        static HOOK: Once = Once::new();
+        HOOK.call_once(record_panics);
+        CURRENT.set(Some(Arc::clone(self)));
+        OnMachine { _entered: simulation::enter(Arc::clone(self) as _) }
+    }
+
+    pub(crate) fn advance(&self, duration_ms: i64) {
+        self.now_ms.fetch_add(duration_ms, Ordering::Relaxed);
+    }
+
+    pub(crate) fn disks(&self, node: usize) -> MutexGuard<'_, Disks> {
+        self.disks[node].lock()
+    }
+
+    pub(crate) fn store(&self) -> MutexGuard<'_, Store> {
+        self.store.lock()
+    }
+
+    /// The long work that the code has just started.
+    pub(crate) fn take_spawned(self: &Arc<Self>) -> Option<Job> {
+        self.spawned.lock().take().map(|work| Job::new(self, work))
+    }
+
+    pub(crate) fn panic(&self) -> Option<String> {
+        self.panic.lock().clone()
+    }
+
+    /// `None` for the parents of the nodes' directories.
+    fn disks_of(&self, path: &Path) -> Option<MutexGuard<'_, Disks>> {
+        self.disks.iter().map(Mutex::lock).find(|disks| disks.holds(path))
+    }
+}
+
+impl Environment for Machine {
+    fn now_ms(&self) -> i64 {
+        self.now_ms.load(Ordering::Relaxed)
+    }
+
+    fn free_space(&self, path: &Path) -> (u64, u64) {
+        self.disks_of(path).expect("log directories are below a node's root").free_space(path)
+    }
+
+    fn admit(&self, path: &Path, change: Change<'_>) -> io::Result<()> {
+        match change {
+            Change::Put(size_bytes) => self.store().admit(size_bytes),
+            _ => self.disks_of(path).map_or(Ok(()), |mut disks| disks.admit(path, change)),
+        }
+    }
+
+    fn spawn(&self, work: Work) {
+        assert!(self.spawned.lock().replace(work).is_none(), "the earlier work was never started");
+    }
+
+    fn pause(&self) {
+        job::pause();
+    }
+}
+
+/// The storage code catches panics and recovers, so a failed assertion would otherwise go unnoticed.
+fn record_panics() {
+    let default = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| match CURRENT.with_borrow(Clone::clone) {
+        Some(machine) => drop(machine.panic.lock().get_or_insert_with(|| panic.to_string())),
+        None => default(panic),
+    }));
+}

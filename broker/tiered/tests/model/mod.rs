@@ -1,0 +1,99 @@
+//! A model test of `storage` and `tiered`: random operations on the real code of up to three replicas and a
+//! store, checked against a plain record of what was written. `README.md` in this crate has the commands.
+
+mod cluster;
+mod coverage;
+mod failure;
+mod known_failures;
+mod machine;
+mod oracle;
+mod random;
+mod sequence;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use coverage::Coverage;
+use failure::{Failure, Kind};
+use sequence::{Sequence, generate, shrink};
+
+/// The seeds of every CI run.
+const CI_SEEDS: Range<u64> = 0..200;
+
+fn variable(name: &str) -> Option<u64> {
+    let value = std::env::var(name).ok()?;
+    Some(value.parse().expect("MODEL_SEED, MODEL_FIRST_SEED, MODEL_SEEDS and MODEL_SHRINK are numbers"))
+}
+
+/// The shortest sequence found that breaks the same rule as the seed's.
+fn shrunk(seed: u64, failure: Failure) -> (Sequence, Failure) {
+    let mut last = failure;
+    let sequence = shrink(generate(seed), |candidate| {
+        let failure = cluster::run(candidate, &mut Coverage::default()).err();
+        failure.filter(|failure| failure.kind == last.kind).map(|failure| last = failure).is_some()
+    });
+    (sequence, last)
+}
+
+/// Runs the seeds. A listed one must fail, and any other must pass. Of the failures of each kind, `shrunk_max`
+/// are shrunk.
+fn check_seeds(seeds: impl Iterator<Item = u64>, shrunk_max: u64) -> Coverage {
+    let listed = known_failures::seeds();
+    let mut coverage = Coverage::default();
+    let mut failed = BTreeMap::<Kind, Vec<u64>>::new();
+    let mut fixed = Vec::new();
+    for seed in seeds {
+        match (cluster::run(&generate(seed), &mut coverage), listed.contains(&seed)) {
+            (Ok(()), false) | (Err(_), true) => {}
+            (Ok(()), true) => fixed.push(seed),
+            (Err(failure), false) => {
+                println!("seed {seed}: {failure}");
+                let same_kind = failed.entry(failure.kind).or_default();
+                same_kind.push(seed);
+                if same_kind.len() as u64 <= shrunk_max {
+                    let (sequence, failure) = shrunk(seed, failure);
+                    println!("  shrunk, it fails with {failure}\n{sequence}");
+                }
+            }
+        }
+    }
+
+    println!("{coverage}");
+    assert!(failed.is_empty(), "these seeds fail, and MODEL_SEED replays one: {failed:?}");
+    assert!(fixed.is_empty(), "these seeds pass now: take them out of {}: {fixed:?}", known_failures::PATH);
+    coverage
+}
+
+#[test]
+fn fixed_seeds_pass_unless_they_are_listed() {
+    let coverage = check_seeds(CI_SEEDS, 1);
+    assert_eq!(coverage.gaps(), [""; 0], "these never took effect, or were never met");
+}
+
+/// Shrinking and the list of seeds depend on it.
+#[test]
+fn a_seed_does_the_same_in_every_run() {
+    let run = || {
+        let mut coverage = Coverage::default();
+        let results = (0..8).map(|seed| cluster::run(&generate(seed), &mut coverage).map_err(|it| it.kind));
+        (results.collect::<Vec<_>>(), coverage.to_string())
+    };
+    assert_eq!(run(), run());
+}
+
+/// With `MODEL_SEED`, it shrinks that seed if it fails, and prints the state after each operation.
+#[test]
+fn soak_random_seeds_pass_unless_they_are_listed() {
+    if let Some(seed) = variable("MODEL_SEED") {
+        let failure = cluster::run(&generate(seed), &mut Coverage::default()).err();
+        let sequence = failure.map_or_else(|| generate(seed), |failure| shrunk(seed, failure).0);
+        println!("{:?}", sequence.setup);
+        let failure = cluster::run(&sequence, &mut Coverage::tracing()).err();
+        return assert_eq!(failure.map(|failure| failure.to_string()), None);
+    }
+
+    let first = variable("MODEL_FIRST_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));
+    let seeds = first..first + variable("MODEL_SEEDS").unwrap_or(2000);
+    println!("seeds {seeds:?}");
+    check_seeds(seeds, variable("MODEL_SHRINK").unwrap_or(1));
+}

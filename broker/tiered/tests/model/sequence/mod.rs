@@ -1,0 +1,40 @@
+//! A sequence: the cluster's set-up and the operations on it, as plain data.
+
+mod generate;
+mod operation;
+mod shrink;
+
+use std::fmt;
+
+pub(crate) use generate::{generate, operation_names};
+pub(crate) use operation::{
+    AfterRemoval, Batch, Cleanup, ObjectDamage, Operation, Retention, Shutdown, StoreState, Tiering, Work,
+};
+pub(crate) use shrink::shrink;
+
+/// A ballast that leaves room for followers, coordinators and compaction when it is released.
+pub(crate) const AMPLE_BALLAST_BYTES: u64 = 1536 << 10;
+
+/// The settings that stay the same during a sequence.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Setup {
+    /// Each is on a node of its own, which has two log directories.
+    pub(crate) replicas: usize,
+    pub(crate) segment_bytes: u64,
+    pub(crate) ballast_bytes: u64,
+    /// Whether a node's log directories share a filesystem.
+    pub(crate) shares_disk: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Sequence {
+    pub(crate) setup: Setup,
+    pub(crate) operations: Vec<Operation>,
+}
+
+impl fmt::Display for Sequence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "    {:?}", self.setup)?;
+        self.operations.iter().try_for_each(|operation| writeln!(f, "    {operation:?}"))
+    }
+}
