@@ -115,6 +115,10 @@ impl Catalog {
         let span =
             |segment: &Segment| Span { segment: *segment, offsets: offset..self.valid_end(segment, history) };
         let mut copies: Vec<_> = self.holding(offset).map(span).filter(|it| !it.offsets.is_empty()).collect();
+        debug_assert!(
+            copies.iter().all(|span| span.offsets.end <= span.segment.end.min(history.end)),
+            "a copy is valid beyond its segment or the log"
+        );
         copies.sort_by_key(|span| (self.is_broken(&span.segment), std::cmp::Reverse(span.offsets.end)));
         copies
     }

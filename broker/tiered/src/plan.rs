@@ -89,6 +89,7 @@ impl Local {
         kept_bytes: Option<u64>,
     ) -> Offset {
         let History { start, local_start, .. } = self.history;
+        debug_assert!(start <= local_start, "the log starts after its local start");
         let spans = || catalog.spans(start, &self.history);
         let mut excess_bytes = kept_bytes.map_or(0, |kept| {
             // No record counts twice, and incomplete or invalid uploads do not count.

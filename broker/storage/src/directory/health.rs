@@ -143,6 +143,7 @@ impl LogDirectory {
         if state == before {
             return None;
         }
+        debug_assert!(before != State::Offline, "only a restart brings an offline directory back");
         self.reserve.reset();
         self.state.store(state as u8, Ordering::Release);
         self.is_impaired.store(state != State::Online, Ordering::Relaxed);

@@ -104,7 +104,8 @@ impl PlacementGuard {
 
 impl Drop for PlacementGuard {
     fn drop(&mut self) {
-        self.0.population.fetch_sub(1, Ordering::Relaxed);
+        let before = self.0.population.fetch_sub(1, Ordering::Relaxed);
+        debug_assert!(before > 0, "a log leaves a directory that has none");
     }
 }
 

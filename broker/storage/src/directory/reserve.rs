@@ -147,7 +147,14 @@ impl LogDirectory {
 
     /// The space that one step of a compaction or a split may take now.
     pub(crate) fn step_bytes(&self) -> u64 {
-        self.levels().step_bytes(self.free_bytes())
+        let levels = self.levels();
+        let free_bytes = self.free_bytes();
+        let step_bytes = levels.step_bytes(free_bytes);
+        debug_assert!(
+            step_bytes == 0 || step_bytes + levels.share_bytes <= free_bytes,
+            "a step takes the space that is left to deletion"
+        );
+        step_bytes
     }
 }
 

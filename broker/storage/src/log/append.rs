@@ -276,6 +276,8 @@ impl Log {
 
         self.producers.commit(staged.changes);
         let mut view = self.shared.write();
+        debug_assert!(first.header.base_offset >= view.end_offset, "an offset is given twice");
+        debug_assert!(size_bytes > view.active.size_bytes(), "an append shrinks its segment");
         if view.recovery_point == view.end_offset {
             self.unsynced_ms = now_ms;
         }
@@ -304,6 +306,10 @@ impl Log {
         // it.
         ended.iter().for_each(|ended| transactions.begin(ended.first_offset));
         let aborted = ended.iter().filter_map(|ended: &Ended| transactions.end(ended)).collect();
+        debug_assert!(
+            changes.open_transactions().all(|first| transactions.open().any(|open| open == first)),
+            "a transaction is open for its producer, but has a marker"
+        );
         Ok(Staged { changes, transactions, aborted })
     }
 
@@ -316,6 +322,11 @@ impl Log {
         let (mut offsets, mut times) = (Vec::new(), Vec::new());
         let mut end = position;
         for batch in batches {
+            debug_assert!(batch.header.base_offset >= segment.base_offset, "a batch precedes its segment");
+            debug_assert!(
+                is_countable(segment.base_offset, batch.header.last_offset()),
+                "an index entry would overflow"
+            );
             let entries = tail.add(segment.base_offset, &batch.header, end, self.config.index_interval_bytes);
             offsets.extend(entries.0);
             times.extend(entries.1);

@@ -105,6 +105,7 @@ impl DamageList {
         }
         let at = self.0.partition_point(|known| known.offsets.start < damage.offsets.start);
         self.0.insert(at, damage);
+        debug_assert!(self.0.is_sorted_by_key(|it| it.offsets.start), "damaged ranges out of order");
         is_new
     }
 

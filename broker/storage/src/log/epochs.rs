@@ -28,7 +28,12 @@ impl Epochs {
         // An earlier leader's records from there on were truncated.
         self.0.retain(|entry| entry.epoch < epoch && entry.start_offset < start_offset);
         self.0.push(EpochStart { epoch, start_offset });
+        debug_assert!(self.is_ordered(), "epochs out of order: {self:?}");
         true
+    }
+
+    fn is_ordered(&self) -> bool {
+        self.0.is_sorted_by(|a, b| a.epoch < b.epoch && a.start_offset <= b.start_offset)
     }
 
     /// Holds the epochs against a batch that is found at `offset` and ends before `next_offset`: what the
@@ -136,11 +141,11 @@ impl Epochs {
             })
             .collect();
         let entries = entries.filter(|entries| version == 0 && entries.len() == count)?;
-        let rising = entries.is_sorted_by(|a, b| a.epoch < b.epoch && a.start_offset <= b.start_offset);
-        rising.then_some(Self(entries))
+        Some(Self(entries)).filter(Self::is_ordered)
     }
 
     pub(super) fn save(&self, folder: &Path) -> Result<(), FileError> {
+        debug_assert!(self.is_ordered(), "the checkpoint would be unreadable: {self:?}");
         let mut content = format!("0\n{}\n", self.0.len());
         for entry in &self.0 {
             content.push_str(&format!("{} {}\n", entry.epoch, entry.start_offset));

@@ -85,8 +85,10 @@ impl Log {
         write_local_start(&self.folder, Some(offset))?;
         let mut view = self.shared.write();
         let log_start = view.log_start();
+        debug_assert!(offset <= view.end_offset, "the local start passes the end");
         view.start_at(offset);
         view.set_remote_start(log_start);
+        debug_assert_eq!(view.log_start(), log_start, "offloading deletes records");
         Ok(())
     }
 

@@ -189,6 +189,7 @@ impl Log {
             );
             log.truncate_fully_and_start_at(start_offset, now_ms)?;
         }
+        log.assert_invariants();
         Ok(log)
     }
 

@@ -92,6 +92,7 @@ impl Log {
         let Some(indexer) = patch.indexer.take().filter(|_| is_current) else { return Ok(false) };
         self.swap_in(patch, indexer)?;
         self.clear_damage(patch.hole.offsets.start..patch.next_offset)?;
+        self.assert_invariants();
         Ok(true)
     }
 
@@ -270,6 +271,8 @@ impl Patch {
     }
 
     fn write(&mut self, batch: &Batch) -> Result<(), FileError> {
+        debug_assert!(batch.header.base_offset >= self.next_offset, "a patch repeats an offset");
+        debug_assert!(batch.header.next_offset() <= self.hole.offsets.end, "a patch overlaps intact records");
         self.file.write_at(&mut [IoSlice::new(&batch.bytes)], self.position)?;
         self.position += batch.bytes.len() as u64;
         self.next_offset = batch.header.next_offset();

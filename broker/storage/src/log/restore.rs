@@ -103,10 +103,12 @@ impl Log {
             view.recovery_point = view.recovery_point.min(offset);
         }
         let producers = self.producers.clone();
+        let transactions = self.shared.read().transactions.clone();
         self.recover_in_place(now_ms)?;
         if restored.lost.is_empty() && self.shared.read().end_offset == end_offset {
             // A snapshot has only each producer's last batch, and those before it may be sent again.
             self.producers = producers;
+            self.shared.write().transactions = transactions;
         }
         self.go_on_at(end_offset, now_ms)?;
         Ok(restored)

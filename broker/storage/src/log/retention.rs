@@ -104,6 +104,7 @@ impl Log {
         for _ in 0..deletable_segments {
             self.drop_oldest(now_ms)?;
         }
+        self.assert_invariants();
         Ok(reclaimed)
     }
 
@@ -175,6 +176,10 @@ impl Log {
             }
             let oldest = view.older.remove(0);
             let first_offset = view.older.first().unwrap_or(&view.active).base_offset;
+            debug_assert!(
+                first_offset <= view.high_watermark,
+                "a segment with uncommitted records is deleted"
+            );
             view.start_at(first_offset);
             self.epochs_changed |= view.trim_epochs();
             oldest

@@ -126,6 +126,7 @@ impl Log {
             let view = self.shared.read();
             (view.active.clone(), view.end_offset)
         };
+        debug_assert!(base_offset >= end_offset, "a new segment overlaps the active one");
         if active.size_bytes() == 0 && active.base_offset == base_offset {
             return Ok(());
         }
@@ -144,6 +145,7 @@ impl Log {
         view.end_offset = base_offset;
         drop(view);
         self.tail = Tail::new(&self.config, now_ms);
+        self.assert_invariants();
         Ok(())
     }
 

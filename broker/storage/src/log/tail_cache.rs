@@ -49,7 +49,8 @@ pub(super) struct Append {
 
 impl Drop for Append {
     fn drop(&mut self) {
-        KEPT_BYTES.fetch_sub(self.held_bytes, Ordering::Relaxed);
+        let kept_bytes = KEPT_BYTES.fetch_sub(self.held_bytes, Ordering::Relaxed);
+        debug_assert!(kept_bytes >= self.held_bytes, "more memory is released than was counted");
     }
 }
 
@@ -155,6 +156,10 @@ impl TailCache {
         {
             self.committed -= 1;
             self.committed_bytes -= append.size_bytes;
+            debug_assert!(
+                self.committed > 0 || self.committed_bytes == 0,
+                "bytes are counted without an append"
+            );
         }
     }
 

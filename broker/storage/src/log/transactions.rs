@@ -30,6 +30,11 @@ impl Transactions {
         })
     }
 
+    /// The first offsets of the transactions that have no marker yet.
+    pub(super) fn open(&self) -> impl Iterator<Item = Offset> {
+        self.0.iter().filter(|(_, marker)| marker.is_none()).map(|(first_offset, _)| *first_offset)
+    }
+
     /// Forgets the ended transactions whose markers every in-sync replica has.
     pub(super) fn replicated_up_to(&mut self, high_watermark: Offset) {
         self.0.retain(|_, marker| marker.is_none_or(|marker| marker >= high_watermark));

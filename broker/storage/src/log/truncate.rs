@@ -41,6 +41,8 @@ impl Log {
     fn cut(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
         let segment = self.shared.read().segment_at(offset).0;
         let (position, end_offset) = segment.intact_end_before(offset)?;
+        debug_assert!(position <= segment.size_bytes(), "a truncation would extend the segment");
+        debug_assert!(end_offset <= offset, "a truncation keeps records from {offset} on");
         self.note_truncation(end_offset)?;
         self.shared.write().begin_truncation();
         // Readers stop at the new end before the files do. The newest segment goes first: what is left has no
@@ -72,6 +74,7 @@ impl Log {
         drop(view);
         self.save_local_start()?;
         self.save_damage()?;
+        self.assert_invariants();
         Ok(end_offset)
     }
 
@@ -101,6 +104,7 @@ impl Log {
         view.transactions = Transactions::default();
         drop(view);
         self.epochs_changed = true;
+        self.assert_invariants();
         self.save_local_start().inspect_err(|error| self.poison_after(error))
     }
 

@@ -198,6 +198,7 @@ impl View {
     pub(super) fn push(&mut self, segment: Arc<Segment>) {
         // Compaction and retention may change the closed segment.
         self.tail_cache.release_committed();
+        debug_assert!(segment.base_offset > self.active.base_offset, "two segments would have one name");
         self.older.push(std::mem::replace(&mut self.active, segment));
     }
 
@@ -217,6 +218,7 @@ impl View {
 
     /// Ends at `end_offset`. True when epochs went with the records.
     pub(super) fn end_at(&mut self, end_offset: Offset) -> bool {
+        debug_assert!(self.is_truncating, "the log shrinks without warning its readers");
         self.end_offset = end_offset;
         self.is_truncating = false;
         self.damage = self.current_damage();
@@ -231,6 +233,7 @@ impl View {
 
     /// Has nothing but an empty segment.
     pub(super) fn restart(&mut self, segment: Arc<Segment>) {
+        debug_assert!(self.is_truncating, "the log is emptied without warning its readers");
         let offset = segment.base_offset;
         self.is_truncating = false;
         self.damage = DamageList::default();

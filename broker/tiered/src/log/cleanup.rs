@@ -54,6 +54,7 @@ impl RemoteLog {
         mut segments: Vec<Segment>,
         situation: &Situation,
     ) -> Result<(), RemoteError> {
+        debug_assert!(situation.is_leader, "only the leader deletes remote segments");
         segments.retain(|segment| segment.id.epoch <= situation.leader_epoch);
         let deletions = futures::stream::iter(segments).map(|segment| self.delete_segment(segment));
         deletions.buffered(DELETIONS_AT_ONCE).try_collect().await

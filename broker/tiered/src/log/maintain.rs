@@ -174,6 +174,7 @@ impl RemoteLog {
         }
         let copied_end = catalog.copied_end(history.local_start, history);
         let offsets = local.next_copy(copied_end, due_end, situation.is_saturated)?;
+        debug_assert!(offsets.end <= local.stable, "undecided records would be uploaded");
         // The leader may no longer have the records of a broken segment.
         let is_repair = catalog.holding(copied_end).any(|segment| catalog.is_broken(segment));
         let may_copy = situation.is_leader || situation.is_saturated || is_repair;
@@ -211,6 +212,7 @@ impl RemoteLog {
             confirmed_end = span.offsets.end;
         }
         if let Some(end) = end_with(confirmed_end) {
+            debug_assert!(end <= confirmed_end, "records without a confirmed copy would be deleted");
             self.log.offload(end, history.epoch_at(end.plus(-1)), situation.is_urgent()).await?;
             tracing::info!(partition = %self.log.topic_partition(), local_start = %end, "deleted local records that are in remote storage");
         }

@@ -88,6 +88,7 @@ impl RemoteLog {
         pace: Pace<'_>,
     ) -> Result<(), RemoteError> {
         let (store, history) = (&self.tier.store, self.log.history());
+        debug_assert!(offsets.start <= offsets.end, "the name of {offsets:?} could not be listed");
         let intent = Intent { end: offsets.end, base: offsets.start, id: UploadId::new(epoch) };
         store.put(&self.paths.intent(&intent), Vec::new()).await?;
         let uploaded = self.upload_data(&intent, pace).await.and_then(|(draft, snapshot_bytes)| {
@@ -103,6 +104,14 @@ impl RemoteLog {
                 return Err(error);
             }
         };
+        debug_assert!(
+            draft.next <= intent.end,
+            "an upload exceeds its intent, and may have undecided records"
+        );
+        debug_assert!(
+            draft.blocks.is_sorted_by(|a, b| a.end < b.end),
+            "a manifest's blocks are out of order"
+        );
         let segment = Segment {
             end: draft.next,
             base: intent.base,

@@ -167,6 +167,7 @@ impl Log {
         if dirty_bytes == 0 || !self.reader().damage().is_empty() {
             return Ok(None);
         }
+        debug_assert!(end_offset <= stable, "undecided records would be compacted");
         let dirty_ratio = dirty_bytes as f64 / (clean_bytes + dirty_bytes) as f64;
         let overdue = oldest_dirty_ms
             .is_some_and(|oldest| now_ms.saturating_sub(oldest) > self.config.max_compaction_lag_ms);
@@ -212,6 +213,8 @@ impl Log {
         }
         let mut view = self.shared.write();
         view.first_dirty = view.first_dirty.max(compacted.end_offset.min(view.end_offset));
+        drop(view);
+        self.assert_invariants();
         Ok(true)
     }
 
@@ -229,6 +232,10 @@ impl Log {
         let mut view = self.shared.write();
         let from = view.older.partition_point(|segment| segment.base_offset < base_offset);
         let to = from + group.replaced.len();
+        debug_assert!(
+            view.older.iter().skip(from).zip(&group.replaced).all(|(a, b)| Arc::ptr_eq(a, b)),
+            "a compacted segment replaces others than it was made from"
+        );
         view.older.splice(from..to, [new]);
         Ok(())
     }

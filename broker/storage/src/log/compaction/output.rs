@@ -59,6 +59,10 @@ impl Output {
     ) -> Result<(), FileError> {
         if let Ok(header) = BatchHeader::parse(batch) {
             let position = self.size_bytes();
+            debug_assert!(
+                aborted.is_none_or(|it| it.last_offset <= header.last_offset()),
+                "a transaction is indexed before its marker"
+            );
             let (offset, time) = self.tail.add(self.base_offset, &header, position, self.interval_bytes);
             self.offsets.extend(offset);
             self.times.extend(time);

@@ -85,6 +85,8 @@ impl Log {
 
     fn exchange_piece(&mut self, piece: Piece, now_ms: i64) -> Result<(), FileError> {
         let Piece { source, cut, aborted: [before, behind], .. } = piece;
+        debug_assert!(cut.offset > source.base_offset, "a piece would take the name of its source");
+        debug_assert!((1..source.size_bytes()).contains(&cut.position), "a split leaves an empty segment");
         io::unless_full(cut.producers.save(&self.folder, cut.offset))?;
         source.hold_open()?;
         swap::announce(&self.folder, cut.offset)?;

@@ -93,6 +93,7 @@ impl Steps {
             // Opening the log removes what stays anyway.
             let _ = swap::discard(&self.plan.folder, [base_offset]);
         })?;
+        debug_assert!(self.next_offset > base_offset, "a compaction step makes no progress");
         Ok(self.written(vec![group]))
     }
 

@@ -281,6 +281,10 @@ impl Staged<'_> {
             offset_delta: header.last_offset_delta,
             timestamp_ms: header.max_timestamp_ms,
         });
+        debug_assert!(
+            producer.batches.len() <= REMEMBERED_BATCHES,
+            "a producer's batches grow without bound"
+        );
         Ok(())
     }
 
