@@ -13,7 +13,7 @@ use super::spare::holds_logs;
 use super::{LogManager, parallel};
 use crate::directory::{Access, LogDirectory, OpenDirectoryError, State, Statuses};
 use crate::log::partition_metadata;
-use crate::{BallastFailure, DirectoryStatus, PartitionLog, StorageConfig};
+use crate::{BallastFailure, DirectoryStatus, History, PartitionLog, StorageConfig};
 
 /// Why the storage did not start. The broker shuts down with this message.
 #[derive(Debug, thiserror::Error)]
@@ -144,14 +144,21 @@ impl LogManager {
     }
 }
 
+/// Whether `used` is known to continue `double`. Logs that do not overlap may have nothing in common: the
+/// partition begins again at 0 while a directory is missing.
+fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
+    let History { start, end, .. } = double.history();
+    let last_epoch = double.epoch_at(end.plus(-1));
+    let is_continued = last_epoch.is_some_and(|epoch| used.history().ends_with(end, epoch));
+    double.topic_id() == used.topic_id() && (start == end || is_continued && !used.has_holes())
+}
+
 /// Removes a log that another directory has as well, if nothing is in it that the other does not have.
 fn give_up(double: &PartitionLog, used: &PartitionLog, maintenance: &MaintenanceWorker, logs: &Logs) {
     let place = double.place();
     let folder = place.directory.path.join(double.topic_partition().to_string());
     let path = folder.display();
-    if double.topic_id() == used.topic_id()
-        && place.reader().common_end(used.place().reader()) == place.reader().end_offset()
-    {
+    if is_redundant(double, used) {
         tracing::warn!(%path, "deleting a log that has moved to another directory");
         drop(place.close());
         maintenance.remove(folder, Duration::ZERO);

@@ -8,6 +8,7 @@ mod known_failures;
 mod machine;
 mod oracle;
 mod random;
+mod regressions;
 mod sequence;
 
 use std::collections::BTreeMap;

@@ -1,0 +1,29 @@
+//! Short sequences for the faults that the model has found and that are fixed. Unlike seeds, they outlast a
+//! change to the generator.
+
+use super::coverage::Coverage;
+use super::sequence::Operation::{self, *};
+use super::sequence::{self, Batch, Sequence, Setup};
+
+/// A segment holds two batches of one record.
+fn passes(replicas: usize, operations: &[Operation]) {
+    let setup = Setup { replicas, segment_bytes: 174, ballast_bytes: 0, shares_disk: false };
+    let sequence = Sequence { setup, operations: operations.to_vec() };
+    assert_eq!(super::cluster::run(&sequence, &mut Coverage::tracing()), Ok(()));
+}
+
+const RECORD: Batch =
+    Batch { producer: 0, key: 0, count: 1, value_bytes: Some(8), commits: true, acks_all: true };
+
+const fn put(key: u8) -> Operation {
+    Produce(Batch { key, ..RECORD })
+}
+
+#[test]
+fn a_returning_disk_deletes_no_newer_log() {
+    let deletion = DeleteRecords { percent: 50 };
+    passes(
+        1,
+        &[put(0), put(1), put(2), put(3), deletion, RemoveDisk { node: 0 }, put(4), ReturnDisk { node: 0 }],
+    );
+}
