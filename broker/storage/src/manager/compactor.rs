@@ -103,6 +103,10 @@ impl Compactor {
 
     fn compact(&self, log: &PartitionLog, place: &Partition, compaction: Compaction) -> Outcome {
         let (partition, before_bytes) = (log.topic_partition(), log.size_bytes());
+        // The records that supersede others must survive a power loss before those are removed.
+        if place.flush().is_err() {
+            return Outcome::Interrupted;
+        }
         let write = || compaction.run(KEYS_BYTES_MAX, &self.directory.is_impaired);
         let mut result = match self.attempt(place, Access::Append, write) {
             Ok(written) => written,

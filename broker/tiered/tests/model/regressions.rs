@@ -27,3 +27,15 @@ fn a_returning_disk_deletes_no_newer_log() {
         &[put(0), put(1), put(2), put(3), deletion, RemoveDisk { node: 0 }, put(4), ReturnDisk { node: 0 }],
     );
 }
+
+const COMPACTED: Operation = SetCleanup(sequence::Cleanup::Compact);
+const COMPACT: Operation = Compact { node: 0, steps: None };
+
+#[test]
+fn compaction_removes_no_synced_record_because_of_an_unsynced_one() {
+    let power_loss = Stop { node: 0, how: sequence::Shutdown::PowerLoss(0), restarts: true };
+    let synced = [COMPACTED, put(0), put(1), Checkpoint { node: 0 }];
+    // The transaction's marker is in the active segment, which compaction does not rewrite.
+    let unsynced = [Produce(Batch { producer: 2, ..RECORD }), put(2), EndTransaction { producer: 2 }];
+    passes(1, &[&synced[..], &unsynced, &[COMPACT, power_loss]].concat());
+}
