@@ -61,7 +61,7 @@ mod window;
 
 pub use append::{AppendError, Appended, Origin};
 pub use compaction::{Compacted, Compaction, CompactionError};
-pub(crate) use compaction::{Relief, ReliefPolicy, Split, Step};
+pub(crate) use compaction::{Relief, ReliefPolicy, Split, Step, TombstoneHold};
 pub use config::{ConfigError, LogConfig};
 pub use damage::Damage;
 pub use history::{History, LocalSegment};

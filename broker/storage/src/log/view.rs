@@ -36,6 +36,8 @@ pub(super) struct Shared {
     pub(super) damage_count: AtomicU64,
     /// The number of times that batches moved to a new segment.
     pub(super) split_count: AtomicU64,
+    /// The number of copies under way that need the tombstones and markers.
+    pub(super) tombstone_holds: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -75,6 +77,7 @@ impl Shared {
             has_damage_changed: AtomicBool::new(false),
             damage_count,
             split_count: AtomicU64::new(0),
+            tombstone_holds: AtomicU64::new(0),
         }
     }
 

@@ -20,7 +20,7 @@ use super::maintenance::MaintenanceWorker;
 use super::{LogManager, checkpoints, delete, parallel};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State, Statuses};
-use crate::log::{LastStop, Log, LogReader, Offsets, io};
+use crate::log::{LastStop, Log, LogReader, Offsets, TombstoneHold, io};
 use crate::partition::Partition;
 use crate::{DirectoryUnavailable, FileError, PartitionError, PartitionLog};
 pub use pace::Pace;
@@ -199,6 +199,7 @@ impl LogManager {
             begun,
             is_renamed: Cell::new(false),
             pace: self.moves.paces.register(partition, pace),
+            _tombstones: log.place().reader().hold_tombstones(),
             logs: Arc::clone(&self.logs),
             statuses: Arc::clone(&self.statuses),
             source_maintenance: self.maintenance(&source).cloned(),
@@ -226,6 +227,7 @@ struct Relocation {
     /// Whether the copy has been given the log's name.
     is_renamed: Cell<bool>,
     pace: PaceGuard,
+    _tombstones: TombstoneHold,
     logs: Arc<Logs>,
     statuses: Arc<Statuses>,
     source_maintenance: Option<Arc<MaintenanceWorker>>,

@@ -39,3 +39,18 @@ fn compaction_removes_no_synced_record_because_of_an_unsynced_one() {
     let unsynced = [Produce(Batch { producer: 2, ..RECORD }), put(2), EndTransaction { producer: 2 }];
     passes(1, &[&synced[..], &unsynced, &[COMPACT, power_loss]].concat());
 }
+
+#[test]
+fn a_slow_move_keeps_deleted_keys_deleted_and_aborted_records_aborted() {
+    let tombstone = [put(0), put(1), put(2), Produce(Batch { value_bytes: None, ..RECORD })];
+    let abort = [
+        Produce(Batch { producer: 2, commits: false, ..RECORD }),
+        put(1),
+        put(2),
+        EndTransaction { producer: 2 },
+    ];
+    let expiry = [put(3), put(4), COMPACT, Wait { is_long: true }].repeat(3);
+    for written in [tombstone, abort] {
+        passes(1, &[&[COMPACTED], &written[..], &[Move { node: 0, steps: Some(1) }], &expiry].concat());
+    }
+}

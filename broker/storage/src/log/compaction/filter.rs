@@ -27,6 +27,8 @@ pub(super) struct Filter<'a> {
     /// The keys are those of the records before this offset; what comes later stays.
     pub(super) end_offset: Offset,
     pub(super) now_ms: i64,
+    /// Whether tombstones and markers stay beyond their delete horizon.
+    pub(super) keeps_tombstones: bool,
     pub(super) delete_retention_ms: i64,
 }
 
@@ -119,7 +121,8 @@ impl Filter<'_> {
     }
 
     fn is_past_horizon(&self, header: &BatchHeader) -> bool {
-        header.delete_horizon_ms().is_some_and(|horizon_ms| horizon_ms <= self.now_ms)
+        !self.keeps_tombstones
+            && header.delete_horizon_ms().is_some_and(|horizon_ms| horizon_ms <= self.now_ms)
     }
 
     /// Whether the batch says something beside its records: a producer's last sequence, or where the

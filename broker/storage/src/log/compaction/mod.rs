@@ -5,6 +5,7 @@
 //! in their place. In a saturated directory the last two alternate, a few segments at a time.
 
 mod filter;
+mod hold;
 mod keys;
 mod output;
 mod relief;
@@ -14,6 +15,7 @@ mod swap;
 mod transactions;
 mod upgrade;
 
+pub(crate) use hold::TombstoneHold;
 pub(crate) use relief::{Relief, ReliefPolicy};
 pub(crate) use split::Split;
 pub(crate) use steps::Step;
@@ -53,6 +55,7 @@ pub struct Compaction {
     last_of_producers: LastOfProducers,
     aborted: Vec<AbortedTransaction>,
     now_ms: i64,
+    keeps_tombstones: bool,
     dirty_bytes: u64,
     /// The part of the bytes that is new since the last compaction, from 0 to 1.
     pub dirty_ratio: f64,
@@ -185,6 +188,7 @@ impl Log {
             aborted: Vec::new(),
             shared: self.shared.clone(),
             now_ms,
+            keeps_tombstones: self.shared.tombstone_holds.load(Ordering::Acquire) > 0,
             dirty_bytes,
             dirty_ratio,
             is_due: dirty_ratio > self.config.min_cleanable_dirty_ratio || overdue,
@@ -286,6 +290,7 @@ impl Compaction {
             last_of_producers: &self.last_of_producers,
             end_offset: self.end_offset,
             now_ms: self.now_ms,
+            keeps_tombstones: self.keeps_tombstones,
             delete_retention_ms: self.config.delete_retention_ms,
         }
     }

@@ -1,0 +1,25 @@
+//! Keeps a log's tombstones and transaction markers while it is copied. The copy may already have the records
+//! that they apply to, and it can take longer than `delete.retention.ms`.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::log::LogReader;
+use crate::log::view::Shared;
+
+/// Compactions that are planned while this exists remove no tombstone and no marker for its age.
+#[derive(Debug)]
+pub(crate) struct TombstoneHold(Arc<Shared>);
+
+impl LogReader {
+    pub(crate) fn hold_tombstones(&self) -> TombstoneHold {
+        self.0.tombstone_holds.fetch_add(1, Ordering::AcqRel);
+        TombstoneHold(Arc::clone(&self.0))
+    }
+}
+
+impl Drop for TombstoneHold {
+    fn drop(&mut self) {
+        self.0.tombstone_holds.fetch_sub(1, Ordering::AcqRel);
+    }
+}
