@@ -22,6 +22,7 @@ mod incoming;
 mod index;
 mod index_check;
 mod indexer;
+mod inherit;
 mod invariants;
 pub(crate) mod io;
 mod listing;

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot::{self, error::TryRecvError};
+use wire::batch::BatchHeader;
 use wire::ids::{DirectoryId, LeaderEpoch, Offset, TopicPartition};
 
 use super::create::{Claim, Steering};
@@ -324,12 +325,18 @@ impl Relocation {
             let (from, began) = (agree(source, copy)?, Instant::now());
             let end = source.reader().end_offset();
             if from == end {
-                return Ok(());
+                return Ok(begin_copy(source, copy, from)?);
             }
             let batches = source.read(|reader| Ok(reader.read(from, CHUNK_BYTES, end)?.read()?))?;
             if batches.is_empty() && source.reader().end_offset() == end {
                 return Err(MoveError::NoLastRecord);
             }
+            // The log may start inside its first batch.
+            begin_copy(
+                source,
+                copy,
+                BatchHeader::parse(&batches).map_or(from, |first| first.base_offset.min(from)),
+            )?;
             copy.with(copy.log().as_mut(), Access::Append, |log| {
                 // The leaders of all epochs have written what is there.
                 log.append_follower(batches.clone(), LeaderEpoch(i32::MAX), now_ms())
@@ -380,6 +387,7 @@ impl Relocation {
         let last_stop = LastStop { clean: false, offsets };
         let open = || Log::open(&folder, config.clone(), last_stop, now_ms()).map_err(FileError::from);
         let mut log = self.target.attempt(Access::Append, open)?;
+        log.inherit_producers(source.log().as_ref().ok_or(PartitionError::Closed)?);
         // Its leader may have written nothing yet.
         source.reader().latest_epoch().into_iter().for_each(|epoch| log.begin_epoch(epoch));
         Ok(Partition::new(Arc::clone(&self.target), log))
@@ -405,6 +413,15 @@ enum Until {
     Near,
     /// Nothing is left.
     End,
+}
+
+/// If `copy` is empty, gives it the log's producers before `offset`, where it begins.
+fn begin_copy(source: &Partition, copy: &Partition, offset: Offset) -> Result<(), PartitionError> {
+    if copy.reader().size_bytes() > 0 {
+        return Ok(());
+    }
+    let producers = source.read(|reader| reader.producers_at(offset))?;
+    copy.with(copy.log().as_mut(), Access::Append, |log| log.begin_copy(offset, &producers, now_ms()))
 }
 
 /// Cuts `copy` back to what it has in common with the log, as a follower does; returns its end.

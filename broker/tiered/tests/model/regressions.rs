@@ -54,3 +54,13 @@ fn a_slow_move_keeps_deleted_keys_deleted_and_aborted_records_aborted() {
         passes(1, &[&[COMPACTED], &written[..], &[Move { node: 0, steps: Some(1) }], &expiry].concat());
     }
 }
+
+const OFFLOADED: Operation = SetTiering(sequence::Tiering { mode: tiered::Mode::Copy, local_bytes: Some(0) });
+const TIER: Operation = Tier { node: 0, is_short_of_space: false, steps: None };
+
+#[test]
+fn a_moved_log_knows_the_producers_of_its_remote_records() {
+    let idempotent = Produce(Batch { producer: 1, ..RECORD });
+    let moved = Move { node: 0, steps: None };
+    passes(1, &[OFFLOADED, idempotent, put(1), put(2), TIER, moved, Retry { producer: 1 }]);
+}
