@@ -217,16 +217,20 @@ impl Patch {
         if self.hole.bytes.is_empty() { 0 } else { self.old.bounds.size_bytes }
     }
 
-    /// Whether a batch is of this log's history: the same leader wrote its offset, or both replicas committed
-    /// it.
+    /// Whether a batch is of this log's history: its leader wrote that offset or the record after the hole, or
+    /// it is committed and follows committed records. After a power loss, the epochs within the hole and the
+    /// high watermark may be unknown here.
     fn is_ours(&self, header: &BatchHeader, committed: Offset) -> bool {
         let view = self.shared.read();
         let epoch_at = |offset| view.epochs.epoch_at(offset);
         let (epoch, end) = (Some(header.leader_epoch), self.hole.offsets.end);
         let is_in_order = epoch >= epoch_at(self.hole.offsets.start.plus(-1))
             && (end == view.end_offset || epoch <= epoch_at(end));
-        epoch_at(header.last_offset()) == epoch
-            || is_in_order && header.next_offset() <= committed.min(view.high_watermark)
+        let has_same_leader = epoch_at(header.last_offset()) == epoch
+            || is_in_order && end < view.end_offset && epoch_at(end) == epoch;
+        let is_committed =
+            header.next_offset() <= committed && self.hole.offsets.start <= view.high_watermark;
+        has_same_leader || is_in_order && is_committed
     }
 
     /// Gives up the records before `offset`. Transactions that ended among them get a new marker.

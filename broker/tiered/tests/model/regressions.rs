@@ -64,3 +64,11 @@ fn a_moved_log_knows_the_producers_of_its_remote_records() {
     let moved = Move { node: 0, steps: None };
     passes(1, &[OFFLOADED, idempotent, put(1), put(2), TIER, moved, Retry { producer: 1 }]);
 }
+
+#[test]
+fn a_hole_of_unknown_epochs_is_repaired_and_not_dropped() {
+    for seed in 0..12 {
+        let power_loss = Stop { node: 0, how: sequence::Shutdown::PowerLoss(seed), restarts: true };
+        passes(2, &[put(0), put(1), put(2), power_loss, DropDamaged { node: 0, force: false }]);
+    }
+}
