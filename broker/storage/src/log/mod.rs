@@ -68,6 +68,7 @@ pub use damage::Damage;
 pub use history::{History, LocalSegment};
 pub use incoming::{Incoming, RejectedRecords};
 pub(crate) use names::{is_log_file, with_unique_suffix};
+pub(crate) use offload::has_remote_records;
 pub use open::{LastStop, OpenError};
 pub(crate) use producers::Producers;
 pub use producers::{Producer, ProducerError};

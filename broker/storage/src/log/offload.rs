@@ -23,6 +23,11 @@ pub(super) fn parse_local_start(name: &str) -> Option<Offset> {
     name.strip_prefix(LOCAL_START)?.parse().ok().map(Offset)
 }
 
+/// Whether the log in `directory` has records that are only in remote storage.
+pub(crate) fn has_remote_records(directory: &Path) -> Result<bool, FileError> {
+    Ok(io::list(directory)?.iter().any(|name| parse_local_start(name).is_some()))
+}
+
 /// The offsets that are only in remote storage, given the `local_start` that a file names.
 pub(super) fn remote_range(
     folder: &Path,

@@ -11,7 +11,7 @@ use super::relocate::rename_synced;
 use super::{LogManager, Stray, checkpoints};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, checkpoint};
-use crate::log::{LastStop, Log, OpenError, partition_metadata};
+use crate::log::{LastStop, Log, OpenError, has_remote_records, partition_metadata};
 use crate::{DirectoryUnavailable, FileError, LogConfig, PartitionLog};
 
 /// The facts by which a local log is matched with the cluster metadata.
@@ -45,6 +45,9 @@ pub enum StrayError {
     /// Another operation is using the stray or its partition.
     #[error("another operation on {0} is in progress")]
     InProgress(TopicPartition),
+    /// Remote records are found by the topic id, so another id would lose them.
+    #[error("{0} has records in remote storage under its topic id: it can be adopted only with that id")]
+    HasRemoteRecords(TopicPartition),
 }
 
 impl LogManager {
@@ -109,9 +112,15 @@ impl LogManager {
     /// Assigns a stray to another topic.
     ///
     /// # Errors
-    /// When its `partition.metadata` cannot be written.
+    /// When it has remote records of its present topic, or its `partition.metadata` cannot be written.
     pub async fn set_stray_topic_id(&self, stray: &Stray, topic_id: TopicId) -> Result<(), StrayError> {
-        self.with_stray(stray, move |stray| partition_metadata::save(&stray.path, topic_id)).await?;
+        let assign = move |stray: &Stray| {
+            if stray.topic_id.is_some_and(|id| id != topic_id) && has_remote_records(&stray.path)? {
+                return Ok(Err(StrayError::HasRemoteRecords(stray.partition.clone())));
+            }
+            partition_metadata::save(&stray.path, topic_id).map(Ok)
+        };
+        self.with_stray(stray, assign).await??;
         self.logs.strays.insert(Stray { topic_id: Some(topic_id), ..stray.clone() });
         // A replica may be waiting for this decision.
         stray.directory.announce();

@@ -85,3 +85,8 @@ fn a_power_loss_shows_no_aborted_records() {
         passes(1, &[&before[..], &[Consume { node: 0, max_bytes: 1 }, dropped]].concat());
     }
 }
+
+#[test]
+fn an_adopted_stray_keeps_its_remote_records() {
+    passes(1, &[OFFLOADED, put(0), put(1), put(2), TIER, AdoptStrays { as_new_topic: true }]);
+}
