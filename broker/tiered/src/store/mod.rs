@@ -4,6 +4,7 @@
 mod buffers;
 mod config;
 mod health;
+mod mount;
 mod staged;
 
 use std::ops::Range;
@@ -23,6 +24,7 @@ use buffers::BufferPool;
 pub use config::{StoreConfig, StoreConfigError};
 use health::{Failure, Health};
 pub use health::{Operation, OperationCounts};
+use mount::Mount;
 pub(crate) use staged::StagedFile;
 
 use crate::RemoteError;
@@ -41,6 +43,7 @@ pub(crate) struct Store {
     root: Path,
     /// The configured directory, and the cluster's within it, if the store is a directory.
     directories: Option<(PathBuf, PathBuf)>,
+    mount: Option<Arc<Mount>>,
     pub(crate) timeout: Duration,
     handle: Handle,
     runtime: Option<Runtime>,
@@ -57,6 +60,8 @@ impl Store {
     pub(crate) fn open(config: &StoreConfig, within: [&str; 2]) -> Result<Self, StoreConfigError> {
         let backend = config.backend()?;
         let own: Path = within.into_iter().collect();
+        let directories =
+            backend.directory.map(|directory| (directory.clone(), directory.join(own.as_ref())));
         // A simulation decides the order of requests, so they run on its own runtime.
         let runtime = simulation::current().is_none().then(start_runtime).transpose()?;
         Ok(Self {
@@ -65,7 +70,8 @@ impl Store {
             objects: backend.objects,
             buffers: BufferPool::default(),
             root: backend.root.parts().chain(own.parts()).collect(),
-            directories: backend.directory.map(|directory| (directory.clone(), directory.join(own.as_ref()))),
+            mount: directories.clone().map(|(configured, own)| Arc::new(Mount::new(configured, own))),
+            directories,
             timeout: config.timeout,
             handle: runtime.as_ref().map_or_else(Handle::current, |runtime| runtime.handle().clone()),
             runtime,
@@ -84,15 +90,16 @@ impl Store {
         request: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, RemoteError> {
         let (began, timeout) = (Instant::now(), self.timeout);
-        let directory = self.directories.as_ref().map(|(configured, _)| configured.clone());
+        let mount = self.mount.clone();
         let checked = async move {
-            // A write would create it, and a read would take its absence for lost objects.
-            if let Some(directory) = directory {
-                let found =
-                    within(timeout, async { Ok(tokio::fs::metadata(directory.join(".")).await) }).await?;
-                found.map_err(|error| Failure::Other(format!("the directory cannot be used: {error}")))?;
+            let Some(mount) = mount else { return request.await };
+            let before = within(timeout, mount.confirm()).await?;
+            let result = request.await;
+            if operation == Operation::Put {
+                let unchanged = within(timeout, mount.confirm_unchanged(before)).await;
+                return result.and_then(|written| unchanged.map(|()| written));
             }
-            request.await
+            result
         };
         let joined = AbortOnDropHandle::new(self.handle.spawn(checked)).await;
         let result = joined.unwrap_or_else(|error| Err(Failure::Other(error.to_string())));

@@ -90,3 +90,9 @@ fn a_power_loss_shows_no_aborted_records() {
 fn an_adopted_stray_keeps_its_remote_records() {
     passes(1, &[OFFLOADED, put(0), put(1), put(2), TIER, AdoptStrays { as_new_topic: true }]);
 }
+
+#[test]
+fn an_unmounted_store_takes_no_segment() {
+    let unmounted = SetStore(sequence::StoreState::Unmounted);
+    passes(1, &[OFFLOADED, put(0), put(1), put(2), TIER, unmounted, put(3), put(4), TIER]);
+}
