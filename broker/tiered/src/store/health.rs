@@ -122,6 +122,8 @@ pub(super) fn explain(error: &object_store::Error) -> Failure {
 #[derive(Debug)]
 pub(super) enum Failure {
     NotFound,
+    /// The object ends before the requested range does.
+    TooShort,
     Other(String),
 }
 

@@ -106,6 +106,7 @@ impl Store {
         let result = result.map_err(|failure| match failure {
             Failure::NotFound if operation == Operation::Get => RemoteError::Missing(path.to_owned()),
             Failure::NotFound => RemoteError::Unavailable(format!("{path} was not found")),
+            Failure::TooShort => RemoteError::damaged(path, "it is shorter than its manifest says"),
             Failure::Other(cause) => RemoteError::Unavailable(format!("{cause}, at {}", self.url)),
         });
         let failure =
@@ -118,9 +119,18 @@ impl Store {
         let (objects, location) = (Arc::clone(&self.objects), self.locate(path));
         let buffers = self.buffers.clone();
         let get = async move {
+            let range_end = range.as_ref().map(|range| range.end);
             let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
             let is_range = options.range.is_some();
-            let response = objects.get_opts(&location, options).await?;
+            let response = match objects.get_opts(&location, options).await.map_err(Failure::from) {
+                // Each kind of store has its own error for a range that begins behind the object's end.
+                Err(failure @ Failure::Other(_)) if is_range => {
+                    let is_short =
+                        objects.head(&location).await.is_ok_and(|object| Some(object.size) < range_end);
+                    return Err(if is_short { Failure::TooShort } else { failure });
+                }
+                response => response?,
+            };
             // A file is read in one call, and the size of a whole object is only the server's claim.
             if !is_range || !matches!(response.payload, GetResultPayload::Stream(_)) {
                 return Ok(response.bytes().await?);

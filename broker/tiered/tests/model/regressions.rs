@@ -96,3 +96,9 @@ fn an_unmounted_store_takes_no_segment() {
     let unmounted = SetStore(sequence::StoreState::Unmounted);
     passes(1, &[OFFLOADED, put(0), put(1), put(2), TIER, unmounted, put(3), put(4), TIER]);
 }
+
+#[test]
+fn an_emptied_object_is_damage_and_no_outage() {
+    let emptied = DamageObject { choice: 2, how: sequence::ObjectDamage::Emptied };
+    passes(1, &[OFFLOADED, put(0), put(1), put(2), TIER, emptied]);
+}
