@@ -64,7 +64,7 @@ const CHOICES: &[Choice] = &[
     (Feature::Deletion, 3, |d| Wait { is_long: d.random.chance(20) }),
     (Feature::Deletion, 3, |d| DeleteRecords { percent: d.random.pick(&[10, 30, 50, 80, 100]) }),
     (Feature::Deletion, 1, |d| DeleteOldestSegment { node: d.node() }),
-    (Feature::Compaction, 16, |d| Compact { node: d.node(), steps: d.steps(25, 2) }),
+    (Feature::Compaction, 16, |d| Compact { node: d.compacting_node(), steps: d.steps(25, 2) }),
     (Feature::Compaction, 2, |d| d.resume(Work::Compaction, 3)),
     (Feature::Compaction, 7, |_| Wait { is_long: true }),
     (Feature::Compaction, 1, |d| {
@@ -172,6 +172,8 @@ struct Draw {
     features: Vec<Feature>,
     /// The node that most operations go to.
     focus: usize,
+    /// Whether the other nodes put compaction off, so that the replicas drift far apart.
+    only_focus_compacts: bool,
     keys: usize,
     value_bytes: usize,
 }
@@ -189,6 +191,7 @@ impl Draw {
             if features.contains(&Feature::FullDisk) { &[8, 400, 400] } else { &[8, 8, 60] };
         Self {
             focus: random.below(3),
+            only_focus_compacts: Random::new(!seed).chance(50),
             keys: random.pick(&[3, 6, 12, 24]),
             value_bytes: random.pick(sizes),
             features,
@@ -202,6 +205,11 @@ impl Draw {
 
     fn node(&mut self) -> usize {
         if self.random.chance(50) { self.focus } else { self.random.below(3) }
+    }
+
+    fn compacting_node(&mut self) -> usize {
+        let node = self.node();
+        if self.only_focus_compacts { self.focus } else { node }
     }
 
     fn max_bytes(&mut self) -> usize {
