@@ -39,6 +39,8 @@ pub(crate) struct Patch {
     runs: EpochRuns,
     /// The first offsets of the transactions that are open at the end of the log.
     open_transactions: Vec<Offset>,
+    /// Whether recovery found the hole. The producer state and the transaction index then lack what it held.
+    is_tainted: bool,
     /// Set once the file is complete and synced.
     indexer: Option<Indexer>,
 }
@@ -74,6 +76,7 @@ impl Log {
             next_offset: hole.offsets.start,
             runs: EpochRuns::default(),
             open_transactions: self.producers.iter().filter_map(|(_, it)| it.transaction_start).collect(),
+            is_tainted: self.shared.read().damage.find(&hole.offsets).is_some_and(|it| it.taints_producers),
             indexer: None,
             base_offset,
             old,
@@ -92,6 +95,7 @@ impl Log {
         let Some(indexer) = patch.indexer.take().filter(|_| is_current) else { return Ok(false) };
         self.swap_in(patch, indexer)?;
         self.clear_damage(patch.hole.offsets.start..patch.next_offset)?;
+        self.assert_invariants();
         Ok(true)
     }
 
@@ -216,16 +220,20 @@ impl Patch {
         if self.hole.bytes.is_empty() { 0 } else { self.old.bounds.size_bytes }
     }
 
-    /// Whether a batch is of this log's history: the same leader wrote its offset, or both replicas committed
-    /// it.
+    /// Whether a batch is of this log's history: its leader wrote that offset or the record after the hole, or
+    /// it is committed and follows committed records. After a power loss, the epochs within the hole and the
+    /// high watermark may be unknown here.
     fn is_ours(&self, header: &BatchHeader, committed: Offset) -> bool {
         let view = self.shared.read();
         let epoch_at = |offset| view.epochs.epoch_at(offset);
         let (epoch, end) = (Some(header.leader_epoch), self.hole.offsets.end);
         let is_in_order = epoch >= epoch_at(self.hole.offsets.start.plus(-1))
             && (end == view.end_offset || epoch <= epoch_at(end));
-        epoch_at(header.last_offset()) == epoch
-            || is_in_order && header.next_offset() <= committed.min(view.high_watermark)
+        let has_same_leader = epoch_at(header.last_offset()) == epoch
+            || is_in_order && end < view.end_offset && epoch_at(end) == epoch;
+        let is_committed =
+            header.next_offset() <= committed && self.hole.offsets.start <= view.high_watermark;
+        has_same_leader || is_in_order && is_committed
     }
 
     /// Gives up the records before `offset`. Transactions that ended among them get a new marker.
@@ -240,8 +248,9 @@ impl Patch {
         }
         let outcomes = filler::Outcomes {
             aborted: aborted::between(&self.shared, dropped.start, dropped.end)?,
-            open: &self.open_transactions,
-            is_index_present: !self.hole.bytes.is_empty() || self.old.segment.is_indexed(&self.hole)?,
+            open: if self.is_tainted { &[] } else { &self.open_transactions },
+            is_index_present: !self.is_tainted
+                && (!self.hole.bytes.is_empty() || self.old.segment.is_indexed(&self.hole)?),
         };
         for (offset, marker) in outcomes.markers(&state.producers, &dropped) {
             self.fill(offset)?;
@@ -270,6 +279,8 @@ impl Patch {
     }
 
     fn write(&mut self, batch: &Batch) -> Result<(), FileError> {
+        debug_assert!(batch.header.base_offset >= self.next_offset, "a patch repeats an offset");
+        debug_assert!(batch.header.next_offset() <= self.hole.offsets.end, "a patch overlaps intact records");
         self.file.write_at(&mut [IoSlice::new(&batch.bytes)], self.position)?;
         self.position += batch.bytes.len() as u64;
         self.next_offset = batch.header.next_offset();

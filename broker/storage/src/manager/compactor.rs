@@ -57,6 +57,15 @@ impl Compactor {
         }
     }
 
+    /// Does one round's work without waiting for `log.cleaner.backoff.ms`.
+    pub(super) fn run_once(&self) {
+        if self.directory.state() == State::Saturated {
+            self.relieve(&mut relief::Deferred::new());
+        } else if self.is_enabled {
+            self.compact_due(&mut Refused::new());
+        }
+    }
+
     fn pause(&self) -> Duration {
         *self.mailbox.compaction_backoff.lock()
     }
@@ -94,6 +103,10 @@ impl Compactor {
 
     fn compact(&self, log: &PartitionLog, place: &Partition, compaction: Compaction) -> Outcome {
         let (partition, before_bytes) = (log.topic_partition(), log.size_bytes());
+        // The records that supersede others must survive a power loss before those are removed.
+        if place.flush().is_err() {
+            return Outcome::Interrupted;
+        }
         let write = || compaction.run(KEYS_BYTES_MAX, &self.directory.is_impaired);
         let mut result = match self.attempt(place, Access::Append, write) {
             Ok(written) => written,
@@ -103,6 +116,7 @@ impl Compactor {
                 return Outcome::Interrupted;
             }
         };
+        crate::simulation::pause();
         let installed = place.with(place.log().as_mut(), Access::Append, |log| {
             result.take().map_or(Ok(false), |compacted| log.install(compacted, now_ms()))
         });

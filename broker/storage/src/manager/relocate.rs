@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot::{self, error::TryRecvError};
+use wire::batch::BatchHeader;
 use wire::ids::{DirectoryId, LeaderEpoch, Offset, TopicPartition};
 
 use super::create::{Claim, Steering};
@@ -20,7 +21,7 @@ use super::maintenance::MaintenanceWorker;
 use super::{LogManager, checkpoints, delete, parallel};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State, Statuses};
-use crate::log::{LastStop, Log, LogReader, Offsets, io};
+use crate::log::{LastStop, Log, LogReader, Offsets, TombstoneHold, io};
 use crate::partition::Partition;
 use crate::{DirectoryUnavailable, FileError, PartitionError, PartitionLog};
 pub use pace::Pace;
@@ -117,7 +118,7 @@ impl Moves {
             drop(claim);
             drop(relocation);
         };
-        running.push(parallel::start("relocate", work).map_err(RelocateError::Thread)?);
+        running.push(parallel::start_interleaved("relocate", work).map_err(RelocateError::Thread)?);
         Ok(())
     }
 }
@@ -199,6 +200,7 @@ impl LogManager {
             begun,
             is_renamed: Cell::new(false),
             pace: self.moves.paces.register(partition, pace),
+            _tombstones: log.place().reader().hold_tombstones(),
             logs: Arc::clone(&self.logs),
             statuses: Arc::clone(&self.statuses),
             source_maintenance: self.maintenance(&source).cloned(),
@@ -226,6 +228,7 @@ struct Relocation {
     /// Whether the copy has been given the log's name.
     is_renamed: Cell<bool>,
     pace: PaceGuard,
+    _tombstones: TombstoneHold,
     logs: Arc<Logs>,
     statuses: Arc<Statuses>,
     source_maintenance: Option<Arc<MaintenanceWorker>>,
@@ -322,18 +325,25 @@ impl Relocation {
             let (from, began) = (agree(source, copy)?, Instant::now());
             let end = source.reader().end_offset();
             if from == end {
-                return Ok(());
+                return Ok(begin_copy(source, copy, from)?);
             }
             let batches = source.read(|reader| Ok(reader.read(from, CHUNK_BYTES, end)?.read()?))?;
             if batches.is_empty() && source.reader().end_offset() == end {
                 return Err(MoveError::NoLastRecord);
             }
+            // The log may start inside its first batch.
+            begin_copy(
+                source,
+                copy,
+                BatchHeader::parse(&batches).map_or(from, |first| first.base_offset.min(from)),
+            )?;
             copy.with(copy.log().as_mut(), Access::Append, |log| {
                 // The leaders of all epochs have written what is there.
                 log.append_follower(batches.clone(), LeaderEpoch(i32::MAX), now_ms())
             })?;
             // Writes wait during the last step, so only the steps before it are paced.
             if until == Until::Near {
+                crate::simulation::pause();
                 self.wait_for_pace(source, batches.len(), began)?;
                 // A read also ends at the end of each segment.
                 if batches.len() < CHUNK_BYTES / 2 && copy.reader().end_offset() >= end {
@@ -361,6 +371,7 @@ impl Relocation {
         let config = source.log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
         let history = source.reader().history();
         copy.with(copy.log().as_mut(), Access::Append, |log| log.inherit_remote(&history))?;
+        debug_assert_eq!(copy.reader().end_offset(), history.end, "an incomplete copy would replace the log");
         let recovery_point = copy.flush()?;
         drop(copy.close());
         let folder = self.final_folder();
@@ -376,6 +387,7 @@ impl Relocation {
         let last_stop = LastStop { clean: false, offsets };
         let open = || Log::open(&folder, config.clone(), last_stop, now_ms()).map_err(FileError::from);
         let mut log = self.target.attempt(Access::Append, open)?;
+        log.inherit_producers(source.log().as_ref().ok_or(PartitionError::Closed)?);
         // Its leader may have written nothing yet.
         source.reader().latest_epoch().into_iter().for_each(|epoch| log.begin_epoch(epoch));
         Ok(Partition::new(Arc::clone(&self.target), log))
@@ -401,6 +413,15 @@ enum Until {
     Near,
     /// Nothing is left.
     End,
+}
+
+/// If `copy` is empty, gives it the log's producers before `offset`, where it begins.
+fn begin_copy(source: &Partition, copy: &Partition, offset: Offset) -> Result<(), PartitionError> {
+    if copy.reader().size_bytes() > 0 {
+        return Ok(());
+    }
+    let producers = source.read(|reader| reader.producers_at(offset))?;
+    copy.with(copy.log().as_mut(), Access::Append, |log| log.begin_copy(offset, &producers, now_ms()))
 }
 
 /// Cuts `copy` back to what it has in common with the log, as a follower does; returns its end.

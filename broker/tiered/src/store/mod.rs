@@ -6,6 +6,7 @@ mod buffers;
 mod cloud;
 mod config;
 mod health;
+mod mount;
 mod staged;
 
 use std::ops::Range;
@@ -17,6 +18,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use object_store::path::Path;
 use object_store::{GetOptions, GetResultPayload, ObjectStore, ObjectStoreExt as _, PutPayload};
+use storage::simulation::{self, Change};
 use tokio::runtime::{Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -24,6 +26,7 @@ use buffers::BufferPool;
 pub use config::{StoreConfig, StoreConfigError};
 use health::{Failure, Health};
 pub use health::{Operation, OperationCounts};
+use mount::Mount;
 pub(crate) use staged::StagedFile;
 
 use crate::RemoteError;
@@ -42,6 +45,7 @@ pub(crate) struct Store {
     root: Path,
     /// The configured directory, and the cluster's within it, if the store is a directory.
     directories: Option<(PathBuf, PathBuf)>,
+    mount: Option<Arc<Mount>>,
     pub(crate) timeout: Duration,
     handle: Handle,
     runtime: Option<Runtime>,
@@ -58,25 +62,21 @@ impl Store {
     pub(crate) fn open(config: &StoreConfig, within: [&str; 2]) -> Result<Self, StoreConfigError> {
         let backend = config.backend()?;
         let own: Path = within.into_iter().collect();
-        let workers =
-            std::thread::available_parallelism().map_or(1, |count| count.get().min(WORKER_THREADS_MAX));
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(workers)
-            .max_blocking_threads(BLOCKING_THREADS_MAX)
-            .thread_name("remote-storage")
-            .enable_all()
-            .build()
-            .map_err(|error| StoreConfigError::Client(format!("cannot start its threads: {error}")))?;
+        let directories =
+            backend.directory.map(|directory| (directory.clone(), directory.join(own.as_ref())));
+        // A simulation decides the order of requests, so they run on its own runtime.
+        let runtime = simulation::current().is_none().then(start_runtime).transpose()?;
         Ok(Self {
             url: config.url.clone(),
             health: Health::default(),
             objects: backend.objects,
             buffers: BufferPool::default(),
             root: backend.root.parts().chain(own.parts()).collect(),
-            directories: backend.directory.map(|directory| (directory.clone(), directory.join(own.as_ref()))),
+            mount: directories.clone().map(|(configured, own)| Arc::new(Mount::new(configured, own))),
+            directories,
             timeout: config.timeout,
-            handle: runtime.handle().clone(),
-            runtime: Some(runtime),
+            handle: runtime.as_ref().map_or_else(Handle::current, |runtime| runtime.handle().clone()),
+            runtime,
         })
     }
 
@@ -92,21 +92,23 @@ impl Store {
         request: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, RemoteError> {
         let (began, timeout) = (Instant::now(), self.timeout);
-        let directory = self.directories.as_ref().map(|(configured, _)| configured.clone());
+        let mount = self.mount.clone();
         let checked = async move {
-            // A write would create it, and a read would take its absence for lost objects.
-            if let Some(directory) = directory {
-                let found =
-                    within(timeout, async { Ok(tokio::fs::metadata(directory.join(".")).await) }).await?;
-                found.map_err(|error| Failure::Other(format!("the directory cannot be used: {error}")))?;
+            let Some(mount) = mount else { return request.await };
+            let before = within(timeout, mount.confirm()).await?;
+            let result = request.await;
+            if operation == Operation::Put {
+                let unchanged = within(timeout, mount.confirm_unchanged(before)).await;
+                return result.and_then(|written| unchanged.map(|()| written));
             }
-            request.await
+            result
         };
         let joined = AbortOnDropHandle::new(self.handle.spawn(checked)).await;
         let result = joined.unwrap_or_else(|error| Err(Failure::Other(error.to_string())));
         let result = result.map_err(|failure| match failure {
             Failure::NotFound if operation == Operation::Get => RemoteError::Missing(path.to_owned()),
             Failure::NotFound => RemoteError::Unavailable(format!("{path} was not found")),
+            Failure::TooShort => RemoteError::damaged(path, "it is shorter than its manifest says"),
             Failure::Other(cause) => RemoteError::Unavailable(format!("{cause}, at {}", self.url)),
         });
         let failure =
@@ -119,9 +121,18 @@ impl Store {
         let (objects, location) = (Arc::clone(&self.objects), self.locate(path));
         let buffers = self.buffers.clone();
         let get = async move {
+            let range_end = range.as_ref().map(|range| range.end);
             let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
             let is_range = options.range.is_some();
-            let response = objects.get_opts(&location, options).await?;
+            let response = match objects.get_opts(&location, options).await.map_err(Failure::from) {
+                // Each kind of store has its own error for a range that begins behind the object's end.
+                Err(failure @ Failure::Other(_)) if is_range => {
+                    let is_short =
+                        objects.head(&location).await.is_ok_and(|object| Some(object.size) < range_end);
+                    return Err(if is_short { Failure::TooShort } else { failure });
+                }
+                response => response?,
+            };
             // A file is read in one call, and the size of a whole object is only the server's claim.
             if !is_range || !matches!(response.payload, GetResultPayload::Stream(_)) {
                 return Ok(response.bytes().await?);
@@ -148,10 +159,22 @@ impl Store {
         let (objects, location, payload) =
             (Arc::clone(&self.objects), self.locate(path), PutPayload::from_iter(pieces));
         let bytes = payload.content_length();
-        let put = async move { Ok(objects.put(&location, payload).await?) };
+        let admitted = self.admit_put(path, bytes);
+        let put = async move {
+            admitted.map_err(|error| Failure::Other(error.to_string()))?;
+            Ok(objects.put(&location, payload).await?)
+        };
         self.run(Operation::Put, path, within(self.timeout, put)).await?;
         self.health.add_bytes(Operation::Put, bytes);
         Ok(())
+    }
+
+    /// Lets a simulation refuse a write to a directory.
+    fn admit_put(&self, path: &str, bytes: usize) -> std::io::Result<()> {
+        let Some((environment, (_, own))) = simulation::current().zip(self.directories.as_ref()) else {
+            return Ok(());
+        };
+        environment.admit(&own.join(path), Change::Put(bytes as u64))
     }
 
     /// Writes an object, reads it back and compares.
@@ -227,6 +250,17 @@ impl Store {
         };
         self.run(Operation::Delete, directory, delete).await
     }
+}
+
+fn start_runtime() -> Result<Runtime, StoreConfigError> {
+    let workers = std::thread::available_parallelism().map_or(1, |count| count.get().min(WORKER_THREADS_MAX));
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(workers)
+        .max_blocking_threads(BLOCKING_THREADS_MAX)
+        .thread_name("remote-storage")
+        .enable_all()
+        .build()
+        .map_err(|error| StoreConfigError::Client(format!("cannot start its threads: {error}")))
 }
 
 async fn within<T>(

@@ -5,6 +5,7 @@
 //! in their place. In a saturated directory the last two alternate, a few segments at a time.
 
 mod filter;
+mod hold;
 mod keys;
 mod output;
 mod relief;
@@ -14,6 +15,7 @@ mod swap;
 mod transactions;
 mod upgrade;
 
+pub(crate) use hold::TombstoneHold;
 pub(crate) use relief::{Relief, ReliefPolicy};
 pub(crate) use split::Split;
 pub(crate) use steps::Step;
@@ -53,6 +55,7 @@ pub struct Compaction {
     last_of_producers: LastOfProducers,
     aborted: Vec<AbortedTransaction>,
     now_ms: i64,
+    keeps_tombstones: bool,
     dirty_bytes: u64,
     /// The part of the bytes that is new since the last compaction, from 0 to 1.
     pub dirty_ratio: f64,
@@ -167,6 +170,7 @@ impl Log {
         if dirty_bytes == 0 || !self.reader().damage().is_empty() {
             return Ok(None);
         }
+        debug_assert!(end_offset <= stable, "undecided records would be compacted");
         let dirty_ratio = dirty_bytes as f64 / (clean_bytes + dirty_bytes) as f64;
         let overdue = oldest_dirty_ms
             .is_some_and(|oldest| now_ms.saturating_sub(oldest) > self.config.max_compaction_lag_ms);
@@ -184,6 +188,7 @@ impl Log {
             aborted: Vec::new(),
             shared: self.shared.clone(),
             now_ms,
+            keeps_tombstones: self.shared.tombstone_holds.load(Ordering::Acquire) > 0,
             dirty_bytes,
             dirty_ratio,
             is_due: dirty_ratio > self.config.min_cleanable_dirty_ratio || overdue,
@@ -212,6 +217,8 @@ impl Log {
         }
         let mut view = self.shared.write();
         view.first_dirty = view.first_dirty.max(compacted.end_offset.min(view.end_offset));
+        drop(view);
+        self.assert_invariants();
         Ok(true)
     }
 
@@ -229,6 +236,10 @@ impl Log {
         let mut view = self.shared.write();
         let from = view.older.partition_point(|segment| segment.base_offset < base_offset);
         let to = from + group.replaced.len();
+        debug_assert!(
+            view.older.iter().skip(from).zip(&group.replaced).all(|(a, b)| Arc::ptr_eq(a, b)),
+            "a compacted segment replaces others than it was made from"
+        );
         view.older.splice(from..to, [new]);
         Ok(())
     }
@@ -279,6 +290,7 @@ impl Compaction {
             last_of_producers: &self.last_of_producers,
             end_offset: self.end_offset,
             now_ms: self.now_ms,
+            keeps_tombstones: self.keeps_tombstones,
             delete_retention_ms: self.config.delete_retention_ms,
         }
     }
