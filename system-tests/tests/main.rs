@@ -14,6 +14,7 @@ mod chaos_tools;
 mod conformance;
 mod damage_matrix;
 mod failed_runs;
+mod generated;
 mod nothing_is_left;
 mod sabotage;
 mod scenarios;

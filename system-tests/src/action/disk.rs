@@ -18,7 +18,7 @@ const SIZE_MIN: u64 = 4 << 10;
 
 pub(super) const FILLED: &str = "filled";
 const FILES_LIMITED: &str = "files limited";
-const CORRUPTED: &str = "corrupted";
+pub(super) const CORRUPTED: &str = "corrupted";
 pub(super) const FILES_DELETED: &str = "files deleted";
 
 /// Zeroes 512 bytes in the middle of the largest segment of a user topic, and prints its name. The newest of
@@ -36,19 +36,19 @@ impl Injector<'_> {
         match action {
             DiskAction::Wipe => return self.wipe(id, selected, &names),
             DiskAction::Corrupt => return self.corrupt(id, selected),
+            DiskAction::Copy => return self.copy_disks(id, selected),
+            DiskAction::RestoreCopy => return self.restore_copies(id, selected, &names),
             _ => {}
         }
         self.disks(id, selected)?.into_iter().try_for_each(|disk| apply(action, disk))?;
-        let process = self.cluster.find(id)?.process_id();
+        if *action == DiskAction::DeleteFiles {
+            self.files_are_lost(id)?;
+        }
         let state = self.state(id);
         let mark = match action {
             DiskAction::Fill => FILLED,
             DiskAction::LimitFiles(_) => FILES_LIMITED,
             DiskAction::DeleteFiles => {
-                if !state.lost_files {
-                    state.lost_files_open_in = process;
-                }
-                (state.lost_files, state.may_exit) = (true, true);
                 state.marks.retain(|(name, mark)| !(names.contains(name) && *mark == FILLED));
                 FILES_DELETED
             }
@@ -61,6 +61,17 @@ impl Injector<'_> {
             _ => return Ok(()),
         };
         state.marks.extend(names.into_iter().map(|name| (name, mark)));
+        Ok(())
+    }
+
+    /// Notes that files were deleted under the node's current process.
+    pub(super) fn files_are_lost(&mut self, id: i32) -> anyhow::Result<()> {
+        let process = self.cluster.find(id)?.process_id();
+        let state = self.state(id);
+        if !state.lost_files {
+            state.lost_files_open_in = process;
+        }
+        (state.lost_files, state.may_exit) = (true, true);
         Ok(())
     }
 
@@ -78,21 +89,36 @@ impl Injector<'_> {
 
     /// Kills the node and gives it new, formatted disks in place of the selected ones.
     fn wipe(&mut self, id: i32, selected: Disks, names: &[String]) -> anyhow::Result<()> {
+        self.erase(id, selected, names, "wiped")?;
+        self.format_replaced(id)
+    }
+
+    /// Kills the node and leaves the selected disks empty and without faults.
+    pub(super) fn erase(
+        &mut self,
+        id: i32,
+        selected: Disks,
+        names: &[String],
+        reason: &'static str,
+    ) -> anyhow::Result<()> {
         self.cluster.node(id)?.kill();
         let state = self.state(id);
-        state.down = Some("wiped");
+        state.down = Some(reason);
         state.marks.retain(|(name, _)| !names.contains(name));
         for disk in self.disks(id, selected)? {
             self.reset(id, disk)?;
             disk.clear()?;
         }
-        self.format_replaced(id)
+        Ok(())
     }
 
     /// Removes a disk's rules and limits, and gives it at least its initial size.
     pub(super) fn reset(&self, id: i32, disk: &Disk) -> anyhow::Result<()> {
         disk.repair()?;
-        apply(&DiskAction::Free, disk)?;
+        if disk.was_filled() {
+            disk.unfill()?;
+        }
+        disk.limit_files(None)?;
         disk.resize(self.initial_size(id, disk)?.max(disk.usage()?.size_bytes))
     }
 }
@@ -108,9 +134,9 @@ fn apply(action: &DiskAction, disk: &Disk) -> anyhow::Result<()> {
         DiskAction::Slow(rate) => disk.slow_down(*rate),
         DiskAction::Hang => disk.hang(),
         DiskAction::Break => disk.break_writes(),
-        DiskAction::LoseWrites => {
-            disk.set_faults([Rule::new("loses writes", Effect::Lost).on([Operation::Write]).at("*/*.log")])
-        }
+        DiskAction::LoseWrites => disk.set_faults([Rule::new("loses writes", Effect::Lost)
+            .on([Operation::Write])
+            .at(disk.segment_glob())]),
         DiskAction::Fault(rule) => {
             let mut rules = disk.faults();
             rules.retain(|other| other.name != rule.name);
@@ -119,7 +145,7 @@ fn apply(action: &DiskAction, disk: &Disk) -> anyhow::Result<()> {
         }
         DiskAction::Repair => disk.repair(),
         DiskAction::DeleteFiles => disk.clear(),
-        DiskAction::Corrupt | DiskAction::Wipe => {
+        DiskAction::Corrupt | DiskAction::Wipe | DiskAction::Copy | DiskAction::RestoreCopy => {
             bail!("{} applies to a node's disks together", action.name())
         }
     }

@@ -21,7 +21,13 @@ pub(crate) struct Injector<'a> {
     /// The definitions from which topics are recreated.
     pub(super) topics: Vec<NewTopic>,
     pub(super) deleted_topics: BTreeSet<String>,
-    states: BTreeMap<i32, NodeState>,
+    /// The topics with an unchecked producer, whose records nobody needs.
+    pub(crate) unchecked_topics: Vec<String>,
+    /// The consumer groups, whose committed offsets the advice must respect.
+    pub(crate) groups: Vec<String>,
+    /// What the latest actions found or chose, to be shown.
+    pub(crate) notes: Vec<String>,
+    pub(super) states: BTreeMap<i32, NodeState>,
     /// The initial size of each disk, by node and name.
     sizes: BTreeMap<(i32, String), u64>,
     previous: Vec<i32>,
@@ -41,6 +47,8 @@ pub(super) struct NodeState {
     /// The process that still has the deleted files open.
     pub(super) lost_files_open_in: Option<u32>,
     pub(super) clock_ahead_s: i64,
+    /// The latest copy of each disk, by name.
+    pub(super) copies: BTreeMap<String, Disk>,
     /// Disk names with conditions such as `filled`.
     pub(super) marks: BTreeSet<(String, &'static str)>,
 }
@@ -54,8 +62,19 @@ impl<'a> Injector<'a> {
         let disks = cluster.nodes().iter().flat_map(|node| node.disks().map(|disk| (node.id, disk)));
         let sizes = disks.map(|(id, disk)| Ok(((id, disk.name.clone()), disk.usage()?.size_bytes)));
         let sizes = sizes.collect::<anyhow::Result<_>>()?;
-        let (deleted_topics, states, previous) = Default::default();
-        Ok(Self { cluster, timeout, topics, deleted_topics, states, sizes, previous })
+        let (deleted_topics, unchecked_topics, groups, notes, states, previous) = Default::default();
+        Ok(Self {
+            cluster,
+            timeout,
+            topics,
+            deleted_topics,
+            unchecked_topics,
+            groups,
+            notes,
+            states,
+            sizes,
+            previous,
+        })
     }
 
     pub(crate) fn apply(&mut self, action: &Action) -> anyhow::Result<()> {
@@ -67,7 +86,9 @@ impl<'a> Injector<'a> {
             }
             Action::Node(action, _) => self.on_nodes(*action, &ids),
             Action::Topic(action, topic) => self.on_topic(action, topic, &ids),
-            Action::Rejoin => self.cluster.split(&[]),
+            Action::Rejoin => self.cluster.split(&[]).and_then(|()| self.cluster.close_controller_ports(&[])),
+            Action::Store(action) => self.on_store(*action),
+            Action::FollowAdvice(_, risk) => ids.iter().try_for_each(|id| self.follow_advice(*id, risk)),
             Action::ElectLeaders => self.retry(|operator| operator.elect_preferred_leaders()),
             Action::ConfigureBrokers(settings) => {
                 self.retry(|operator| operator.configure_brokers(None, &super::topic::pairs(settings)))

@@ -1,8 +1,13 @@
 //! Faults and admin actions, as data. [`Injector`] applies them to a cluster.
 
+mod advice;
 mod disk;
+mod environment;
 mod injector;
 mod node;
+mod remedy;
+mod runbook;
+mod segments;
 mod topic;
 
 use std::collections::BTreeMap;
@@ -11,6 +16,7 @@ use std::fmt;
 use quotafs::Size;
 use quotafs::fault::Rule;
 
+pub(crate) use advice::RISKS;
 pub(crate) use injector::Injector;
 
 /// Kafka properties.
@@ -57,6 +63,24 @@ pub(crate) enum Action {
     Rejoin,
     ElectLeaders,
     ConfigureBrokers(Settings),
+    Store(StoreAction),
+    /// Takes the first option of `log-dirs --advise` that has at least this one of [`RISKS`].
+    FollowAdvice(Nodes, &'static str),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StoreAction {
+    Unmount,
+    Fill,
+    Break,
+    /// Undoes the others.
+    Repair,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SegmentAction {
+    Corrupt,
+    Delete,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -80,6 +104,8 @@ pub(crate) enum DiskAction {
     Corrupt,
     DeleteFiles,
     Wipe,
+    Copy,
+    RestoreCopy,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,6 +122,11 @@ pub(crate) enum NodeAction {
     /// Sets the clock this many seconds ahead.
     SetClock(i64),
     Isolate,
+    CloseControllerPort,
+    ChangeAddress,
+    StartCopy,
+    DropDamaged,
+    ConfirmRemoval,
     /// Undoes every fault and leaves the node running.
     Heal,
 }
@@ -112,6 +143,12 @@ pub(crate) enum TopicAction {
     Evacuate(Nodes),
     /// Moves the topic's replicas on these nodes into the log directory of this index.
     MoveReplicas(Nodes, usize),
+    /// Applies to one closed segment on each of these nodes; if `offloaded`, to one that the store has too.
+    Segment {
+        action: SegmentAction,
+        nodes: Nodes,
+        offloaded: bool,
+    },
 }
 
 impl Action {
@@ -124,6 +161,8 @@ impl Action {
             Self::Rejoin => "rejoin",
             Self::ElectLeaders => "elect-leaders",
             Self::ConfigureBrokers(_) => "configure-brokers",
+            Self::Store(action) => action.name(),
+            Self::FollowAdvice(..) => "follow-advice",
         }
     }
 
@@ -132,10 +171,23 @@ impl Action {
         match self {
             Self::Disk(_, nodes, _)
             | Self::Node(_, nodes)
+            | Self::FollowAdvice(nodes, _)
+            | Self::Topic(TopicAction::Segment { nodes, .. }, _)
             | Self::Topic(TopicAction::Evacuate(nodes) | TopicAction::MoveReplicas(nodes, _), _) => {
                 Some(nodes)
             }
             _ => None,
+        }
+    }
+}
+
+impl StoreAction {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Unmount => "unmount-store",
+            Self::Fill => "fill-store",
+            Self::Break => "break-store",
+            Self::Repair => "repair-store",
         }
     }
 }
@@ -158,6 +210,8 @@ impl DiskAction {
             Self::Corrupt => "corrupt",
             Self::DeleteFiles => "delete-files",
             Self::Wipe => "wipe",
+            Self::Copy => "copy",
+            Self::RestoreCopy => "restore-copy",
         }
     }
 }
@@ -176,6 +230,11 @@ impl NodeAction {
             Self::RestoreFiles => "restore-files",
             Self::SetClock(_) => "set-clock",
             Self::Isolate => "isolate",
+            Self::CloseControllerPort => "close-controller-port",
+            Self::ChangeAddress => "change-address",
+            Self::StartCopy => "start-copy",
+            Self::DropDamaged => "drop-damaged",
+            Self::ConfirmRemoval => "confirm-removal",
             Self::Heal => "heal",
         }
     }
@@ -192,6 +251,8 @@ impl TopicAction {
             Self::Reassign(_) => "reassign",
             Self::Evacuate(_) => "evacuate",
             Self::MoveReplicas(..) => "move-replicas",
+            Self::Segment { action: SegmentAction::Corrupt, .. } => "corrupt-segment",
+            Self::Segment { action: SegmentAction::Delete, .. } => "delete-segment",
         }
     }
 }
@@ -232,7 +293,8 @@ impl fmt::Display for Action {
             Self::Disk(_, nodes, disks) => write!(f, " {disks} of {nodes}")?,
             Self::Node(_, nodes) => write!(f, " {nodes}")?,
             Self::Topic(_, topic) => write!(f, " {topic}")?,
-            Self::Rejoin | Self::ElectLeaders | Self::ConfigureBrokers(_) => {}
+            Self::Rejoin | Self::ElectLeaders | Self::ConfigureBrokers(_) | Self::Store(_) => {}
+            Self::FollowAdvice(nodes, risk) => write!(f, " of {nodes}, from the risk {risk}")?,
         }
         match self {
             Self::Disk(DiskAction::Resize(bytes), ..) => write!(f, " to {}", Size(*bytes)),
@@ -249,6 +311,7 @@ impl fmt::Display for Action {
             Self::Topic(TopicAction::MoveReplicas(nodes, index), _) => {
                 write!(f, " to data-{index} of {nodes}")
             }
+            Self::Topic(TopicAction::Segment { nodes, .. }, _) => write!(f, " on {nodes}"),
             _ => Ok(()),
         }
     }

@@ -8,11 +8,11 @@ use rustix::process::Signal;
 
 use super::disk::{FILES_DELETED, FILLED};
 use super::{Injector, NodeAction};
-use crate::cluster::{Disk, tail};
+use crate::cluster::{Disk, MountedStore, tail};
 use crate::wait::{self, Probe};
 
 /// A controlled shutdown waits up to 30 s for replicas to catch up.
-const STOP_TIMEOUT_MIN: Duration = Duration::from_secs(45);
+pub(super) const STOP_TIMEOUT_MIN: Duration = Duration::from_secs(45);
 /// A node cannot finish its shutdown while a disk hangs.
 const STOP_TIMEOUT_HANGING: Duration = Duration::from_secs(10);
 /// The exit code of a JVM after SIGTERM.
@@ -28,10 +28,17 @@ impl Injector<'_> {
                 );
                 return self.cluster.split(ids);
             }
+            NodeAction::CloseControllerPort => return self.cluster.close_controller_ports(ids),
+            NodeAction::ChangeAddress => return self.change_addresses(ids),
             // All go down before the first disk loses data, as in one outage.
             NodeAction::PowerLoss => ids.iter().try_for_each(|id| self.kill(*id, "power lost"))?,
             // Restoring files needs a quorum.
-            NodeAction::Heal => ids.iter().try_for_each(|id| self.remove_faults(*id))?,
+            NodeAction::Heal => {
+                if ids.len() == self.cluster.nodes().len() {
+                    self.cluster.store_mut().map_or(Ok(()), MountedStore::repair)?;
+                }
+                ids.iter().try_for_each(|id| self.remove_faults(*id))?;
+            }
             _ => {}
         }
         ids.iter().try_for_each(|id| self.on_node(action, *id))
@@ -69,6 +76,11 @@ impl Injector<'_> {
             NodeAction::RestoreFiles => self.restore_files(id),
             NodeAction::SetClock(ahead_s) => self.set_clock(id, ahead_s),
             NodeAction::Isolate => self.cluster.split(&[id]),
+            NodeAction::CloseControllerPort => self.cluster.close_controller_ports(&[id]),
+            NodeAction::ChangeAddress => self.change_addresses(&[id]),
+            NodeAction::StartCopy => self.start_copy(id),
+            NodeAction::DropDamaged => self.drop_damaged(id),
+            NodeAction::ConfirmRemoval => self.confirm_removal(id),
             NodeAction::Heal if self.state(id).lost_files => self.restore_files(id),
             NodeAction::Heal => Ok(()),
         }
@@ -80,7 +92,7 @@ impl Injector<'_> {
         Ok(())
     }
 
-    fn stop(&mut self, id: i32) -> anyhow::Result<()> {
+    pub(super) fn stop(&mut self, id: i32) -> anyhow::Result<()> {
         let hangs = self.cluster.find(id)?.disks().any(Disk::hangs);
         let timeout = if hangs { STOP_TIMEOUT_HANGING } else { self.timeout.max(STOP_TIMEOUT_MIN) };
         self.state(id).down = Some("stopped");
@@ -96,7 +108,7 @@ impl Injector<'_> {
         Ok(())
     }
 
-    fn start(&mut self, id: i32) -> anyhow::Result<()> {
+    pub(super) fn start(&mut self, id: i32) -> anyhow::Result<()> {
         let node = self.cluster.node(id)?;
         if !node.is_running() {
             node.start()?;
@@ -131,7 +143,7 @@ impl Injector<'_> {
         Ok(())
     }
 
-    fn files_are_back(&mut self, id: i32) {
+    pub(super) fn files_are_back(&mut self, id: i32) {
         let state = self.state(id);
         state.lost_files = false;
         state.marks.retain(|(_, mark)| *mark != FILES_DELETED);
@@ -148,6 +160,9 @@ impl Injector<'_> {
                 self.cluster.isolated().iter().copied().filter(|other| *other != id).collect();
             self.cluster.split(&others)?;
         }
+        let firewalled: Vec<_> =
+            self.cluster.firewalled().iter().copied().filter(|other| *other != id).collect();
+        self.cluster.close_controller_ports(&firewalled)?;
         if self.state(id).clock_ahead_s != 0 {
             self.set_clock(id, 0)?;
         }

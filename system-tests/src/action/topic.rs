@@ -97,6 +97,9 @@ impl Injector<'_> {
                     operator.reassign(topic, partition.partition, &evacuated(&partition.replicas, &others))
                 })
             }
+            TopicAction::Segment { action, offloaded, .. } => {
+                nodes.iter().try_for_each(|id| self.on_segment(*action, *id, topic, *offloaded))
+            }
             TopicAction::MoveReplicas(_, index) => nodes.iter().try_for_each(|id| {
                 let path = self.cluster.disk(*id, *index)?.path();
                 let local =

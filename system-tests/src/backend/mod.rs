@@ -149,6 +149,11 @@ pub trait Volume: fmt::Debug + Send + Sync {
         None
     }
 
+    /// The names of the rules in effect that have matched a call, or nothing if it does not count them.
+    fn fired_rules(&self) -> Option<Vec<String>> {
+        None
+    }
+
     /// Loses the power: what was not synced is gone. The server that uses it has to be killed before.
     ///
     /// # Errors

@@ -83,6 +83,11 @@ impl Volume for QuotaVolume {
         Some(self.rules().list().into_iter().map(|status| status.rule).collect())
     }
 
+    fn fired_rules(&self) -> Option<Vec<String>> {
+        let fired = self.rules().list().into_iter().filter(|status| status.hits > 0);
+        Some(fired.map(|status| status.rule.name).collect())
+    }
+
     fn lose_power(&self) -> anyhow::Result<()> {
         match self {
             Self::Private(directory) => directory.crash(Survives::Nothing)?,

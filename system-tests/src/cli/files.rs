@@ -22,7 +22,7 @@ pub(super) struct Arguments {
 impl Arguments {
     pub(super) fn run(&self) -> anyhow::Result<bool> {
         for path in &self.files {
-            let plan = read(path)?;
+            let plan = read_with(path, plan::parse_strictly)?;
             if self.print {
                 print!("{}", plan.to_toml()?);
                 continue;
@@ -49,9 +49,13 @@ impl Arguments {
 
 /// Reads a scenario file or a `steps.json`, whatever its name. No TOML document begins with a brace.
 pub(super) fn read(path: &Path) -> anyhow::Result<Plan> {
+    read_with(path, plan::parse)
+}
+
+fn read_with(path: &Path, parse: fn(&str, &Path) -> anyhow::Result<Plan>) -> anyhow::Result<Plan> {
     let text = plan::read_text(path)?;
     if !text.trim_start().starts_with('{') {
-        return plan::parse(&text, path);
+        return parse(&text, path);
     }
     Ok(Plan {
         description: format!("The steps of {}.", path.display()),

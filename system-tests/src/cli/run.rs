@@ -187,7 +187,7 @@ impl Chosen {
             Self::File(plan) => (plan.name.as_str(), plan.description.as_str()),
         };
         let play = move |context: &TestContext| match self {
-            Self::BuiltIn(scenario) => (scenario.play)(context),
+            Self::BuiltIn(scenario) => scenario.run(context),
             Self::File(plan) => session::run(context, plan),
         };
         Job { name, shows, spec, play }

@@ -1,23 +1,33 @@
 //! `system-tests soak`
 
 use std::fs;
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
-use clap::Args;
+use anyhow::{Context as _, bail, ensure};
+use clap::builder::RangedU64ValueParser;
+use clap::{ArgGroup, Args};
 
 use super::run::cast;
 use super::{TargetName, files, verdict};
-use crate::action::Action;
 use crate::cluster::has_libfaketime;
 use crate::plan::Plan;
+use crate::report::TestOutcome;
 use crate::sabotage::Bug;
 use crate::scenario::{Options, Suite};
+use crate::soak::{Coverage, Draw, Feature, KnownFailure, Selection};
 use crate::view::View;
 use crate::{report, soak, wait};
 
+/// A selection that skips so many seeds in a row is taken to be impossible.
+const SKIPPED_SEEDS_MAX: u64 = 20_000;
+/// A seed repeats its steps but not the brokers' timing, so a known failure may need several runs.
+const RECHECK_ATTEMPTS: u32 = 4;
+const EVENTS_MAX: u64 = 10_000;
+
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("drawing").multiple(true).args(["runs", "events", "with", "without", "only", "print"]))]
 pub(super) struct Arguments {
     /// The duration, such as 90s, 10m or 2h.
     #[arg(long = "for", value_parser = super::duration, default_value = "10m")]
@@ -25,8 +35,38 @@ pub(super) struct Arguments {
     /// The seed of a soak to repeat.
     #[arg(long)]
     seed: Option<u64>,
+    /// Run so many seeds, however long they take.
+    #[arg(long, value_name = "COUNT")]
+    runs: Option<NonZeroU64>,
+    /// The number of faults and admin actions that each seed draws.
+    #[arg(long, value_name = "COUNT", default_value_t = soak::EVENTS, value_parser = RangedU64ValueParser::<usize>::new().range(..=EVENTS_MAX))]
+    events: usize,
+    /// Skip the seeds that lack one of these features.
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "FEATURE,...")]
+    with: Vec<Feature>,
+    /// Leave out these faults, and skip the seeds whose clusters have one of these features.
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "FEATURE,...", hide_possible_values = true)]
+    without: Vec<Feature>,
+    /// Leave out all faults but these.
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "FEATURE,...", hide_possible_values = true)]
+    only: Vec<Feature>,
+    /// Avoid the seeds and the combinations of features that this file lists.
+    #[arg(long, value_name = "FILE")]
+    known_failures: Option<PathBuf>,
+    /// Run the known failures instead, and fail if one of them passes.
+    #[arg(long, requires = "known_failures", conflicts_with_all = ["seed", "duration", "steps", "drawing"])]
+    recheck: bool,
+    /// Go on to the next seed after a failure.
+    #[arg(long)]
+    keep_going: bool,
+    /// The timeout of each step, in place of 90s.
+    #[arg(long, value_parser = super::duration)]
+    timeout: Option<Duration>,
+    /// Print the scenario file of the first seed instead of running it.
+    #[arg(long)]
+    print: bool,
     /// Run this steps.json or scenario file once, instead of random steps.
-    #[arg(long, conflicts_with_all = ["seed", "duration"])]
+    #[arg(long, conflicts_with_all = ["seed", "duration", "drawing"])]
     steps: Option<PathBuf>,
     /// Save a failing sequence as it is, without searching for a shorter one.
     #[arg(long)]
@@ -46,14 +86,23 @@ impl Arguments {
     /// Soaks until the time is over or something breaks; whether everything passed.
     pub(super) fn run(self) -> anyhow::Result<bool> {
         let plan = self.steps.as_deref().map(files::read).transpose()?;
+        let selection = self.selection()?;
+        let seed = self.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
+        if self.print {
+            let (seed, draw) = next_draw(&selection, seed, self.events)?;
+            print!("{}", soak::schedule(&format!("seed-{seed}"), &draw).to_toml()?);
+            return Ok(true);
+        }
+
         let view = View::new();
         let cast = cast(self.target, &view)?.with_bug(self.sabotage)?;
-        let seed = self.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
         let report = Some(self.report.clone());
-        let mut suite = Suite::new(Options { cast, seed, patience: wait::TIMEOUT, report, view })?;
+        let patience = self.timeout.unwrap_or(wait::TIMEOUT);
+        let mut suite = Suite::new(Options { cast, seed, patience, report, view })?;
         let passed = match plan {
             Some(plan) => files::run(&mut suite, &plan)?,
-            None => self.soak(&mut suite, seed)?,
+            None if self.recheck => recheck(&mut suite, &selection.known)?,
+            None => self.soak(&mut suite, &selection, seed)?,
         };
         report::write(&self.report, suite.record())?;
         ensure!(!wait::is_interrupted(), "interrupted; the report is in {}", self.report.display());
@@ -63,34 +112,56 @@ impl Arguments {
         Ok(passed)
     }
 
-    fn soak(&self, suite: &mut Suite, mut seed: u64) -> anyhow::Result<bool> {
+    fn selection(&self) -> anyhow::Result<Selection> {
+        use Feature::{Advice, ClockStep, ConfirmRemoval, DropDamaged, Security, Tiering};
+        if let Some(feature) = self.only.iter().find(|feature| !feature.is_fault()) {
+            bail!("--only takes faults; {feature} is a feature of the cluster, for --with");
+        }
+        let mut without = self.without.clone();
+        without.extend((!has_libfaketime()).then_some(ClockStep));
+        if self.target != TargetName::Plimsoll || self.sabotage.is_some() {
+            // These need Plimsoll's own commands, its remote storage, or a listener without a sabotage's proxy.
+            without.extend([Advice, ConfirmRemoval, DropDamaged, Tiering]);
+            without.extend(self.sabotage.map(|_| Security));
+        }
+        let known = self.known_failures.as_deref().map(KnownFailure::read).transpose()?.unwrap_or_default();
+        Ok(Selection { with: self.with.clone(), without, only: self.only.clone(), known })
+    }
+
+    fn soak(&self, suite: &mut Suite, selection: &Selection, mut next_seed: u64) -> anyhow::Result<bool> {
         let started = Instant::now();
-        loop {
-            let draws = soak::draw(seed, has_libfaketime());
-            let plan = soak::schedule(&format!("seed-{seed}"), &draws);
+        let mut coverage = Coverage::default();
+        let mut all_passed = true;
+        for run in 1.. {
+            let (seed, draw) = next_draw(selection, next_seed, self.events)?;
+            let plan = soak::schedule(&format!("seed-{seed}"), &draw);
             let passed = files::run(suite, &plan)?;
+            let steps = suite.record().scenarios.last().map_or(&[][..], |scenario| &scenario.steps);
+            // A step that fails the run has still taken place, unlike one that was allowed to fail.
+            let performed = steps.iter().filter(|step| step.held).chain(steps.last().filter(|_| !passed));
+            coverage.add(&draw.features_in(&Vec::from_iter(performed.map(|step| step.name.as_str()))));
+
             if !passed && !wait::is_interrupted() {
                 self.save(&plan)?;
-                self.shrink(suite, &plan.name, draws, started)?;
+                self.shrink(suite, &plan.name, &draw, started)?;
             }
-            if !passed || wait::is_interrupted() || started.elapsed() >= self.duration {
-                return Ok(passed);
+            all_passed &= passed;
+            let is_over =
+                self.runs.map_or_else(|| started.elapsed() >= self.duration, |runs| run >= runs.get());
+            if is_over || wait::is_interrupted() || !(passed || self.keep_going) {
+                break;
             }
-            seed = seed.wrapping_add(1);
+            next_seed = seed.wrapping_add(1);
         }
+        println!("{coverage}");
+        Ok(all_passed)
     }
 
     /// Shortens a failing sequence, for at most as long again as the soak was to take, and saves it.
-    fn shrink(
-        &self,
-        suite: &mut Suite,
-        name: &str,
-        draws: Vec<Action>,
-        started: Instant,
-    ) -> anyhow::Result<()> {
-        let (count, mut attempts) = (draws.len(), 0);
-        let fewer = soak::shrink(draws, |draws| {
-            // A step whose removal was not tried is kept.
+    fn shrink(&self, suite: &mut Suite, name: &str, draw: &Draw, started: Instant) -> anyhow::Result<()> {
+        let mut attempts = 0;
+        let fewer = soak::shrink(draw.events.clone(), |events| {
+            // An event whose removal was not tried is kept.
             if self.no_shrink
                 || started.elapsed() >= self.duration.saturating_mul(2)
                 || wait::is_interrupted()
@@ -98,11 +169,11 @@ impl Arguments {
                 return Ok(false);
             }
             attempts += 1;
-            let passed = files::run(suite, &soak::schedule(&format!("shorten-{attempts}"), draws))?;
-            Ok(!passed && !wait::is_interrupted())
+            let plan = soak::schedule(&format!("{name}-shorten-{attempts}"), &draw.with_events(events));
+            Ok(!files::run(suite, &plan)? && !wait::is_interrupted())
         })?;
-        if fewer.len() < count {
-            let plan = soak::schedule(&format!("{name}-short"), &fewer);
+        if fewer.len() < draw.events.len() {
+            let plan = soak::schedule(&format!("{name}-short"), &draw.with_events(&fewer));
             self.save(&plan)?;
             plan.steps.iter().for_each(|step| println!("  {}", step.task));
         }
@@ -115,4 +186,38 @@ impl Arguments {
         println!("these steps fail; replay them with: system-tests run {}", files::quoted(&path));
         Ok(())
     }
+}
+
+/// The first seed from `first` on that is not skipped, with its draw.
+fn next_draw(selection: &Selection, first: u64, events: usize) -> anyhow::Result<(u64, Draw)> {
+    let mut seeds = (0..SKIPPED_SEEDS_MAX).map(|skipped| first.wrapping_add(skipped));
+    seeds.find_map(|seed| Some((seed, selection.draw(seed, events)?))).with_context(|| {
+        format!(
+            "none of {SKIPPED_SEEDS_MAX} seeds from {first} on fits: the features exclude each other, are among \
+             the known failures, or are not available for this target or machine"
+        )
+    })
+}
+
+/// Whether every known failure still occurs. One without a seed is tried on the first seeds with its features.
+fn recheck(suite: &mut Suite, known: &[KnownFailure]) -> anyhow::Result<bool> {
+    let mut stale = Vec::new();
+    'entries: for entry in known {
+        let mut next_seed = 0;
+        for attempt in 1..=RECHECK_ATTEMPTS {
+            let (seed, draw) = next_draw(&entry.selection(), entry.seed.unwrap_or(next_seed), soak::EVENTS)?;
+            let name = format!("known-{}-{attempt}", entry.name.replace([':', '+'], "-"));
+            let passed = files::run(suite, &soak::schedule(&name, &draw))?;
+            let last = suite.record().scenarios.last();
+            if !passed || last.is_some_and(|run| matches!(run.verdict, TestOutcome::Skipped(_))) {
+                continue 'entries;
+            }
+            next_seed = seed.wrapping_add(1);
+        }
+        stale.push(&entry.name);
+    }
+    for name in &stale {
+        println!("{name} passed {RECHECK_ATTEMPTS} times; if it is fixed, delete it from the known failures");
+    }
+    Ok(stale.is_empty())
 }

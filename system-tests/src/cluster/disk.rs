@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
@@ -10,10 +11,11 @@ use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 
 use super::events::EventSource;
+use super::rule_log::RuleLog;
 use crate::backend::{Host, Medium, Usage, Volume};
 
 /// The file that stands for whatever else uses up a disk.
-const STRANGER: &str = "not-the-brokers.bin";
+pub(super) const STRANGER: &str = "not-the-brokers.bin";
 const FILLED: &str = "filled";
 /// Uses up all space, in ever smaller pieces so that the last block is taken too, and looks why it ended.
 const FILL: &str = r#"
@@ -26,12 +28,16 @@ echo "$error" | grep -E 'No space left|quota exceeded' || { echo "$error" >&2; e
 pub struct Disk {
     /// `data-0` and so on, or `metadata`.
     pub name: String,
+    /// The volume's mount point, or a directory in it if the volume is shared.
+    path: PathBuf,
     volume: Arc<dyn Volume>,
     host: Arc<dyn Host>,
     /// The rules last set, for volumes that do not list their own.
-    rules: Mutex<Vec<Rule>>,
+    rules: Arc<Mutex<Vec<Rule>>>,
+    was_filled: AtomicBool,
     /// Names its faults in the report.
     pub(crate) events: EventSource,
+    pub(super) rule_log: OnceLock<Arc<RuleLog>>,
 }
 
 /// Puts a disk's suspended rules back in effect when dropped.
@@ -42,7 +48,7 @@ pub(crate) struct Suspension<'a> {
 
 impl Drop for Suspension<'_> {
     fn drop(&mut self) {
-        if let Err(error) = self.disk.set_faults(std::mem::take(&mut self.rules)) {
+        if let Err(error) = self.disk.replace_rules(std::mem::take(&mut self.rules)) {
             eprintln!("warning: the faults of {} were not restored: {error:#}", self.disk.name);
         }
     }
@@ -79,19 +85,44 @@ impl Disk {
             host.disk(&name, medium)
         };
         let volume = volume.with_context(|| format!("making {name}"))?;
+        let path = volume.path().into();
         Ok(Self {
             name,
+            path,
             volume,
             host: Arc::clone(host),
-            rules: Mutex::default(),
+            rules: Arc::default(),
+            was_filled: false.into(),
             events: EventSource::default(),
+            rule_log: OnceLock::new(),
         })
+    }
+
+    /// Makes a directory that shares this disk's space and faults.
+    pub(super) fn subdirectory(&self, name: String) -> anyhow::Result<Self> {
+        self.shell(&format!("mkdir {name} && sync ."))?;
+        Ok(Self {
+            path: self.path.join(&name),
+            name,
+            volume: Arc::clone(&self.volume),
+            host: Arc::clone(&self.host),
+            rules: Arc::clone(&self.rules),
+            was_filled: false.into(),
+            events: EventSource::default(),
+            rule_log: OnceLock::new(),
+        })
+    }
+
+    /// The path of a rule that matches its segments. Such paths start at the mount point.
+    pub(crate) fn segment_glob(&self) -> String {
+        let inside = self.path.strip_prefix(self.volume.path()).unwrap_or(Path::new(""));
+        inside.join("*/*.log").display().to_string()
     }
 
     /// Where it is mounted on its host.
     #[must_use]
     pub fn path(&self) -> &Path {
-        self.volume.path()
+        &self.path
     }
 
     pub(super) fn volume(&self) -> Arc<dyn Volume> {
@@ -120,6 +151,21 @@ impl Disk {
     /// When the filesystem refuses.
     pub fn set_faults(&self, rules: impl Into<Vec<Rule>>) -> anyhow::Result<()> {
         let rules = rules.into();
+        self.replace_rules(rules.clone())?;
+        if let Some(log) = self.rule_log.get() {
+            log.injections.lock().set(self.volume.path(), &rules);
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::set_faults`], but a rule that is left out still counts as injected.
+    fn replace_rules(&self, rules: Vec<Rule>) -> anyhow::Result<()> {
+        if let Some(log) = self.rule_log.get() {
+            // The count of a rule's hits ends with the rule.
+            let fired = self.volume.fired_rules();
+            let has_fired = |name: &str| fired.as_ref().is_none_or(|fired| fired.iter().any(|it| it == name));
+            log.injections.lock().observe(self.volume.path(), has_fired);
+        }
         self.volume
             .set_faults(rules.clone())
             .with_context(|| format!("setting the faults of {}", self.name))?;
@@ -144,7 +190,7 @@ impl Disk {
         if !rules.iter().any(is_blocking) {
             return Ok(None);
         }
-        self.set_faults(rules.iter().filter(|rule| !is_blocking(rule)).cloned().collect::<Vec<_>>())?;
+        self.replace_rules(rules.iter().filter(|rule| !is_blocking(rule)).cloned().collect())?;
         Ok(Some(Suspension { disk: self, rules }))
     }
 
@@ -275,12 +321,18 @@ impl Disk {
     /// When writing fails for another reason than the disk being full.
     pub fn fill(&self) -> anyhow::Result<()> {
         ensure!(!self.hangs(), "{} hangs", self.name);
+        self.was_filled.store(true, Ordering::Relaxed);
         // Filling a slow disk at its own rate would take minutes.
         let _suspension = self.suspend_blocking_faults()?;
         let mut shell = Command::new("sh");
         shell.args(["-c", FILL, "fill"]).arg(self.path().join(STRANGER));
         self.events.set(FILLED, true);
         self.succeed(shell).map(drop)
+    }
+
+    /// Whether [`Self::fill`] was ever called.
+    pub(crate) fn was_filled(&self) -> bool {
+        self.was_filled.load(Ordering::Relaxed)
     }
 
     /// Removes what [`Self::fill`] wrote.
@@ -292,7 +344,7 @@ impl Disk {
     }
 
     /// Runs a command on the disk's host; what it printed.
-    fn succeed(&self, command: Command) -> anyhow::Result<String> {
+    pub(super) fn succeed(&self, command: Command) -> anyhow::Result<String> {
         ensure!(!self.hangs(), "{} hangs", self.name);
         let program = command.get_program().to_owned();
         let output = self.host.run(command)?;

@@ -26,6 +26,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct LinkProxies {
     isolated: watch::Sender<Vec<i32>>,
+    /// The partition as the proxy before each node's controller listener applies it.
+    controllers: Vec<(i32, watch::Sender<Vec<i32>>)>,
     _runtime: Runtime,
 }
 
@@ -36,26 +38,36 @@ impl LinkProxies {
         let (isolated, receiver) = watch::channel(Vec::new());
         let processes = nodes.iter().map(|node| (node.id, Arc::clone(&node.latest_process))).collect();
         let lookups = peers::start(processes).context("starting the proxies")?;
+        let mut controllers = Vec::new();
         for node in nodes {
-            add_internal_listener(&mut node.settings, node.address.ip());
+            add_internal_listener(&mut node.settings, node.peer_ip);
             for port in [CONTROLLER_PORT, INTERNAL_PORT] {
-                let front = SocketAddr::new(node.address.ip(), port);
+                let front = SocketAddr::new(node.peer_ip, port);
                 let Some(back) = move_behind_proxy(&mut node.settings, front) else { continue };
                 let listener = runtime
                     .block_on(TcpListener::bind(front))
                     .with_context(|| format!("listening at {front}"))?;
-                let proxy =
-                    Proxy { node: node.id, back, lookups: lookups.clone(), isolated: receiver.clone() };
+                let mut isolated = receiver.clone();
+                if port == CONTROLLER_PORT {
+                    let sender = watch::Sender::new(Vec::new());
+                    isolated = sender.subscribe();
+                    controllers.push((node.id, sender));
+                }
+                let proxy = Proxy { node: node.id, back, lookups: lookups.clone(), isolated };
                 runtime.spawn(proxy.serve(listener));
             }
             node.write_properties()?;
         }
-        Ok(Self { isolated, _runtime: runtime })
+        Ok(Self { isolated, controllers, _runtime: runtime })
     }
 
-    /// Cuts these nodes off from the others, in place of those that were.
-    pub(super) fn isolate(&self, nodes: &[i32]) {
+    /// Cuts these nodes off from the others, in place of those that were. No other node reaches the
+    /// controller listener of a `firewalled` one.
+    pub(super) fn isolate(&self, nodes: &[i32], firewalled: &[i32]) {
         self.isolated.send_replace(nodes.to_vec());
+        for (id, isolated) in &self.controllers {
+            isolated.send_replace(if firewalled.contains(id) { vec![*id] } else { nodes.to_vec() });
+        }
     }
 }
 

@@ -1,14 +1,18 @@
 //! Clusters of broker processes, every directory of theirs a filesystem with a quota.
 
+mod addresses;
+mod copies;
 mod delay;
 mod disk;
 mod events;
 mod layout;
 mod link_proxy;
 mod metrics;
+mod mounted_store;
 mod node;
 mod properties;
 mod remote_store;
+mod rule_log;
 mod run_folder;
 mod secure;
 mod wall_clock;
@@ -26,19 +30,23 @@ pub(crate) use delay::DelayProxy;
 pub use disk::Disk;
 pub(crate) use disk::is_blocking;
 pub use layout::{Layout, MIB};
+pub(crate) use mounted_store::MountedStore;
 pub use node::Node;
 pub(crate) use remote_store::{RemoteStore, StoreKind};
+pub(crate) use rule_log::RULE_CHECK;
 pub use run_folder::RunFolder;
 
 pub use crate::backend::Usage;
 use crate::backend::{Host, Link, Skip};
 use crate::operator::{Journal, Operator};
-use crate::report::Recorder;
+use crate::report::{Recorder, Subject};
 use crate::target::{ClusterSpec, Target};
 use crate::wait::{self, Probe, TIMEOUT};
 use events::EventSource;
 use link_proxy::LinkProxies;
 use properties::{Addresses, CONTROLLER_ID, Role};
+use remote_store::with_tiering;
+use rule_log::RuleLog;
 use secure::Security;
 use wall_clock::WallClock;
 pub(crate) use wall_clock::has_libfaketime;
@@ -61,6 +69,12 @@ pub(crate) struct Features {
     pub(crate) link_proxies: bool,
     /// The disks answer the `quotafs` command.
     pub(crate) control_sockets: bool,
+    /// A node's log directories are on one filesystem, which has the size of the first.
+    pub(crate) shared_filesystem: bool,
+    /// The nodes have a directory as their remote storage.
+    pub(crate) remote_storage: bool,
+    /// Brokers replicate through a listener of their own, so that its address can change.
+    pub(crate) internal_listener: bool,
 }
 
 /// A running cluster. Dropping it ends every process and unmounts every disk.
@@ -75,8 +89,12 @@ pub struct Cluster {
     doubtful: Vec<i32>,
     /// The nodes that are cut off now.
     isolated: Vec<i32>,
+    /// The nodes whose controller listener no other node reaches now.
+    firewalled: Vec<i32>,
     link_proxies: Option<LinkProxies>,
     journal: Arc<Journal>,
+    // After the nodes, so that it ends after them.
+    store: Option<MountedStore>,
     _security: Option<Security>,
 }
 
@@ -108,6 +126,15 @@ impl Cluster {
         if (has_proxies || features.secure) && !hosts.iter().all(|host| host.address().is_loopback()) {
             return Err(Skip("the runner's proxies need the loopback backend").into());
         }
+        let is_kafka = players.iter().any(|(_, _, target)| target.name() == "apache-kafka");
+        if features.remote_storage && (is_kafka || !hosts.iter().all(|host| host.address().is_loopback())) {
+            return Err(Skip("remote storage needs Plimsoll on the loopback backend").into());
+        }
+        let store = features.remote_storage.then(|| MountedStore::create(folder)).transpose()?;
+        let layout = &store.as_ref().map_or_else(
+            || layout.clone(),
+            |store| with_tiering(layout.clone()).property("remote.log.storage.url", store.path().display()),
+        );
         let addresses = ids.into_iter().zip(hosts.iter().map(|host| host.address())).collect();
         let cluster_id = random_id();
         let mut nodes = Vec::new();
@@ -132,8 +159,10 @@ impl Cluster {
             controller,
             doubtful: Vec::new(),
             isolated: Vec::new(),
+            firewalled: Vec::new(),
             link_proxies,
             journal: Arc::default(),
+            store,
             _security: None,
         };
         cluster.wait_until_ready()?;
@@ -153,6 +182,14 @@ impl Cluster {
             }
         }
         events::attach(self.nodes.iter().chain(&self.controller), recorder);
+        let rule_log = Arc::new(RuleLog::new(recorder));
+        for disk in self.nodes.iter().flat_map(Node::disks) {
+            disk.rule_log.get_or_init(|| Arc::clone(&rule_log));
+        }
+        if let Some(store) = &self.store {
+            store.log_rules_in(&rule_log);
+            store.events.attach(recorder, Subject::Disk("remote store".into()));
+        }
         self.watch = Some(Watch::start(&self.nodes, self.operator(), recorder));
     }
 
@@ -187,6 +224,33 @@ impl Cluster {
 
     pub(crate) const fn has_separate_controller(&self) -> bool {
         self.controller.is_some()
+    }
+
+    /// The remote storage, if the cluster has any.
+    pub(crate) const fn store(&self) -> Option<&MountedStore> {
+        self.store.as_ref()
+    }
+
+    pub(crate) const fn store_mut(&mut self) -> Option<&mut MountedStore> {
+        self.store.as_mut()
+    }
+
+    /// The nodes that [`Self::close_controller_ports`] has selected.
+    pub(crate) fn firewalled(&self) -> &[i32] {
+        &self.firewalled
+    }
+
+    /// Keeps other nodes from the controller listeners of these, in place of those that were closed. The
+    /// connections that these nodes open still work.
+    pub(crate) fn close_controller_ports(&mut self, ids: &[i32]) -> anyhow::Result<()> {
+        match &self.link_proxies {
+            Some(proxies) => proxies.isolate(&self.isolated, ids),
+            None if ids.is_empty() => {}
+            None => return Err(Skip("closing a port needs the loopback backend").into()),
+        }
+        self.nodes.iter().for_each(|node| node.events.set("controller port closed", ids.contains(&node.id)));
+        self.firewalled = ids.to_vec();
+        Ok(())
     }
 
     /// The nodes that [`Self::split`] has cut off.
@@ -243,7 +307,7 @@ impl Cluster {
     pub fn split(&mut self, away: &[i32]) -> anyhow::Result<()> {
         away.iter().try_for_each(|id| self.find(*id).map(drop))?;
         if let Some(proxies) = &self.link_proxies {
-            proxies.isolate(away);
+            proxies.isolate(away, &self.firewalled);
         } else {
             for node in &self.nodes {
                 let is_away = away.contains(&node.id);
@@ -326,7 +390,8 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         // Nobody can be killed who waits for a disk.
-        for disk in self.nodes.iter().flat_map(Node::disks) {
+        let store = self.store.as_ref().and_then(|store| store.disk().ok());
+        for disk in self.nodes.iter().flat_map(Node::disks).chain(store) {
             let _ = disk.repair();
         }
     }
@@ -344,10 +409,15 @@ fn create_node(
 ) -> anyhow::Result<Node> {
     fs::create_dir_all(home).with_context(|| format!("creating {}", home.display()))?;
     let logs = if role == Role::Controller { &[] } else { layout.directories_bytes.as_slice() };
+    let create =
+        |name: &str, bytes: &u64| Disk::create(&host, name, layout.medium(*bytes), features.control_sockets);
+    let shared = logs.first().filter(|_| features.shared_filesystem).map(|bytes| create("data", bytes));
+    let shared = shared.transpose()?;
     let directories = (0..)
         .zip(logs)
-        .map(|(index, bytes)| {
-            Disk::create(&host, format!("data-{index}"), layout.medium(*bytes), features.control_sockets)
+        .map(|(index, bytes)| match &shared {
+            Some(filesystem) => filesystem.subdirectory(format!("data-{index}")),
+            None => create(&format!("data-{index}"), bytes),
         })
         .collect::<anyhow::Result<Vec<_>>>()?;
     let metadata =
@@ -360,10 +430,14 @@ fn create_node(
     for (key, value) in target.properties(layout, SocketAddr::new(host.address(), metrics::PORT)) {
         all.entry(key).or_insert(value);
     }
+    if features.internal_listener {
+        properties::add_internal_listener(&mut all, host.address());
+    }
     Ok(Node {
         process: None,
         id: i32::from(id),
         address: SocketAddr::new(host.address(), properties::CLIENT_PORT),
+        peer_ip: host.address(),
         directories,
         metadata,
         properties: host.write("server.properties", &properties::to_text(&all))?,

@@ -1,7 +1,7 @@
 //! One node: its disks, its process, its log.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::disk::{Disk, Suspension};
 use super::events::EventSource;
 use super::wall_clock::WallClock;
 use super::{metrics, properties};
-use crate::backend::{Host, Link, Process};
+use crate::backend::{Host, Link, Process, Skip};
 use crate::target::Target;
 use crate::wait::{self, TIMEOUT, WaitError};
 
@@ -31,6 +31,8 @@ pub struct Node {
     pub id: i32,
     /// Where clients reach it.
     pub address: SocketAddr,
+    /// Where other nodes reach its controller and replication listeners.
+    pub(super) peer_ip: IpAddr,
     /// Its log directories, each a filesystem of its own size.
     pub directories: Vec<Disk>,
     /// The disk that holds its metadata.
@@ -252,6 +254,22 @@ impl Node {
             String::from_utf8_lossy(&said)
         );
         Ok(())
+    }
+
+    /// Runs `plimsoll log-dirs --json` with further arguments against this node, and returns its output.
+    pub(crate) fn log_dirs(&self, arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
+        let address = self.command_config.as_ref().map_or(self.address, |(address, _)| *address);
+        // Only a target that can restore files has this command.
+        let restore = self.target.restore(address).ok_or(Skip("only Plimsoll has `log-dirs`"))?;
+        let mut command = Command::new(restore.get_program());
+        command.args(["log-dirs", "--json", "--broker"]).arg(address.to_string()).args(arguments);
+        if let Some((_, file)) = &self.command_config {
+            command.arg("--command-config").arg(file);
+        }
+        let output = self.host.run(command)?;
+        let error = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "`log-dirs {}` failed: {}", arguments.join(" "), error.trim());
+        Ok(output.stdout)
     }
 
     /// Deletes the node's configuration by hand.

@@ -135,6 +135,9 @@ pub(super) fn add_internal_listener(all: &mut Properties, address: IpAddr) {
 pub(super) fn move_behind_proxy(all: &mut Properties, front: SocketAddr) -> Option<SocketAddr> {
     let back = SocketAddr::new(front.ip(), front.port() + 100);
     let listeners = all.get_mut("listeners")?;
+    if listeners.split(',').any(|listener| listener.ends_with(&format!("//{back}"))) {
+        return Some(back);
+    }
     let listener =
         listeners.split(',').find(|listener| listener.ends_with(&format!("//{front}")))?.to_owned();
     *listeners = listeners.replace(&format!("//{front}"), &format!("//{back}"));

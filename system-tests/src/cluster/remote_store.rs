@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use rustix::process::Signal;
 
-use super::{Disk, Layout, MIB};
+use super::{Cluster, Disk, Layout, MIB};
 use crate::backend::{Backend as _, Loopback, Medium, Process, Skip};
 use crate::report::{Recorder, Subject};
 use crate::wait::{self, Probe, TIMEOUT};
@@ -67,10 +67,8 @@ impl RemoteStore {
     }
 
     /// Has the nodes use this store, with short intervals, unless the layout turns tiered storage off.
-    pub(crate) fn attach(&self, mut layout: Layout) -> Layout {
-        layout.properties.entry("remote.log.storage.system.enable".into()).or_insert("true".into());
-        layout.properties.entry("remote.log.storage.request.timeout.ms".into()).or_insert("5000".into());
-        let layout = layout.property("remote.log.manager.task.interval.ms", 200);
+    pub(crate) fn attach(&self, layout: Layout) -> Layout {
+        let layout = with_tiering(layout);
         let Some((_, address)) = &self.server else {
             return layout.property("remote.log.storage.url", self.disk.path().join(BUCKET).display());
         };
@@ -85,6 +83,13 @@ impl RemoteStore {
     /// Names the store's faults in the report from now on.
     pub(crate) fn record(&self, recorder: &Arc<Recorder>) {
         self.disk.events.attach(recorder, Subject::Disk("remote store".into()));
+    }
+
+    /// Has its fault rules checked with those of the cluster's disks.
+    pub(crate) fn check_rules_with(&self, cluster: &Cluster) {
+        if let Some(log) = cluster.nodes.first().and_then(|node| node.metadata.rule_log.get()) {
+            self.disk.rule_log.get_or_init(|| Arc::clone(log));
+        }
     }
 
     /// Leaves requests without a response, or lets them go on.
@@ -127,4 +132,17 @@ impl RemoteStore {
             None => self.disk.shell(&format!("rm ./{BUCKET}/{object}")),
         }
     }
+}
+
+/// Turns tiered storage on, with short intervals, unless the layout says otherwise.
+pub(super) fn with_tiering(mut layout: Layout) -> Layout {
+    let defaults = [
+        ("remote.log.storage.system.enable", "true"),
+        ("remote.log.storage.request.timeout.ms", "5000"),
+        ("remote.log.manager.task.interval.ms", "200"),
+    ];
+    for (key, value) in defaults {
+        layout.properties.entry(key.into()).or_insert(value.into());
+    }
+    layout
 }

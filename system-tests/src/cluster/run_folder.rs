@@ -75,19 +75,21 @@ fn clean(parent: &Path) {
 
 fn remove(path: &Path) {
     for mount in mounts_below(path) {
-        let result = match unmount(&mount, UnmountFlags::DETACH) {
-            // Only root may unmount directly.
-            Err(Errno::PERM) => {
-                Command::new("fusermount3").args(["-uqz", "--"]).arg(&mount).status().map(drop)
-            }
-            result => result.map_err(io::Error::from),
-        };
-        if let Err(error) = result {
+        if let Err(error) = detach(&mount) {
             tracing::warn!(mount = %mount.display(), %error, "cannot unmount");
         }
     }
     if let Err(error) = fs::remove_dir_all(path) {
         tracing::warn!(folder = %path.display(), %error, "cannot remove what a run left");
+    }
+}
+
+/// Unmounts a filesystem, even one that is in use.
+pub(super) fn detach(mount: &Path) -> io::Result<()> {
+    match unmount(mount, UnmountFlags::DETACH) {
+        // Only root may unmount directly.
+        Err(Errno::PERM) => Command::new("fusermount3").args(["-uqz", "--"]).arg(mount).status().map(drop),
+        result => result.map_err(io::Error::from),
     }
 }
 

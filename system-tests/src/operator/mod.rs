@@ -4,6 +4,7 @@
 //! these requests are made directly. Records travel through the real client (see [`crate::workload`]),
 //! except when replicas are compared.
 
+mod brokers;
 mod connection;
 mod groups;
 mod journal;

@@ -26,6 +26,16 @@ pub(crate) enum Condition {
     Progress(String, u64),
     /// The group has read all that was acknowledged when the step began.
     CaughtUp(String),
+    /// The coordinator of the group accepts an offset commit for the topic.
+    Commits {
+        group: String,
+        topic: String,
+    },
+    /// The group has no committed offset for the topic.
+    NoOffsets {
+        group: String,
+        topic: String,
+    },
     Running(Nodes),
     Exited(Nodes),
     Log(Nodes, String),
@@ -49,6 +59,8 @@ impl Condition {
             Self::UsedBelow(..) => "used-below",
             Self::Progress(..) => "progress",
             Self::CaughtUp(_) => "caught-up",
+            Self::Commits { .. } => "commits",
+            Self::NoOffsets { .. } => "no-offsets",
             Self::Running(_) => "running",
             Self::Exited(_) => "exited",
             Self::Log(..) => "log",
@@ -92,6 +104,8 @@ impl fmt::Display for Condition {
             }
             Self::Progress(topic, records) => write!(f, "{records} more records of {topic} are acknowledged"),
             Self::CaughtUp(group) => write!(f, "group {group} has caught up"),
+            Self::Commits { group, topic } => write!(f, "group {group} can commit an offset of {topic}"),
+            Self::NoOffsets { group, topic } => write!(f, "group {group} has no offset of {topic}"),
             Self::Running(nodes) => write!(f, "{nodes} serves requests"),
             Self::Exited(nodes) => write!(f, "{nodes} has exited"),
             Self::Log(nodes, text) => write!(f, "{nodes} has logged {text:?}"),

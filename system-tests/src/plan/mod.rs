@@ -12,15 +12,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) use condition::{Condition, DIRECTORY_STATES};
-pub(crate) use read::{parse, read_text};
+pub(crate) use read::{parse, parse_strictly, read_text};
 
 use crate::action::{Action, DiskAction, NodeAction, Settings};
-use crate::cluster::{Layout, MIB};
+use crate::cluster::{Features, Layout, MIB};
 use crate::operator::NewTopic;
-use crate::workload::Load;
+use crate::workload::{GroupType, Load};
 
 /// The version of the file format that this release writes.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
@@ -49,6 +49,10 @@ pub(crate) struct ClusterShape {
     pub(crate) directory_bytes: u64,
     pub(crate) metadata_bytes: u64,
     pub(crate) separate_controller: bool,
+    /// Whether a node's log directories are on one filesystem of `directory_bytes`.
+    pub(crate) shared_filesystem: bool,
+    pub(crate) remote_storage: bool,
+    pub(crate) secure: bool,
 }
 
 impl Default for ClusterShape {
@@ -59,6 +63,9 @@ impl Default for ClusterShape {
             directory_bytes: 256 * MIB,
             metadata_bytes: 256 * MIB,
             separate_controller: false,
+            shared_filesystem: false,
+            remote_storage: false,
+            secure: false,
         }
     }
 }
@@ -70,6 +77,15 @@ pub(crate) struct Producer {
     pub(crate) check: bool,
     /// The longest allowed wait for an acknowledgement.
     pub(crate) max_latency: Option<Duration>,
+    /// Whether it also deletes keys.
+    pub(crate) tombstones: bool,
+}
+
+impl Producer {
+    /// One whose records are checked.
+    pub(crate) const fn new(load: Load) -> Self {
+        Self { load, check: true, max_latency: None, tombstones: false }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -77,6 +93,7 @@ pub(crate) struct Consumer {
     pub(crate) group: String,
     pub(crate) topic: String,
     pub(crate) members: u32,
+    pub(crate) kind: GroupType,
 }
 
 /// A program of the user's that runs against the cluster.
@@ -123,6 +140,8 @@ pub(crate) enum Task {
     Run(CommandLine),
     StartApplication(String),
     StopApplication(String),
+    /// The records sent to this topic so far may be missing at the end.
+    AcceptLoss(String),
     Wait(Condition),
     /// The condition must hold now, and for so long.
     Expect(Condition, Duration),
@@ -159,17 +178,36 @@ impl Plan {
         }
     }
 
+    fn uses(&self, wanted: fn(&Action) -> bool) -> bool {
+        self.steps.iter().any(|step| matches!(&step.task, Task::Do(action) if wanted(action)))
+    }
+
+    /// The optional parts of its cluster.
+    pub(crate) fn features(&self) -> Features {
+        Features {
+            secure: self.cluster.secure,
+            link_proxies: true,
+            control_sockets: false,
+            shared_filesystem: self.cluster.shared_filesystem,
+            remote_storage: self.cluster.remote_storage,
+            internal_listener: self
+                .uses(|action| matches!(action, Action::Node(NodeAction::ChangeAddress, _))),
+        }
+    }
+
     /// The cluster, prepared for the faults among the steps.
     pub(crate) fn layout(&self) -> Layout {
-        let uses = |wanted: fn(&Action) -> bool| {
-            self.steps.iter().any(|step| matches!(&step.task, Task::Do(action) if wanted(action)))
-        };
         let ClusterShape { nodes, directories, directory_bytes, metadata_bytes, .. } = self.cluster;
         Layout {
             metadata_bytes,
-            links: uses(|action| matches!(action, Action::Node(NodeAction::Isolate, _) | Action::Rejoin)),
-            clocks: uses(|action| matches!(action, Action::Node(NodeAction::SetClock(_), _))),
-            power_loss: uses(|action| {
+            links: self.uses(|action| {
+                matches!(
+                    action,
+                    Action::Node(NodeAction::Isolate | NodeAction::CloseControllerPort, _) | Action::Rejoin
+                )
+            }),
+            clocks: self.uses(|action| matches!(action, Action::Node(NodeAction::SetClock(_), _))),
+            power_loss: self.uses(|action| {
                 matches!(
                     action,
                     Action::Node(NodeAction::PowerLoss, _) | Action::Disk(DiskAction::Fault(_), ..)
@@ -198,6 +236,7 @@ impl fmt::Display for Task {
             Self::Run(command) => write!(f, "run {command}"),
             Self::StartApplication(name) => write!(f, "start application {name}"),
             Self::StopApplication(name) => write!(f, "stop application {name} with SIGTERM"),
+            Self::AcceptLoss(topic) => write!(f, "accept the loss of what was sent to {topic}"),
             Self::Wait(condition) => write!(f, "wait until {condition}"),
             Self::Expect(condition, duration) if duration.is_zero() => write!(f, "expect that {condition}"),
             Self::Expect(condition, duration) => {

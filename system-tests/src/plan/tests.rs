@@ -43,10 +43,15 @@ fn an_error_names_its_line_and_cause() {
         ("[step]\ndo = \"rejoin\"", 1, "expected tables that begin with [[step]]"),
         ("\n[[steps]]", 2, "unknown key `steps` in the file"),
         ("[[step]]\ndo = “rejoin”", 2, "typographic quotes"),
+        ("[[step]]\ndo = \"unmount-store\"", 2, "needs `remote_storage = true`"),
+        ("[[step]]\ndo = \"start-copy\"\nnode = 1", 2, "needs `separate_controller = true`"),
+        ("[[step]]\ndo = \"follow-advice\"\nnode = 1\nrisk = \"none\"", 4, "one of lossless, "),
         ("[cluster]\nnodes = 0", 2, "from 1 to 99, found 0"),
         ("[cluster]\ndirectory_size = 96", 2, "a size from \"1MiB\""),
         ("[broker]\nlog.dirs = \"/data\"", 2, "the runner sets this property itself"),
         ("[broker]\nnum.partitions = 1\nnum.partitions = 2", 3, "invalid TOML"),
+        ("[broker]\nmin.insync.replicas = \"two\"", 2, "expected a whole number from 1 to"),
+        ("[[topic]]\nname = \"x\"\nconfig.min.insync.replicas = \"two\"", 3, "found \"two\""),
         ("[[topic]]\nname = \"../x\"", 2, "expected a name"),
         ("[[topic]]\nname = \"x\"\nreplication_factor = 4", 3, "from 1 to 3"),
         ("[producer.config]\nakcs = 1", 2, "librdkafka refuses it"),
@@ -58,7 +63,15 @@ fn an_error_names_its_line_and_cause() {
         assert!(error.starts_with(&place) && error.contains(cause), "{text}\n{error}");
     }
     assert!(read("").unwrap_err().to_string().contains("would test nothing"));
-    assert!(read("version = 2\nnew = 1").unwrap_err().to_string().contains("the only version"));
+    assert!(read("version = 3\nnew = 1").unwrap_err().to_string().contains("the only version"));
+}
+
+#[test]
+fn check_refuses_an_invalid_value_in_a_step_unless_it_may_fail() {
+    let text = "[[step]]\ndo = \"configure-brokers\"\nconfig.min.insync.replicas = \"two\"\n";
+    let error = parse_strictly(text, Path::new("a.toml")).unwrap_err().to_string();
+    assert!(error.starts_with("a.toml, line 3: `min.insync.replicas`: expected a whole number"), "{error}");
+    assert!(parse_strictly(&format!("{text}may_fail = true"), Path::new("a.toml")).is_ok());
 }
 
 #[test]
@@ -90,7 +103,7 @@ fn files_from_windows_editors_read_the_same() {
     assert!(read_text(file.path()).unwrap_err().to_string().contains("line 2: this is not UTF-8"));
 }
 
-/// The fixture stands for files of format version 1, which every later release must read.
+/// The fixtures stand for files of each format version, which every later release must read.
 #[test]
 fn every_action_and_condition_is_written_as_it_is_read() {
     let plan = read(include_str!("../../tests/fixtures/every-step.toml")).unwrap();
@@ -98,8 +111,12 @@ fn every_action_and_condition_is_written_as_it_is_read() {
     assert_eq!(format!("{again:#?}"), format!("{plan:#?}"));
     assert_eq!(plan.steps[0].start, Start::At(Duration::from_millis(1_250)));
 
+    let newer = read(include_str!("../../tests/fixtures/every-step-2.toml")).unwrap();
+    let combined = read("step = [{ do = 'close-controller-port', node = 'controller' }]").unwrap();
+    assert_eq!(format!("{:#?}", read(&newer.to_toml().unwrap()).unwrap()), format!("{newer:#?}"));
+
     let manual = include_str!("../../../docs/testing/scenario-files.md");
-    let text = plan.to_toml().unwrap();
+    let text = plan.to_toml().unwrap() + &newer.to_toml().unwrap() + &combined.to_toml().unwrap();
     for key in ["do", "wait"] {
         let error = read(&format!("[[step]]\n{key} = \"?\"")).unwrap_err().to_string();
         for name in error.lines().next().unwrap().split_once(" are ").unwrap().1.split(", ") {

@@ -51,7 +51,10 @@ impl Plan {
             .set("directories", number(self.cluster.directories))
             .set("directory_size", size(self.cluster.directory_bytes))
             .set("metadata_size", size(self.cluster.metadata_bytes))
-            .set_some("separate_controller", self.cluster.separate_controller.then_some(true));
+            .set_some("separate_controller", self.cluster.separate_controller.then_some(true))
+            .set_some("shared_filesystem", self.cluster.shared_filesystem.then_some(true))
+            .set_some("remote_storage", self.cluster.remote_storage.then_some(true))
+            .set_some("secure", self.cluster.secure.then_some(true));
         if !self.broker.is_empty() {
             file.header("[broker]");
         }
@@ -79,6 +82,7 @@ impl Plan {
                 .set("record_size", size(load.record_bytes as u64))
                 .set_some("transaction_records", load.transaction_records)
                 .set_some("check", (!producer.check).then_some(false))
+                .set_some("tombstones", producer.tombstones.then_some(true))
                 .set_some("max_latency", producer.max_latency.map(duration))
                 .settings("config", &load.client.iter().cloned().collect());
         }
@@ -86,7 +90,8 @@ impl Plan {
             file.header("[[consumer]]")
                 .set("group", consumer.group.as_str())
                 .set("topic", consumer.topic.as_str())
-                .set("members", consumer.members);
+                .set("members", consumer.members)
+                .set("type", consumer.kind.name());
         }
         for application in &self.applications {
             file.header("[[application]]")
@@ -112,6 +117,7 @@ fn write_step(table: &mut Table, step: &PlanStep) -> anyhow::Result<()> {
             table.set("do", "start-application").set("application", name.as_str())
         }
         Task::StopApplication(name) => table.set("do", "stop-application").set("application", name.as_str()),
+        Task::AcceptLoss(topic) => table.set("do", "accept-loss").set("topic", topic.as_str()),
         Task::Wait(condition) => write_condition(table.set("wait", condition.name()), condition),
         Task::Expect(condition, time) => write_condition(table.set("expect", condition.name()), condition)
             .set_some("for", (!time.is_zero()).then(|| duration(*time))),
@@ -136,6 +142,8 @@ fn write_action<'a>(table: &'a mut Table, action: &Action) -> anyhow::Result<&'a
         Action::Topic(TopicAction::Configure(settings), _) | Action::ConfigureBrokers(settings) => {
             table.set("config", settings.clone())
         }
+        Action::FollowAdvice(_, risk) => table.set("risk", *risk),
+        Action::Topic(TopicAction::Segment { offloaded: true, .. }, _) => table.set("offloaded", true),
         Action::Topic(TopicAction::AddPartitions(count), _) => table.set("count", *count),
         Action::Topic(TopicAction::Reassign(replicas), _) => table.set("replicas", replicas.clone()),
         Action::Topic(TopicAction::MoveReplicas(_, index), _) => table.set("directory", number(*index)),
@@ -157,6 +165,9 @@ fn write_condition<'a>(table: &'a mut Table, condition: &Condition) -> &'a mut T
             table.set("topic", topic.as_str()).set("records", number(*records))
         }
         Condition::CaughtUp(group) => table.set("group", group.as_str()),
+        Condition::Commits { group, topic } | Condition::NoOffsets { group, topic } => {
+            table.set("group", group.as_str()).set("topic", topic.as_str())
+        }
         Condition::Log(_, text) => table.set("contains", text.as_str()),
         Condition::Output(name, text) => {
             table.set("application", name.as_str()).set("contains", text.as_str())

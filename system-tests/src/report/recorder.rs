@@ -152,6 +152,11 @@ impl Recorder {
         result
     }
 
+    /// The names of the steps that have failed, each with its error if the scenario went on.
+    pub(crate) fn failed_steps(&self) -> Vec<String> {
+        self.record().steps.iter().filter(|step| !step.held).map(|step| step.name.clone()).collect()
+    }
+
     /// Tells the watchdog that the scenario waits on purpose.
     pub(crate) fn keep_alive(&self) {
         self.activity.lock().1 = self.clock.now();

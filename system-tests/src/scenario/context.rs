@@ -70,8 +70,8 @@ impl TestContext {
         if separate_controller {
             cast.controller.get_or_insert_with(|| Arc::clone(&self.cast.brokers));
         }
-        let features = Features { secure: self.secure, ..features };
-        let security = if self.secure { " with SASL_SSL and ACLs" } else { "" };
+        let features = Features { secure: self.secure || features.secure, ..features };
+        let security = if features.secure { " with SASL_SSL and ACLs" } else { "" };
         self.step(&format!("start {} node(s){security}", layout.nodes), || {
             let mut cluster = Cluster::start_with(&self.folder, layout, &cast, features)?;
             cluster.record(&self.recorder);

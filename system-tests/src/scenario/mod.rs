@@ -8,6 +8,7 @@ mod orders;
 mod problems;
 mod recovery;
 mod results;
+mod rules;
 mod steps;
 mod suite;
 mod tiered;

@@ -75,7 +75,7 @@ impl Suite {
     /// # Errors
     /// When its directory cannot be made.
     pub fn run(&mut self, scenario: &Scenario) -> anyhow::Result<bool> {
-        self.run_as(scenario.name, scenario.shows, scenario.play)
+        self.run_as(scenario.name, scenario.shows, |context| scenario.run(context))
     }
 
     /// The former name of [`run`](Self::run).

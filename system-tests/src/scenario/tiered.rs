@@ -37,6 +37,7 @@ impl TestContext {
         if !cluster.nodes().iter().all(|node| node.address.ip().is_loopback()) {
             return Err(Skip("the remote store needs the loopback backend").into());
         }
+        store.check_rules_with(&cluster);
         Ok(TieredCluster { cluster, store })
     }
 

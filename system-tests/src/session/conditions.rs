@@ -123,6 +123,14 @@ impl Session<'_> {
                 self.has_acknowledged(topic, baseline.acknowledged + records)
             }
             Condition::CaughtUp(group) => self.has_read(group, &baseline.last_offsets),
+            Condition::Commits { group, topic } => {
+                self.injector.cluster.operator().commit_offsets(group, (topic, 1), 0, "")?;
+                Ok(Probe::Ready(()))
+            }
+            Condition::NoOffsets { group, topic } => {
+                let offsets = self.injector.cluster.operator().committed_offsets(group, topic)?;
+                Ok(Probe::holds(offsets.is_empty(), || format!("it has the offsets {offsets:?}")))
+            }
             Condition::Running(_) => every(ids, |id| {
                 let node = self.injector.cluster.find(id)?;
                 match self.injector.process_state(node) {

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 
 use crate::action::Injector;
-use crate::cluster::{Cluster, Features, Node};
-use crate::plan::{Condition, Plan, PlanStep, Start, Task};
+use crate::cluster::{Cluster, Node};
+use crate::plan::{Condition, Consumer, Plan, PlanStep, Start, Task};
 use crate::scenario::TestContext;
 use crate::wait::{self, WaitError};
-use crate::workload::{Group, Producers};
+use crate::workload::{Group, GroupType, LoadOptions, Producers};
 use application::{Launcher, Program};
 
 /// The interval at which processes are checked between steps.
@@ -22,8 +22,8 @@ const IDLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs a plan on a new cluster.
 pub(crate) fn run(context: &TestContext, plan: &Plan) -> anyhow::Result<()> {
-    let features = Features { link_proxies: true, ..Features::default() };
-    let mut cluster = context.cluster_with(&plan.layout(), plan.cluster.separate_controller, features)?;
+    let mut cluster =
+        context.cluster_with(&plan.layout(), plan.cluster.separate_controller, plan.features())?;
     let mut session = Session::start(context, &mut cluster, plan)?;
     plan.steps.iter().try_for_each(|step| session.run_step(step))?;
     session.finish()
@@ -59,8 +59,12 @@ impl<'a> Session<'a> {
             working_directory: plan.directory.clone(),
             outputs: context.directory().into(),
         };
-        let injector =
+        let mut injector =
             Injector::new(cluster, plan.topics.clone(), plan.timeout.unwrap_or(context.timeout()))?;
+        let unchecked = plan.producers.iter().filter(|producer| !producer.check);
+        injector.unchecked_topics = unchecked.map(|producer| producer.load.topic.clone()).collect();
+        let committing = plan.consumers.iter().filter(|consumer| consumer.kind != GroupType::Share);
+        injector.groups = committing.map(|consumer| consumer.group.clone()).collect();
         let (producers, groups, applications, expected_exits) = Default::default();
         let mut session = Self {
             context,
@@ -95,13 +99,13 @@ impl<'a> Session<'a> {
         }
         for producer in &plan.producers {
             let topic = &producer.load.topic;
-            let started = context.load(self.injector.cluster, &producer.load);
+            let options = LoadOptions::default().tombstones(producer.tombstones).unchecked(!producer.check);
+            let started = context.load_with(self.injector.cluster, &producer.load, options);
             self.producers.insert(topic.clone(), started.with_context(|| format!("producing to {topic}"))?);
         }
         for consumer in &plan.consumers {
-            let bootstrap = &self.launcher.bootstrap;
-            let group =
-                Group::start(bootstrap, &consumer.group, &consumer.topic, consumer.members, context.clock())?;
+            let Consumer { group, topic, members, kind } = consumer;
+            let group = context.group(self.injector.cluster, *kind, group, topic, *members)?;
             self.groups.insert(consumer.group.clone(), group);
         }
         for producer in plan.producers.iter().filter(|producer| producer.check) {
@@ -154,11 +158,21 @@ impl<'a> Session<'a> {
     fn perform(&mut self, task: &Task, timeout: Duration) -> anyhow::Result<()> {
         self.injector.timeout = timeout;
         match task {
-            Task::Do(action) => self.injector.apply(action),
+            Task::Do(action) => {
+                let result = self.injector.apply(action);
+                for note in self.injector.notes.drain(..) {
+                    self.context.recorder().say(&format!("    {note}"));
+                }
+                result
+            }
             Task::Sleep(duration) => self.sleep(*duration, Self::check_processes),
             Task::Run(command) => self.launcher.run(command, timeout)?,
             Task::StartApplication(name) => self.start_application(name),
             Task::StopApplication(name) => self.application(name)?.stop(timeout),
+            Task::AcceptLoss(topic) => {
+                self.context.may_lose(self.injector.cluster, topic);
+                Ok(())
+            }
             Task::Wait(condition) => self.wait_for(condition, timeout),
             Task::Expect(condition, duration) => self.expect(condition, *duration, timeout),
         }

@@ -1,115 +1,84 @@
-//! Draws faults and admin actions at random. [`super::schedule`] makes any sequence of them tolerable.
+//! Draws a cluster, a subset of the faults, and events of those kinds. [`super::schedule`] makes any sequence of
+//! the events tolerable.
 
-use quotafs::fault::{Aftermath, Corruption, Effect, ErrorNumber, Operation, Rule};
+use std::collections::BTreeSet;
+
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
-use rustix::io::Errno;
 
-use super::STEPS;
-use super::schedule::{END_OUTAGE, SHAPE};
-use crate::action::{Action, DiskAction, Disks, NodeAction, SLOW_BYTES_PER_SECOND, Settings, TopicAction};
-use crate::step::FLOOD;
+use super::Feature;
+use super::events::Choices;
+use super::setup::Setup;
+use crate::action::Action;
 
-const HOUR_S: i64 = 3600;
-const BROKER_SETTINGS: [(&str, &str); 5] = [
-    ("movements.held", "balancing"),
-    ("movements.held", ""),
-    ("num.replica.fetchers", "2"),
-    ("log.cleaner.threads", "2"),
-    ("message.max.bytes", "2000000"),
-];
-const TOPIC_SETTINGS: [(&str, &str, &str); 4] = [
-    (FLOOD, "retention.bytes", "4194304"),
-    (FLOOD, "retention.ms", "2000"),
-    ("orders", "segment.bytes", "4194304"),
-    ("orders", "flush.messages", "100"),
-];
+/// The number of events of a seed, unless a run asks for another.
+pub(crate) const EVENTS: usize = 8;
 
-/// The draws of `seed`. Clock changes are left out unless `clocks`; the other draws are the same either way.
-pub(crate) fn draw(seed: u64, clocks: bool) -> Vec<Action> {
-    let mut random = StdRng::seed_from_u64(seed);
-    // Damage can stay unnoticed for any time, so two nodes could otherwise have it in the same record.
-    let damaged = random.random_range(1..=i32::from(SHAPE.nodes));
-    let draws = (0..STEPS).filter_map(|_| {
-        let node = random.random_range(1..=i32::from(SHAPE.nodes));
-        let directory = random.random_range(0..SHAPE.directories);
-        let candidates = match random.random_range(0..20) {
-            0..=5 => space(node, directory),
-            6..=10 => outages(node, directory, &mut random),
-            11..=12 => losses(node, damaged, directory),
-            13..=14 => vec![END_OUTAGE],
-            _ => admin(node, directory, &mut random),
-        };
-        candidates.choose(&mut random).cloned()
-    });
-    draws.filter(|action| clocks || !matches!(action, Action::Node(NodeAction::SetClock(_), _))).collect()
+/// With few kinds of faults in a run, each occurs several times and meets the others.
+const FAULT_KINDS: std::ops::RangeInclusive<usize> = 3..=6;
+
+/// Actions that belong together, and that shrinking therefore keeps or drops together.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Event {
+    pub(super) feature: Feature,
+    pub(super) actions: Vec<Action>,
 }
 
-fn space(node: i32, directory: usize) -> Vec<Action> {
-    use DiskAction::{Fill, Free, LimitFiles, Resize, Shrink, Squeeze};
-    let log = [Fill, Fill, Fill, Free, Free, Shrink, Squeeze, LimitFiles(2), Resize(SHAPE.directory_bytes)];
-    let log = log.map(|action| Action::Disk(action, node.into(), Disks::Index(directory)));
-    let others = [(Fill, Disks::Logs), (Shrink, Disks::Metadata)];
-    log.into_iter().chain(others.map(|(action, disks)| Action::Disk(action, node.into(), disks))).collect()
+/// All that a seed stands for.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Draw {
+    pub(super) setup: Setup,
+    pub(crate) events: Vec<Event>,
 }
 
-fn outages(node: i32, directory: usize, random: &mut StdRng) -> Vec<Action> {
-    use NodeAction::{Isolate, Kill, Pause, Restart, SetClock, Stop, Upgrade};
-    let disks = if random.random_ratio(1, 4) { Disks::Metadata } else { Disks::Index(directory) };
-    let rules = [
-        Rule::new("sync fails", Effect::FailedSync(Aftermath::Dirty)),
-        Rule::new("reads fail", Effect::Errno(ErrorNumber(Errno::IO))).on([Operation::Read]),
-        Rule::new("read-only", Effect::ReadOnly),
-        Rule::new("short writes", Effect::ShortBytes(4096)).on([Operation::Write]),
-    ];
-    let rule = rules.choose(random).map(|rule| DiskAction::Fault(rule.clone().into()));
-    let on_disk = [DiskAction::Slow(SLOW_BYTES_PER_SECOND), DiskAction::Hang, DiskAction::Break]
-        .into_iter()
-        .chain(rule);
-    let clock = SetClock(random.random_range(-1..=1) * HOUR_S);
-    let on_node = [Kill, Kill, Stop, Restart, Upgrade, Pause, Isolate, clock];
-    let on_disk = on_disk.map(|action| Action::Disk(action, node.into(), disks));
-    on_disk.chain(on_node.map(|action| Action::Node(action, node.into()))).collect()
-}
+impl Draw {
+    /// Fewer `events` give the beginning of the same sequence.
+    pub(crate) fn new(seed: u64, events: usize) -> Self {
+        let mut random = StdRng::seed_from_u64(seed);
+        let setup = Setup::draw(&mut random);
+        let damaged_node = random.random_range(1..=i32::from(setup.shape.nodes));
 
-fn losses(node: i32, damaged: i32, directory: usize) -> Vec<Action> {
-    let index = Disks::Index(directory);
-    let flips =
-        Rule::new("flips bits", Effect::Corrupt(Corruption::Bit)).on([Operation::Write]).at("*/*.log");
-    vec![
-        Action::Node(NodeAction::PowerLoss, node.into()),
-        Action::Node(NodeAction::PowerLoss, node.into()),
-        Action::Disk(DiskAction::Wipe, node.into(), index),
-        Action::Disk(DiskAction::Wipe, node.into(), Disks::All),
-        Action::Disk(DiskAction::DeleteFiles, node.into(), index),
-        Action::Disk(DiskAction::Corrupt, damaged.into(), Disks::Logs),
-        Action::Disk(DiskAction::LoseWrites, damaged.into(), index),
-        Action::Disk(DiskAction::Fault(flips.into()), damaged.into(), index),
-    ]
-}
+        let choices = Choices::draw(&setup, damaged_node, &mut random);
+        let mut faults: Vec<_> = Feature::all().filter(|feature| !choices.of(*feature).is_empty()).collect();
+        faults.shuffle(&mut random);
+        faults.truncate(random.random_range(FAULT_KINDS));
 
-fn admin(node: i32, directory: usize, random: &mut StdRng) -> Vec<Action> {
-    let setting = |key: &str, value: &str| Settings::from([(key.into(), value.into())]);
-    let topic = if random.random_bool(0.5) { FLOOD } else { "orders" };
-    let mut replicas: Vec<_> = (1..=i32::from(SHAPE.nodes)).collect();
-    replicas.shuffle(random);
-    let mut actions = vec![
-        Action::Topic(TopicAction::Recreate, FLOOD.into()),
-        Action::Topic(TopicAction::DeleteRecords, topic.into()),
-        Action::Topic(TopicAction::AddPartitions(1), FLOOD.into()),
-        Action::Topic(TopicAction::Reassign(replicas), topic.into()),
-        // The checked topics keep all their replicas.
-        Action::Topic(TopicAction::Evacuate(node.into()), FLOOD.into()),
-        Action::Topic(TopicAction::MoveReplicas(node.into(), directory), "orders".into()),
-        Action::ElectLeaders,
-    ];
-    let configured = TOPIC_SETTINGS.choose(random);
-    actions.extend(configured.map(|(topic, key, value)| {
-        Action::Topic(TopicAction::Configure(setting(key, value)), (*topic).into())
-    }));
-    actions.extend(
-        BROKER_SETTINGS.choose(random).map(|(key, value)| Action::ConfigureBrokers(setting(key, value))),
-    );
-    actions
+        let events = (0..events).filter_map(|_| {
+            let feature = *faults.choose(&mut random)?;
+            let candidates = Choices::draw(&setup, damaged_node, &mut random).of(feature);
+            Some(Event { feature, actions: candidates.choose(&mut random)?.clone() })
+        });
+        let events = events.collect();
+        Self { setup, events }
+    }
+
+    /// The features of the cluster and of the events.
+    pub(crate) fn features(&self) -> BTreeSet<Feature> {
+        self.features_where(|_| true)
+    }
+
+    /// The features of the cluster, and of the events whose last action is among the `performed` steps.
+    pub(crate) fn features_in(&self, performed: &[&str]) -> BTreeSet<Feature> {
+        self.features_where(|event| {
+            event.actions.last().is_some_and(|action| {
+                let name = action.to_string();
+                performed.iter().any(|step| step.starts_with(&name))
+            })
+        })
+    }
+
+    fn features_where(&self, counts: impl Fn(&Event) -> bool) -> BTreeSet<Feature> {
+        let faults = self.events.iter().filter(|event| counts(event)).map(|event| event.feature);
+        self.setup.features.iter().copied().chain(faults).collect()
+    }
+
+    /// Leaves out the events of the faults that are not `wanted`. The rest stays the same.
+    pub(crate) fn retain(&mut self, wanted: impl Fn(Feature) -> bool) {
+        self.events.retain(|event| wanted(event.feature));
+    }
+
+    pub(crate) fn with_events(&self, events: &[Event]) -> Self {
+        Self { setup: self.setup.clone(), events: events.to_vec() }
+    }
 }

@@ -1,9 +1,22 @@
-//! Seeded random steps under load, and the shrinking of a sequence that fails.
+//! Seeded random clusters and faults, and the shrinking of a sequence that fails.
 
+mod coverage;
 mod draw;
+mod events;
+mod feature;
+mod harm;
+mod known;
 mod schedule;
+mod setup;
+mod space;
 
-pub(crate) use draw::draw;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use coverage::Coverage;
+pub(crate) use draw::{Draw, EVENTS};
+pub(crate) use feature::Feature;
+pub(crate) use known::{KnownFailure, Selection};
 pub(crate) use schedule::schedule;
 
 use crate::cluster::MIB;
@@ -11,7 +24,7 @@ use crate::scenario::TestContext;
 use crate::session;
 use crate::step::{Script, Step, Steps};
 
-/// The number of steps per cluster.
+/// The number of steps of a [`script`].
 const STEPS: usize = 15;
 
 /// The steps of `seed`, from the faults that a `steps.json` can hold.
@@ -68,22 +81,3 @@ pub(crate) fn shrink<T: Clone>(
 
 #[deprecated(note = "renamed to `run`")]
 pub use self::run as play;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_steps_that_matter_are_left() {
-        let steps = script(3).steps;
-        let (Some(first), Some(last)) = (steps.get(4).copied(), steps.get(12).copied()) else { panic!() };
-        let mut tries = 0;
-        let short = shorten(steps, |steps| {
-            tries += 1;
-            let first = steps.iter().position(|step| *step == first);
-            Ok(first.is_some_and(|first| steps.iter().skip(first + 1).any(|step| *step == last)))
-        });
-        assert_eq!(short.unwrap(), [first, last]);
-        assert!(tries < 40, "{tries}");
-    }
-}

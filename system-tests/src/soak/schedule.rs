@@ -1,4 +1,4 @@
-//! Turns draws into a plan that three replicas with `min.insync.replicas=2` must survive.
+//! Turns a draw into a plan that its cluster must survive, and adds checks of what it promises meanwhile.
 //!
 //! At most one node is impaired at a time. A node loses data only if no other has been impaired since every
 //! replica was last in sync, and none is until they are again. Any number of disks may be full.
@@ -6,151 +6,199 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quotafs::fault::Effect;
+use super::Feature;
+use super::draw::{Draw, Event};
+use super::events::setting;
+use super::harm::{Harm, harm, is_corruption, undo};
+use super::setup::{ACCOUNTS, IDLE, ORDERS, Setup, TOMBSTONE_RETENTION_MS};
+use super::space::Space;
+use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, StoreAction, TopicAction};
+use crate::plan::{Condition, Plan, PlanStep, Start, Task};
+use crate::step::FLOOD;
 
-use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, TopicAction};
-use crate::cluster::MIB;
-use crate::plan::{ClusterShape, Condition, Plan, PlanStep, Start, Task};
-use crate::step::{DWELL, FLOOD, REFUSAL_TIMEOUT, standard_plan};
-
-pub(super) const SHAPE: ClusterShape = ClusterShape {
-    nodes: 3,
-    directories: 2,
-    directory_bytes: 96 * MIB,
-    metadata_bytes: 256 * MIB,
-    separate_controller: false,
-};
-
-/// The draw that stands for undoing the current impairment, whichever it is.
-pub(super) const END_OUTAGE: Action = Action::Node(NodeAction::Heal, Nodes::All);
-
+/// The pause before each action. No condition shows when a fault has had its full effect.
+const DWELL: Duration = Duration::from_secs(1);
+/// The time in which logs roll, or a directory without space notices it.
+const SETTLE: Duration = Duration::from_secs(3);
 /// Every other outage outlasts the broker session, so that the cluster fails over.
-const LONG_OUTAGE: Duration = Duration::from_secs(8);
+const LONG_OUTAGE: Duration = Duration::from_secs(7);
+/// The time for which to retry a request that may be refused.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(3);
+/// Their names hash to all three partitions of the offsets topic.
+const PROBE_GROUPS: [&str; 3] = ["probe-0", "probe-1", "probe-2"];
+const DAY_MS: u32 = 86_400_000;
 
-const BROKER: [(&str, &str); 4] = [
-    // The internal topics need the same guarantee as the checked ones.
-    ("min.insync.replicas", "2"),
-    ("transaction.state.log.min.isr", "2"),
-    ("replica.lag.time.max.ms", "10000"),
-    ("log.scrub.interval.ms", "10000"),
-];
+pub(crate) fn schedule(name: &str, draw: &Draw) -> Plan {
+    let features = draw.features();
+    let mut plan = draw.setup.plan(name);
+    let names: Vec<_> = features.iter().map(Feature::to_string).collect();
+    plan.description = format!("Random faults cost no acknowledged record: {}.", names.join(", "));
+    if features.contains(&Feature::PowerLoss) && draw.setup.replicas == 1 {
+        plan.broker.insert("log.flush.interval.messages".into(), "1".into());
+    }
+    if [Feature::Corruption, Feature::LyingDisk, Feature::DropDamaged].iter().any(|it| features.contains(it))
+    {
+        plan.broker.insert("log.scrub.interval.ms".into(), "3000".into());
+    }
 
-pub(crate) fn schedule(name: &str, draws: &[Action]) -> Plan {
-    let mut plan = standard_plan(name, SHAPE);
-    plan.description = "Random faults that three replicas tolerate cost no acknowledged record.".into();
-    plan.broker.extend(BROKER.map(|(key, value)| (key.into(), value.into())));
-    let mut scheduler = Scheduler::default();
-    draws.iter().for_each(|action| scheduler.add(action));
+    let mut scheduler =
+        Scheduler { setup: &draw.setup, steps: Vec::new(), state: State::default(), outages: 0 };
+    scheduler.wait_for_commits(FLOOD);
+    scheduler.steps.push(Task::Sleep(SETTLE).into());
+    draw.events.iter().for_each(|event| scheduler.add_event(event));
+    scheduler.steps.push(Task::Sleep(SETTLE).into());
+    scheduler.restore_replicas();
     plan.steps = scheduler.steps;
-    plan.steps.push(Task::Sleep(DWELL).into());
     plan
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Harm {
-    None,
-    /// The node is down, cut off or has a faulty disk.
-    Outage,
-    /// It also loses or damages data.
-    Loss,
-}
-
-fn harm(action: &Action) -> Harm {
-    use DiskAction::{Break, Corrupt, DeleteFiles, Fault, Hang, LoseWrites, Slow, Wipe};
-    use NodeAction::{Isolate, Kill, Pause, PowerLoss, Restart, Stop, Upgrade};
-    match action {
-        Action::Disk(Fault(rule), ..) if matches!(rule.effect, Effect::Corrupt(_)) => Harm::Loss,
-        Action::Disk(Corrupt | DeleteFiles | LoseWrites | Wipe, ..) | Action::Node(PowerLoss, _) => {
-            Harm::Loss
-        }
-        Action::Disk(Slow(_) | Hang | Break | Fault(_), ..)
-        | Action::Node(Kill | Stop | Pause | Isolate | Restart | Upgrade, _) => Harm::Outage,
-        _ => Harm::None,
-    }
-}
-
-/// The actions that end the impairment which `action` causes.
-fn undo(action: &Action, id: i32) -> Vec<Action> {
-    let node = |action| Action::Node(action, id.into());
-    let repair = |disks: &Disks| Action::Disk(DiskAction::Repair, id.into(), *disks);
-    match action {
-        Action::Node(NodeAction::Restart | NodeAction::Upgrade, _)
-        | Action::Disk(DiskAction::Corrupt, ..) => Vec::new(),
-        Action::Node(NodeAction::Pause, _) => vec![node(NodeAction::Resume)],
-        Action::Node(NodeAction::Isolate, _) => vec![Action::Rejoin],
-        Action::Disk(DiskAction::Slow(_), _, disks) => vec![repair(disks)],
-        // A node exits if the controller cannot be told of a hanging disk in time.
-        Action::Disk(DiskAction::Hang, _, disks) => vec![repair(disks), node(NodeAction::Start)],
-        Action::Disk(DiskAction::DeleteFiles, ..) => vec![node(NodeAction::Heal)],
-        Action::Disk(DiskAction::Break | DiskAction::Fault(_) | DiskAction::LoseWrites, _, disks) => {
-            vec![repair(disks), node(NodeAction::Kill), node(NodeAction::Start)]
-        }
-        _ => vec![node(NodeAction::Start)],
-    }
-}
-
-#[derive(Default)]
-struct Scheduler {
+struct Scheduler<'a> {
+    setup: &'a Setup,
     steps: Vec<PlanStep>,
-    /// The impaired node, and the actions that restore it.
-    outage: Option<(i32, Vec<Action>)>,
-    /// The nodes that were impaired since every replica was last in sync.
-    impaired: BTreeSet<i32>,
-    /// Whether one of them has lost data.
-    has_loss: bool,
-    ended_outages: u32,
+    state: State,
+    /// The number of outages that have ended.
+    outages: u32,
 }
 
-impl Scheduler {
-    fn add(&mut self, action: &Action) {
-        if *action == END_OUTAGE {
-            return self.end_outage();
+/// What has happened since every replica was last in sync.
+#[derive(Default)]
+struct State {
+    /// The action that has impaired a node, and those that restore it.
+    outage: Option<(Action, Vec<Action>)>,
+    impaired: BTreeSet<i32>,
+    /// Whether an impaired node has lost data.
+    has_loss: bool,
+    space: Space,
+    is_store_faulty: bool,
+    keeps_tombstones: bool,
+    was_flood_deleted: bool,
+}
+
+impl Scheduler<'_> {
+    fn add_event(&mut self, event: &Event) {
+        if event.feature == Feature::Advice {
+            self.prepare_for_advice();
         }
-        let (harm, id) = match action.nodes() {
-            Some(Nodes::Ids(ids)) => (harm(action), ids.first().copied().unwrap_or_default()),
-            _ => (Harm::None, 0),
-        };
-        let is_impaired = self.outage.as_ref().is_some_and(|(impaired, _)| *impaired == id);
-        if harm == Harm::None {
-            // A controller on a new disk needs space until it has allocated its files.
-            if matches!(action, Action::Disk(_, _, Disks::Metadata))
-                && self.has_loss
-                && self.impaired.contains(&id)
-            {
-                self.recover();
+        for action in &event.actions {
+            // Shrinking a full disk would take the reserve that the advice relies on.
+            if event.feature != Feature::Advice || !self.state.space.is_full(action, self.setup.shape) {
+                self.add(action);
             }
-            // These write to the disk.
-            if is_impaired && matches!(action, Action::Disk(DiskAction::Fill | DiskAction::Free, ..)) {
-                self.end_outage();
-            }
-            return self.push(action);
         }
-        if (self.has_loss || harm == Harm::Loss) && self.impaired.iter().any(|other| *other != id) {
+    }
+
+    fn prepare_for_advice(&mut self) {
+        let state = &self.state;
+        if state.has_loss || state.is_store_faulty || !state.space.can_be_reclaimed() {
             self.recover();
         }
-        let is_crash = matches!(action, Action::Node(NodeAction::Kill | NodeAction::PowerLoss, _));
+        self.end_outage();
+    }
+
+    fn add(&mut self, action: &Action) {
+        match harm(action) {
+            Harm::None => self.add_harmless(action),
+            harm => self.impair(action, harm),
+        }
+    }
+
+    fn add_harmless(&mut self, action: &Action) {
+        // A controller on a new disk needs space until it has allocated its files.
+        if matches!(action, Action::Disk(_, _, Disks::Metadata)) && self.state.has_loss {
+            self.recover();
+        }
+        match action {
+            // It is the response to the deleted segment.
+            Action::Node(NodeAction::ConfirmRemoval, _) => self.state.outage = None,
+            Action::Store(action) => self.state.is_store_faulty = *action != StoreAction::Repair,
+            _ if self.needs_every_node(action) => self.end_outage(),
+            _ => {}
+        }
+        let fills = self.state.space.apply(action, self.setup.shape);
+        if fills || matches!(action, Action::Topic(TopicAction::Reassign(_), _) | Action::FollowAdvice(..)) {
+            self.keep_tombstones();
+        }
+        self.push(action);
+        self.state.was_flood_deleted |= matches!(action, Action::Topic(TopicAction::Delete, _));
+
+        if fills || matches!(action, Action::Store(_) | Action::Disk(DiskAction::Copy, ..)) {
+            self.steps.push(Task::Sleep(SETTLE).into());
+        }
+        if fills && self.state.space.has_reserve() && self.state.outage.is_none() && !self.state.has_loss {
+            self.wait_for_commits(IDLE);
+        }
+    }
+
+    fn needs_every_node(&self, action: &Action) -> bool {
+        match action {
+            // These use a disk, which may be the faulty one.
+            Action::Disk(kind, ..) => matches!(kind, DiskAction::Fill | DiskAction::Free | DiskAction::Copy),
+            Action::Node(kind, _) => !matches!(kind, NodeAction::SetClock(_)),
+            _ => !self.takes_requests_in_outage(),
+        }
+    }
+
+    const fn takes_requests_in_outage(&self) -> bool {
+        self.setup.keeps_quorum() && self.setup.shape.nodes > 1
+    }
+
+    fn impair(&mut self, action: &Action, harm: Harm) {
+        let ids = self.affected(action);
+        let state = &self.state;
+        if (state.has_loss || harm == Harm::Loss) && state.impaired.union(&ids).count() > 1 {
+            self.recover();
+        }
+        if !is_corruption(action) {
+            self.keep_tombstones();
+        }
+
         // A crash may come on top of another fault of the same node.
-        let undo = if self.outage.is_some() && is_impaired && is_crash {
-            vec![Action::Node(NodeAction::Heal, id.into())]
-        } else {
-            self.end_outage();
-            undo(action, id)
+        let is_crash = matches!(action, Action::Node(NodeAction::Kill | NodeAction::PowerLoss, _));
+        let is_on_top =
+            is_crash && self.state.outage.as_ref().is_some_and(|(it, _)| it.nodes() == action.nodes());
+        let undo = match action.nodes() {
+            Some(nodes) if is_on_top => vec![Action::Node(NodeAction::Heal, nodes.clone())],
+            _ => {
+                self.end_outage();
+                undo(action)
+            }
         };
         self.push(action);
-        self.outage = (!undo.is_empty()).then_some((id, undo));
-        self.impaired.insert(id);
-        self.has_loss |= harm == Harm::Loss;
+        if !undo.is_empty() {
+            self.state.outage = Some((action.clone(), undo));
+        } else if !is_corruption(action) {
+            self.wait(Condition::Running(Nodes::All));
+        }
+        self.state.impaired.extend(ids);
+        self.state.has_loss |= harm == Harm::Loss;
+    }
+
+    /// The nodes that an action may impair.
+    fn affected(&self, action: &Action) -> BTreeSet<i32> {
+        let shape = self.setup.shape;
+        let moves_voter =
+            matches!(action, Action::Node(NodeAction::ChangeAddress, _)) && !shape.separate_controller;
+        match action.nodes() {
+            Some(Nodes::Ids(ids)) if !moves_voter => ids.iter().copied().collect(),
+            _ => (1..=shape.nodes.into()).collect(),
+        }
+    }
+
+    /// As in Kafka, a replica that lags by more than `delete.retention.ms` misses tombstones and markers.
+    fn keep_tombstones(&mut self) {
+        if self.setup.has(Feature::Compaction) && self.setup.replicas > 1 && !self.state.keeps_tombstones {
+            self.state.keeps_tombstones = true;
+            self.retain_tombstones_for(DAY_MS);
+        }
+    }
+
+    fn retain_tombstones_for(&mut self, milliseconds: u32) {
+        let setting = setting("delete.retention.ms", &milliseconds.to_string());
+        self.steps.push(Action::Topic(TopicAction::Configure(setting), ACCOUNTS.into()).into());
     }
 
     fn push(&mut self, action: &Action) {
-        // These need a particular replica, broker or file, which the faults may have taken away.
-        let may_fail = matches!(
-            action,
-            Action::Topic(
-                TopicAction::DeleteRecords | TopicAction::AddPartitions(_) | TopicAction::MoveReplicas(..),
-                _
-            ) | Action::Disk(DiskAction::Corrupt, ..)
-        );
+        let may_fail = self.may_fail(action);
         let timeout = may_fail.then_some(REFUSAL_TIMEOUT);
         self.steps.push(PlanStep {
             start: Start::After(DWELL),
@@ -160,99 +208,96 @@ impl Scheduler {
         });
     }
 
-    fn end_outage(&mut self) {
-        let Some((id, undo)) = self.outage.take() else { return };
-        if let Some((first, rest)) = undo.split_first() {
-            let delay = if self.ended_outages.is_multiple_of(2) { LONG_OUTAGE } else { DWELL };
-            self.ended_outages += 1;
-            self.steps.push(PlanStep { start: Start::After(delay), ..first.clone().into() });
-            self.steps.extend(rest.iter().cloned().map(PlanStep::from));
+    /// Whether it needs a particular replica, broker, file or space, which the faults may have taken away.
+    fn may_fail(&self, action: &Action) -> bool {
+        use TopicAction::{Configure, Delete, Evacuate, Reassign, Recreate};
+        let is_degraded = self.state.outage.is_some() || self.state.space.is_any_full();
+        match action {
+            Action::Topic(Delete, _) => false,
+            // On a degraded cluster, an earlier step may have failed to create it again.
+            Action::Topic(Configure(_), topic) => {
+                topic == FLOOD && (is_degraded || self.state.was_flood_deleted)
+            }
+            Action::Topic(Recreate | Reassign(_) | Evacuate(_), _) => {
+                is_degraded || self.state.was_flood_deleted
+            }
+            Action::Topic(..) | Action::Disk(DiskAction::Corrupt, ..) => true,
+            Action::Store(StoreAction::Fill | StoreAction::Break) => true,
+            _ => false,
         }
-        self.steps.push(Task::Wait(Condition::Running(id.into())).into());
+    }
+
+    fn end_outage(&mut self) {
+        let Some((cause, undo)) = self.state.outage.take() else { return };
+        let is_long = self.outages.is_multiple_of(2);
+        self.outages += 1;
+        self.steps.push(Task::Sleep(if is_long { LONG_OUTAGE } else { DWELL }).into());
+        // A broker keeps leading the logs that it can still write, also if its followers cannot read them.
+        let is_on_disk = matches!(cause, Action::Disk(DiskAction::Fault(_) | DiskAction::LoseWrites, ..));
+        if is_long && !is_on_disk {
+            self.check_availability();
+        }
+        self.steps.extend(undo.into_iter().map(PlanStep::from));
+        self.wait(Condition::Running(Nodes::All));
+    }
+
+    /// Checks what a cluster must still do without one node.
+    fn check_availability(&mut self) {
+        if !self.takes_requests_in_outage() {
+            return;
+        }
+        let change = setting("log.cleaner.backoff.ms", &(1000 + self.outages).to_string());
+        self.steps.push(Action::ConfigureBrokers(change).into());
+        if self.setup.replicas == 3 && !self.state.space.is_any_full() {
+            self.wait(Condition::Progress(ORDERS.into(), 10));
+            self.wait_for_commits(IDLE);
+        }
+    }
+
+    /// Returns to the state in which the first event found the cluster.
+    fn recover(&mut self) {
+        self.restore_replicas();
+        self.wait_for_commits(FLOOD);
+        self.resize(self.setup.shape.directory_bytes);
+        if std::mem::take(&mut self.state).keeps_tombstones {
+            self.retain_tombstones_for(TOMBSTONE_RETENTION_MS);
+        }
     }
 
     /// Brings every replica and voter back in sync.
-    fn recover(&mut self) {
+    fn restore_replicas(&mut self) {
+        // The reserve must last for as long as the disks are full.
+        if self.state.space.is_any_full() && self.state.space.has_reserve() && self.state.impaired.is_empty()
+        {
+            self.wait_for_commits(IDLE);
+        }
         self.end_outage();
-        let resize = |bytes| Task::Do(Action::Disk(DiskAction::Resize(bytes), Nodes::All, Disks::Logs));
-        let tasks = [
-            resize(16 * SHAPE.directory_bytes),
-            Task::Do(Action::Node(NodeAction::Heal, Nodes::All)),
-            Task::Wait(Condition::Running(Nodes::All)),
-            Task::Wait(Condition::QuorumInSync),
-            // Its only in-sync replica may be the one that was lost.
-            Task::Do(Action::Topic(TopicAction::Recreate, FLOOD.into())),
-            Task::Wait(Condition::InSync(None)),
-            resize(SHAPE.directory_bytes),
-        ];
-        self.steps.extend(tasks.map(PlanStep::from));
-        self.impaired.clear();
-        self.has_loss = false;
-    }
-}
+        self.resize(16 * self.setup.shape.directory_bytes);
+        self.steps.push(Action::Node(NodeAction::Heal, Nodes::All).into());
+        self.wait(Condition::Running(Nodes::All));
+        self.wait(Condition::QuorumInSync);
 
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-    use crate::plan::parse;
-    use crate::soak::draw;
-
-    /// Follows a plan's steps with a model of its own.
-    fn assert_tolerable(plan: &Plan) {
-        let (mut away, mut touched, mut has_loss) = (BTreeSet::new(), BTreeSet::new(), false);
-        for step in &plan.steps {
-            match &step.task {
-                Task::Wait(Condition::InSync(None)) => (touched, has_loss) = (BTreeSet::new(), false),
-                Task::Wait(Condition::Running(Nodes::Ids(ids))) => away.retain(|id| !ids.contains(id)),
-                Task::Do(action) if harm(action) != Harm::None => {
-                    let Some(Nodes::Ids(ids)) = action.nodes() else { panic!("{action}") };
-                    assert!(
-                        away.iter().all(|id| ids.contains(id)),
-                        "{action} while {away:?} is away in {}",
-                        plan.name
-                    );
-                    if !["restart", "upgrade", "corrupt"].contains(&action.name()) {
-                        away.extend(ids.clone());
-                    }
-                    touched.extend(ids.clone());
-                    has_loss |= harm(action) == Harm::Loss;
-                    assert!(!has_loss || touched.len() == 1, "{action} in {}", plan.name);
-                }
-                _ => {}
+        if self.state.was_flood_deleted {
+            for group in PROBE_GROUPS {
+                self.wait(Condition::NoOffsets { group: group.into(), topic: FLOOD.into() });
             }
         }
+        // Its only in-sync replica may be the one that was lost.
+        self.steps.push(Action::Topic(TopicAction::Recreate, FLOOD.into()).into());
+        self.wait(Condition::InSync(None));
     }
 
-    #[test]
-    fn every_seed_is_tolerable_also_with_draws_left_out() {
-        for seed in 0..500 {
-            let mut draws = draw(seed, true);
-            while !draws.is_empty() {
-                assert_tolerable(&schedule(&format!("seed-{seed}"), &draws));
-                draws.remove(seed as usize % draws.len());
-            }
+    fn resize(&mut self, bytes: u64) {
+        self.steps.push(Action::Disk(DiskAction::Resize(bytes), Nodes::All, Disks::Logs).into());
+    }
+
+    fn wait_for_commits(&mut self, topic: &str) {
+        for group in PROBE_GROUPS {
+            self.wait(Condition::Commits { group: group.into(), topic: topic.into() });
         }
     }
 
-    #[test]
-    fn seeds_repeat_and_together_use_every_action() {
-        assert_eq!(draw(7, true), draw(7, true));
-        assert_ne!(draw(7, true), draw(8, true));
-        let mut names = BTreeSet::new();
-        for plan in (0..200).map(|seed| schedule("soak", &draw(seed, true))) {
-            assert_eq!(parse(&plan.to_toml().unwrap(), Path::new("soak.toml")).unwrap().steps, plan.steps);
-            names.extend(plan.steps.iter().filter_map(|step| match &step.task {
-                Task::Do(action) => Some(action.name()),
-                _ => None,
-            }));
-        }
-        // `recreate-topic` includes `delete-topic`, and `heal` includes `restore-files`.
-        let expected = "add-partitions break configure-brokers configure-topic corrupt delete-files delete-records \
-            elect-leaders evacuate fault fill free hang heal isolate kill limit-files lose-writes move-replicas pause \
-            power-loss reassign recreate-topic rejoin repair resize restart resume set-clock shrink slow squeeze start \
-            stop upgrade wipe";
-        assert_eq!(names.into_iter().collect::<Vec<_>>().join(" "), expected);
+    fn wait(&mut self, condition: Condition) {
+        self.steps.push(Task::Wait(condition).into());
     }
 }

@@ -7,15 +7,15 @@ use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, SLOW_BYTES_PER
 use crate::cluster::MIB;
 use crate::operator::NewTopic;
 use crate::plan::{ClusterShape, Consumer, Plan, PlanStep, Producer, Start, Task};
-use crate::workload::Load;
+use crate::workload::{GroupType, Load};
 
 /// The pause after each step. No condition shows when a fault has had its full effect.
-pub(crate) const DWELL: Duration = Duration::from_secs(2);
+const DWELL: Duration = Duration::from_secs(2);
 /// The time for which to retry a request that the cluster may refuse, for example while the only in-sync
 /// replica is down.
 pub(crate) const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The workload of `soak`, `chaos` and `steps.json`: idempotent producers with a group, transactions, and the
+/// The workload of `chaos` and `steps.json`: idempotent producers with a group, transactions, and the
 /// topic that fills the disks.
 pub(crate) fn standard_plan(name: &str, cluster: ClusterShape) -> Plan {
     let mut plan = Plan::new(name, cluster);
@@ -34,8 +34,13 @@ pub(crate) fn standard_plan(name: &str, cluster: ClusterShape) -> Plan {
         ..Load::new("ledger", 3)
     };
     let loads = [(orders, true), (ledger, true), (flooding(), false)];
-    plan.producers = loads.map(|(load, check)| Producer { load, check, max_latency: None }).into();
-    plan.consumers = vec![Consumer { group: "billing".into(), topic: "orders".into(), members: 2 }];
+    plan.producers = loads.map(|(load, check)| Producer { check, ..Producer::new(load) }).into();
+    plan.consumers = vec![Consumer {
+        group: "billing".into(),
+        topic: "orders".into(),
+        members: 2,
+        kind: GroupType::Classic,
+    }];
     plan
 }
 

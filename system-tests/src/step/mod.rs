@@ -10,7 +10,7 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use convert::{DWELL, REFUSAL_TIMEOUT, standard_plan};
+pub(crate) use convert::{REFUSAL_TIMEOUT, standard_plan};
 pub(crate) use flood::FLOOD;
 pub use flood::{flood, flooding};
 pub use random::Steps;

@@ -1,5 +1,7 @@
 //! Members of a group, each a real client on a thread of its own.
 
+mod streams;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -33,11 +35,13 @@ pub enum GroupType {
     Consumer,
     /// Members acquire single records of any partition (KIP-932).
     Share,
+    /// The coordinator assigns the tasks of a topology (KIP-1071).
+    Streams,
 }
 
 impl GroupType {
     /// Every type that the runner's client can join.
-    pub const ALL: &[Self] = &[Self::Classic, Self::Consumer, Self::Share];
+    pub const ALL: &[Self] = &[Self::Classic, Self::Consumer, Self::Share, Self::Streams];
 
     /// Kafka's name of the type.
     #[must_use]
@@ -46,6 +50,7 @@ impl GroupType {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
             Self::Share => "share",
+            Self::Streams => "streams",
         }
     }
 }
@@ -101,6 +106,10 @@ impl Group {
             let thread = if group_type == GroupType::Share {
                 let consumer = ShareConsumer::subscribe(&config, topic).context("making a member")?;
                 thread.spawn(move || read_shared(consumer, &member))
+            } else if group_type == GroupType::Streams {
+                let consumer = config.create().context("making a member")?;
+                let member = streams::StreamsMember::new(member, consumer, bootstrap, id, topic)?;
+                thread.spawn(move || member.run())
             } else {
                 let consumer: BaseConsumer<_> =
                     config.create_with_context(member).context("making a member")?;
@@ -158,6 +167,7 @@ fn client(group_type: GroupType, bootstrap: &str) -> ClientConfig {
     match group_type {
         GroupType::Classic => config.set("session.timeout.ms", "10000").set("heartbeat.interval.ms", "500"),
         GroupType::Consumer => config.set("group.protocol", "consumer"),
+        GroupType::Streams => config.set("enable.auto.commit", "false"),
         // The client refuses these for a share group.
         GroupType::Share => config
             .remove("auto.offset.reset")

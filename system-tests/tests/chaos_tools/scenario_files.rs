@@ -64,6 +64,30 @@ fn conditions_come_true_after_their_causes() -> anyhow::Result<()> {
 }
 
 #[test]
+fn the_operator_follows_the_runbooks_and_the_advice() -> anyhow::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let (code, text) = run(directory.path(), &["run", &format!("{CRATE}/tests/fixtures/operator.toml")])?;
+    assert_eq!(code, Some(0));
+    for done in
+        ["ran --drop-damaged for flood-0", "ran --confirm-removal for flood-0", "followed \"Delete flood"]
+    {
+        assert!(text.contains(done), "{done}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_restored_copy_lacks_the_later_records() -> anyhow::Result<()> {
+    let text = "producer = [{ topic = 'orders', config = { enable.idempotence = false } }]
+        step = [
+          { do = 'copy', node = 1 },
+          { wait = 'progress', topic = 'orders', records = 200 },
+          { do = 'restore-copy', node = 1 },
+        ]";
+    fails_with(text, "lost records")
+}
+
+#[test]
 fn a_failing_step_fails_the_scenario() -> anyhow::Result<()> {
     fails_with("step = [{ do = 'evacuate', topic = 'orders', node = 1 }]", "there is no other node")?;
     fails_with("step = [{ do = 'kill', node = 1 }, { do = 'pause', node = 1 }]", "node 1 is not running")?;
@@ -91,6 +115,20 @@ fn a_misspelt_property_and_a_producers_error_are_shown() -> anyhow::Result<()> {
     let (code, output) = on_one_node(text)?;
     assert!(code == Some(1) && unwrapped(&output).contains("too large"));
     assert!(output.lines().any(|line| line.contains("node 1 warns") && line.contains("log.retension.ms")));
+    Ok(())
+}
+
+#[test]
+fn only_the_rule_that_never_fired_is_reported() -> anyhow::Result<()> {
+    let text = "producer = [{ topic = 'orders' }]
+        step = [
+          { do = 'fault', node = 1, rule = { name = 'right', path = 'orders-*/*', effect = { delay_ms = 1 } } },
+          { do = 'fault', node = 1, rule = { name = 'wrong', path = 'order-*/*', effect = { delay_ms = 1 } } },
+          { wait = 'progress', topic = 'orders' },
+        ]";
+    let (code, output) = on_one_node(text)?;
+    assert!(code == Some(0) && output.contains("rule `wrong`: it never fired"));
+    assert!(!output.contains("rule `right`"));
     Ok(())
 }
 

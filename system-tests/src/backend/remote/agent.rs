@@ -95,6 +95,7 @@ impl<W: Write + Send + 'static> Agent<W> {
             Request::Resize { disk, bytes } => to_value(self.disk(&disk)?.resize(bytes)?)?,
             Request::LimitFiles { disk, files } => to_value(self.disk(&disk)?.limit_files(files)?)?,
             Request::SetFaults { disk, rules } => to_value(self.disk(&disk)?.set_faults(rules)?)?,
+            Request::FiredRules(disk) => to_value(self.disk(&disk)?.fired_rules())?,
             Request::LosePower(disk) => to_value(self.disk(&disk)?.lose_power()?)?,
             Request::Unmount(disk) => {
                 let disk = held(&self.disks).remove(&disk);

@@ -120,6 +120,10 @@ impl Volume for RemoteVolume {
         self.agent.ask(Request::SetFaults { disk: self.path.clone(), rules })
     }
 
+    fn fired_rules(&self) -> Option<Vec<String>> {
+        self.agent.ask(Request::FiredRules(self.path.clone())).ok().flatten()
+    }
+
     fn lose_power(&self) -> anyhow::Result<()> {
         self.agent.ask(Request::LosePower(self.path.clone()))
     }

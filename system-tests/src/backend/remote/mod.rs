@@ -63,6 +63,7 @@ enum Request {
         disk: PathBuf,
         rules: Vec<Rule>,
     },
+    FiredRules(PathBuf),
     LosePower(PathBuf),
     Unmount(PathBuf),
 }

@@ -51,7 +51,8 @@ impl Security {
         let runtime = proxy_runtime()?;
         for node in nodes {
             let (key, address) = (KeyPair::generate()?, node.address);
-            let params = named(&format!("node {}", node.id), vec![address.ip().to_string()])?;
+            let ips = [address.ip()].into_iter().chain(node.spare_ip()).map(|ip| ip.to_string());
+            let params = named(&format!("node {}", node.id), ips.collect())?;
             let key_store = key.serialize_pem() + &params.signed_by(&key, &authority)?.pem();
             let key_store = node.host.write("key-store.pem", &key_store)?.display().to_string();
             let trust_store = node.host.write("trust-store.pem", &authority.pem())?.display().to_string();

@@ -10,9 +10,10 @@ mod reader;
 mod schema;
 
 pub(crate) use compression::{CODECS, decompress};
-pub(super) use decode::response as decode_response;
-pub(super) use encode::request as encode_request;
+pub(crate) use decode::response as decode_response;
+pub(crate) use encode::request as encode_request;
 pub(crate) use reader::Reader;
+pub(crate) use schema::api;
 #[cfg(test)]
 pub(super) use schema::apis;
-pub(super) use schema::{Api, Field, Kind, ZERO_UUID, api};
+pub(super) use schema::{Api, Field, Kind, ZERO_UUID};

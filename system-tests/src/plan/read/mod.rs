@@ -1,6 +1,7 @@
 //! Reads and validates a scenario file. Every error names its line.
 
 mod fields;
+mod properties;
 mod steps;
 mod workloads;
 
@@ -11,7 +12,7 @@ use std::path::Path;
 use anyhow::{Context as _, anyhow, ensure};
 use toml::de::DeTable;
 
-use super::{ClusterShape, Plan, Task, VERSION};
+use super::{ClusterShape, Plan, PlanStep, Task, VERSION};
 use crate::cluster::{DIRECTORIES_MAX, MIB, NODES_MAX};
 use fields::{Field, Fields, Invalid, Result};
 
@@ -68,6 +69,17 @@ pub(crate) fn read_text(path: &Path) -> anyhow::Result<String> {
 
 /// Parses the text of the file at `path`, which gives the default name and the directory of commands.
 pub(crate) fn parse(text: &str, path: &Path) -> anyhow::Result<Plan> {
+    parse_with(text, path, steps::step)
+}
+
+/// Like [`parse`], but also refuses the property values of steps, which a run leaves to the cluster to refuse.
+pub(crate) fn parse_strictly(text: &str, path: &Path) -> anyhow::Result<Plan> {
+    parse_with(text, path, steps::step_with_valid_properties)
+}
+
+type StepReader = fn(&Fields<'_>, &Plan) -> Result<PlanStep>;
+
+fn parse_with(text: &str, path: &Path, step: StepReader) -> anyhow::Result<Plan> {
     let document = DeTable::parse(text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
         let hint = match text.get(offset..).and_then(|rest| rest.chars().next()) {
@@ -77,8 +89,8 @@ pub(crate) fn parse(text: &str, path: &Path) -> anyhow::Result<Plan> {
         };
         Invalid { offset, message: format!("invalid TOML: {}{hint}", error.message()) }
     });
-    let plan =
-        document.and_then(|document| plan(&Fields::new(document.get_ref(), 0, "the file".into()), path));
+    let plan = document
+        .and_then(|document| plan(&Fields::new(document.get_ref(), 0, "the file".into()), path, step));
     plan.map_err(|Invalid { offset, message }| {
         let index = text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
         let line = text.lines().nth(index).unwrap_or_default().trim().chars().take(QUOTED_CHARACTERS);
@@ -87,10 +99,10 @@ pub(crate) fn parse(text: &str, path: &Path) -> anyhow::Result<Plan> {
     })
 }
 
-fn plan(file: &Fields<'_>, path: &Path) -> Result<Plan> {
-    if let Some(version) = file.get("version").filter(|version| version.as_integer() != Some(VERSION.into()))
-    {
-        return Err(version.expected(format!("{VERSION}, the only version that this release reads")));
+fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
+    let is_known = |version: &Field<'_>| version.integer(1..=VERSION).is_ok();
+    if let Some(version) = file.get("version").filter(|version| !is_known(version)) {
+        return Err(version.expected(format!("1 to {VERSION}, the only versions that this release reads")));
     }
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     let stem: String = stem
@@ -118,8 +130,11 @@ fn plan(file: &Fields<'_>, path: &Path) -> Result<Plan> {
         plan.cluster = shape(&cluster.table()?)?;
     }
     if let Some(broker) = broker {
-        plan.broker = broker.settings(|key, _| {
-            RESERVED_PROPERTIES.contains(&key).then(|| "the runner sets this property itself".into())
+        plan.broker = broker.settings(|key, value| {
+            if RESERVED_PROPERTIES.contains(&key) {
+                return Some("the runner sets this property itself".into());
+            }
+            properties::broker_problem(key, value)
         })?;
     }
     add(&mut plan, topics?, workloads::topic, |plan| &mut plan.topics)?;
@@ -128,7 +143,7 @@ fn plan(file: &Fields<'_>, path: &Path) -> Result<Plan> {
     let applications = applications?;
     let autostarts: Vec<_> = applications.iter().map(|table| table.get("autostart")).collect();
     add(&mut plan, applications, workloads::application, |plan| &mut plan.applications)?;
-    add(&mut plan, steps?, steps::step, |plan| &mut plan.steps)?;
+    add(&mut plan, steps?, step, |plan| &mut plan.steps)?;
     for (application, field) in plan.applications.iter().zip(autostarts) {
         let start = Task::StartApplication(application.name.clone());
         if let Some(field) =
@@ -161,6 +176,7 @@ fn add<T>(
 fn shape(table: &Fields<'_>) -> Result<ClusterShape> {
     let default = ClusterShape::default();
     let size = |key| table.optional(key, |size| size.size(MIB..=DISK_BYTES_MAX));
+    let flag = |key| table.optional(key, Field::boolean).map(Option::unwrap_or_default);
     let shape = ClusterShape {
         nodes: table.optional("nodes", |nodes| nodes.integer(1..=NODES_MAX))?.unwrap_or(default.nodes),
         directories: table
@@ -168,7 +184,10 @@ fn shape(table: &Fields<'_>) -> Result<ClusterShape> {
             .unwrap_or(default.directories),
         directory_bytes: size("directory_size")?.unwrap_or(default.directory_bytes),
         metadata_bytes: size("metadata_size")?.unwrap_or(default.metadata_bytes),
-        separate_controller: table.optional("separate_controller", Field::boolean)?.unwrap_or(false),
+        separate_controller: flag("separate_controller")?,
+        shared_filesystem: flag("shared_filesystem")?,
+        remote_storage: flag("remote_storage")?,
+        secure: flag("secure")?,
     };
     table.finish()?;
     Ok(shape)

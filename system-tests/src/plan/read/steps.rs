@@ -5,19 +5,25 @@ use std::time::Duration;
 use quotafs::fault::{Faults, Rule};
 
 use super::fields::{Field, Fields, Result};
+use super::properties::{broker_problem, topic_problem};
 use super::workloads::{PARTITIONS_MAX, command};
 use super::{DISK_BYTES_MAX, defined, node_id, node_ids, topic_name};
-use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, SLOW_BYTES_PER_SECOND, TopicAction};
+use crate::action::{
+    Action, DiskAction, Disks, NodeAction, Nodes, RISKS, SLOW_BYTES_PER_SECOND, SegmentAction, StoreAction,
+    TopicAction,
+};
 use crate::plan::{Condition, DIRECTORY_STATES, Plan, PlanStep, Start, Task};
 
 const ACTIONS: &str = "fill, free, shrink, squeeze, resize, limit-files, slow, hang, break, lose-writes, fault, \
     repair, corrupt, delete-files, wipe, kill, stop, start, restart, upgrade, pause, resume, power-loss, \
     restore-files, set-clock, isolate, rejoin, heal, delete-topic, recreate-topic, delete-records, configure-topic, \
     add-partitions, reassign, evacuate, move-replicas, elect-leaders, configure-brokers, sleep, run, \
-    start-application, stop-application";
+    start-application, stop-application, copy, restore-copy, start-copy, change-address, close-controller-port, \
+    unmount-store, fill-store, break-store, repair-store, corrupt-segment, delete-segment, follow-advice, \
+    drop-damaged, confirm-removal, accept-loss";
 const CONDITIONS: &str = "in-sync, has-leader, no-leader, leads-nothing, out-of-sync, quorum-in-sync, online, \
     saturated, stalled, detached, offline, used-below, progress, caught-up, running, exited, log, output, finished, \
-    command";
+    command, commits, no-offsets";
 
 pub(super) fn step(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
     let reader = Reader { table, plan };
@@ -45,6 +51,19 @@ pub(super) fn step(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
         timeout,
         may_fail: table.optional("may_fail", Field::boolean)?.unwrap_or(false),
     })
+}
+
+/// A step that may fail can be meant to show that the cluster refuses a value.
+pub(super) fn step_with_valid_properties(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
+    let step = step(table, plan)?;
+    let problem = match &step.task {
+        _ if step.may_fail => return Ok(step),
+        Task::Do(Action::Topic(TopicAction::Configure(_), _)) => topic_problem,
+        Task::Do(Action::ConfigureBrokers(_)) => broker_problem,
+        _ => return Ok(step),
+    };
+    table.required("config")?.settings(problem)?;
+    Ok(step)
 }
 
 struct Reader<'a, 'b> {
@@ -80,6 +99,7 @@ impl Reader<'_, '_> {
             return Ok(Task::Do(Action::Disk(action, self.nodes()?, self.disks()?)));
         }
         if let Some(action) = self.node_action(name)? {
+            self.check_roles(field, action)?;
             let is_everywhere = action == NodeAction::Heal && self.table.get("node").is_none();
             return Ok(Task::Do(Action::Node(
                 action,
@@ -90,18 +110,59 @@ impl Reader<'_, '_> {
             let topic = self.topic_for(&action)?;
             return Ok(Task::Do(Action::Topic(action, topic)));
         }
+        let on_store = [StoreAction::Unmount, StoreAction::Fill, StoreAction::Break, StoreAction::Repair];
+        if let Some(action) = on_store.into_iter().find(|action| action.name() == name) {
+            self.check_store(field)?;
+            return Ok(Task::Do(Action::Store(action)));
+        }
         Ok(match name {
+            "follow-advice" => Task::Do(Action::FollowAdvice(self.nodes()?, self.risk()?)),
             "rejoin" => Task::Do(Action::Rejoin),
             "elect-leaders" => Task::Do(Action::ElectLeaders),
             "configure-brokers" => {
                 Task::Do(Action::ConfigureBrokers(self.table.required("config")?.settings(|_, _| None)?))
             }
+            "accept-loss" => Task::AcceptLoss(topic_name(self.table.required("topic")?, self.plan)?),
             "sleep" => Task::Sleep(self.table.required("for")?.duration()?),
             "run" => Task::Run(command(self.table.required("command")?)?),
             "start-application" => Task::StartApplication(self.application()?),
             "stop-application" => Task::StopApplication(self.application()?),
             _ => return Err(field.invalid(format!("unknown action {name:?}; the actions are {ACTIONS}"))),
         })
+    }
+
+    fn check_roles(&self, field: Field<'_>, action: NodeAction) -> Result<()> {
+        match (action, self.plan.cluster.separate_controller) {
+            (NodeAction::StartCopy, false) => Err(field.invalid(
+                "it needs `separate_controller = true`, since no quorum tolerates two voters with one id",
+            )),
+            (NodeAction::CloseControllerPort, true) => {
+                Err(field.invalid("steps cannot select a separate controller"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_store(&self, field: Field<'_>) -> Result<()> {
+        match self.plan.cluster.remote_storage {
+            true => Ok(()),
+            false => Err(field.invalid("it needs `remote_storage = true` in [cluster]")),
+        }
+    }
+
+    fn risk(&self) -> Result<&'static str> {
+        let [least, ..] = RISKS;
+        let Some(field) = self.table.get("risk") else { return Ok(least) };
+        let risk = RISKS.into_iter().find(|risk| field.as_text() == Some(risk));
+        risk.ok_or_else(|| field.expected(format!("one of {}", RISKS.join(", "))))
+    }
+
+    fn segment_action(&self, action: SegmentAction) -> Result<TopicAction> {
+        let offloaded = self.table.optional("offloaded", |field| {
+            self.check_store(field)?;
+            field.boolean()
+        })?;
+        Ok(TopicAction::Segment { action, nodes: self.nodes()?, offloaded: offloaded.unwrap_or(false) })
     }
 
     fn disk_action(&self, name: &str) -> Result<Option<DiskAction>> {
@@ -138,6 +199,8 @@ impl Reader<'_, '_> {
                     Corrupt,
                     DeleteFiles,
                     Wipe,
+                    DiskAction::Copy,
+                    DiskAction::RestoreCopy,
                 ];
                 return Ok(all.into_iter().find(|action| action.name() == name));
             }
@@ -146,14 +209,16 @@ impl Reader<'_, '_> {
 
     fn node_action(&self, name: &str) -> Result<Option<NodeAction>> {
         use NodeAction::{
-            Heal, Isolate, Kill, Pause, PowerLoss, Restart, RestoreFiles, Resume, Start, Stop, Upgrade,
+            ChangeAddress, CloseControllerPort, ConfirmRemoval, DropDamaged, Heal, Isolate, Kill, Pause,
+            PowerLoss, Restart, RestoreFiles, Resume, Start, StartCopy, Stop, Upgrade,
         };
         if name == "set-clock" {
             return Ok(Some(NodeAction::SetClock(self.table.required("offset")?.signed_seconds()?)));
         }
         let all =
             [Kill, Stop, Start, Restart, Upgrade, Pause, Resume, PowerLoss, RestoreFiles, Isolate, Heal];
-        Ok(all.into_iter().find(|action| action.name() == name))
+        let others = [CloseControllerPort, ChangeAddress, StartCopy, DropDamaged, ConfirmRemoval];
+        Ok(all.into_iter().chain(others).find(|action| action.name() == name))
     }
 
     fn topic_action(&self, name: &str) -> Result<Option<TopicAction>> {
@@ -168,6 +233,8 @@ impl Reader<'_, '_> {
             }
             "reassign" => TopicAction::Reassign(node_ids(table.required("replicas")?, self.plan)?),
             "evacuate" => TopicAction::Evacuate(self.nodes()?),
+            "corrupt-segment" => self.segment_action(SegmentAction::Corrupt)?,
+            "delete-segment" => self.segment_action(SegmentAction::Delete)?,
             "move-replicas" => {
                 TopicAction::MoveReplicas(self.nodes()?, self.index(table.required("directory")?)?)
             }
@@ -220,6 +287,14 @@ impl Reader<'_, '_> {
                 table.optional("records", |records| records.integer(1..=1 << 40))?.unwrap_or(100),
             ),
             "caught-up" => Condition::CaughtUp(self.group()?),
+            "commits" => Condition::Commits {
+                group: self.unused_group()?,
+                topic: topic_name(table.required("topic")?, plan)?,
+            },
+            "no-offsets" => Condition::NoOffsets {
+                group: super::name(table.required("group")?)?.into(),
+                topic: topic_name(table.required("topic")?, plan)?,
+            },
             "running" => Condition::Running(self.nodes()?),
             "exited" => Condition::Exited(self.nodes()?),
             "log" => Condition::Log(self.nodes()?, contains()?),
@@ -257,6 +332,16 @@ impl Reader<'_, '_> {
         {
             true => Ok(group),
             false => Err(field.invalid(format!("the topic of {group} has no [[producer]]"))),
+        }
+    }
+
+    /// A group without members, which would make its coordinator refuse a commit from outside.
+    fn unused_group(&self) -> Result<String> {
+        let field = self.table.required("group")?;
+        let group = super::name(field)?;
+        match self.plan.consumers.iter().any(|consumer| consumer.group == group) {
+            true => Err(field.invalid(format!("{group} has a [[consumer]]; name another group"))),
+            false => Ok(group.into()),
         }
     }
 

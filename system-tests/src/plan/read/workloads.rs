@@ -4,10 +4,11 @@ use rdkafka::config::ClientConfig;
 use rdkafka::error::KafkaError;
 
 use super::fields::{Field, Fields, Result};
+use super::properties::topic_problem;
 use super::{name, node_ids, topic_name};
 use crate::operator::NewTopic;
 use crate::plan::{Application, CommandLine, Consumer, Plan, Producer};
-use crate::workload::Load;
+use crate::workload::{GroupType, Load};
 
 pub(super) const PARTITIONS_MAX: i32 = 10_000;
 /// Each client has several threads.
@@ -36,7 +37,7 @@ pub(super) fn topic(table: &Fields<'_>, plan: &Plan) -> Result<NewTopic> {
                 .collect()
         }
     };
-    let configs = table.optional("config", |config| config.settings(|_, _| None))?.unwrap_or_default();
+    let configs = table.optional("config", |config| config.settings(topic_problem))?.unwrap_or_default();
     Ok(NewTopic { name, replicas, configs })
 }
 
@@ -74,7 +75,8 @@ pub(super) fn producer(table: &Fields<'_>, plan: &Plan) -> Result<Producer> {
         true => field.duration(),
         false => Err(field.invalid("it needs `check = true`")),
     })?;
-    Ok(Producer { load, check, max_latency })
+    let tombstones = table.optional("tombstones", Field::boolean)?.unwrap_or(false);
+    Ok(Producer { load, check, max_latency, tombstones })
 }
 
 fn client_problem(key: &str, value: &str) -> Option<String> {
@@ -92,6 +94,17 @@ pub(super) fn consumer(table: &Fields<'_>, plan: &Plan) -> Result<Consumer> {
         group: unique(table.required("group")?, plan.consumers.iter().map(|consumer| &consumer.group))?,
         topic: topic_name(table.required("topic")?, plan)?,
         members: table.optional("members", |count| count.integer(1..=CLIENTS_MAX))?.unwrap_or(1),
+        kind: table.optional("type", group_type)?.unwrap_or_default(),
+    })
+}
+
+fn group_type(field: Field<'_>) -> Result<GroupType> {
+    let found = GroupType::ALL.iter().copied().find(|kind| field.as_text() == Some(kind.name()));
+    found.ok_or_else(|| {
+        field.expected(format!(
+            "one of {}",
+            Vec::from_iter(GroupType::ALL.iter().map(|kind| kind.name())).join(", ")
+        ))
     })
 }
 

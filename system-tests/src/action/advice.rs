@@ -1,0 +1,157 @@
+//! Follows `plimsoll log-dirs --advise`, and checks that the option does what it says.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use quotafs::Size;
+use serde::Deserialize;
+
+use super::remedy::{Assignment, Remedy, StartOffset};
+use super::segments::{self, Measure, Segments};
+use super::{Injector, TopicAction};
+use crate::cluster::Disk;
+use crate::wait::{self, Probe};
+
+const LISTING_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The values of `risk`, from harmless to destructive.
+pub(crate) const RISKS: [&str; 7] = [
+    "lossless",
+    "superseded_records",
+    "consumed_records",
+    "removed_segments",
+    "oldest_records",
+    "all_records",
+    "whole_topic",
+];
+
+/// The checker has no account of the records that these options delete.
+const RISKS_FOR_UNCHECKED_TOPICS: [&str; 2] = ["removed_segments", "whole_topic"];
+
+#[derive(Deserialize)]
+struct Advice {
+    directories: Vec<Directory>,
+}
+
+#[derive(Deserialize)]
+struct Directory {
+    path: PathBuf,
+    options: Vec<Suggestion>,
+}
+
+#[derive(Deserialize)]
+struct Suggestion {
+    risk: String,
+    topic: String,
+    description: String,
+    command: String,
+    freed_bytes: u64,
+}
+
+impl Injector<'_> {
+    /// Takes the first option that has at least this risk.
+    pub(super) fn follow_advice(&mut self, id: i32, least_risk: &str) -> anyhow::Result<()> {
+        let Some((path, option)) = self.noticed(|| self.choose(id, least_risk))? else {
+            self.notes.push(format!("node {id} has no such advice"));
+            return Ok(());
+        };
+        let summary = format!("{:?}, which is to free {}", option.description, Size(option.freed_bytes));
+        self.take(id, &path, &option).with_context(|| format!("the advice {summary}"))?;
+        self.notes.push(format!("followed {summary}"));
+        Ok(())
+    }
+
+    fn choose(&self, id: i32, least_risk: &str) -> anyhow::Result<Option<(PathBuf, Suggestion)>> {
+        let output = self.cluster.find(id)?.log_dirs(&["--advise"])?;
+        let advice: Advice = serde_json::from_slice(&output).context("reading the advice")?;
+        let is_acceptable = |option: &Suggestion| {
+            let risk = option.risk.as_str();
+            RISKS.iter().skip_while(|risk| **risk != least_risk).any(|allowed| *allowed == risk)
+                && (!RISKS_FOR_UNCHECKED_TOPICS.contains(&risk)
+                    || self.unchecked_topics.contains(&option.topic))
+        };
+        Ok(advice
+            .directories
+            .into_iter()
+            .find_map(|directory| Some((directory.path, directory.options.into_iter().find(is_acceptable)?))))
+    }
+
+    fn take(&mut self, id: i32, path: &Path, option: &Suggestion) -> anyhow::Result<()> {
+        let remedy =
+            Remedy::parse(&option.command).with_context(|| format!("reading `{}`", option.command))?;
+        let before = segments::list(self.directory_at(id, path)?, &option.topic, Measure::DiskUsage)?;
+        match &remedy {
+            Remedy::Reassign(assignments) => assignments.iter().try_for_each(|it| self.reassign(it))?,
+            Remedy::Configure { topic, settings } => {
+                self.on_topic(&TopicAction::Configure(settings.clone()), topic, &[])?;
+            }
+            Remedy::DeleteRecords(offsets) => {
+                for start in offsets {
+                    if option.risk == "consumed_records" {
+                        self.ensure_consumed(start)?;
+                    }
+                    self.retry(|operator| {
+                        operator.delete_records(&start.topic, start.partition, start.offset)
+                    })?;
+                }
+            }
+            Remedy::DeleteTopic(topic) => self.on_topic(&TopicAction::Delete, topic, &[])?,
+            Remedy::ConfirmRemoval => self.confirm_removal(id)?,
+        }
+
+        // Removed segments are in no listing.
+        if remedy != Remedy::ConfirmRemoval {
+            self.wait_until_freed(self.directory_at(id, path)?, option, &before)?;
+        }
+        if let Remedy::DeleteTopic(topic) = &remedy {
+            self.notes.push(format!("{topic} stays deleted until a `recreate-topic`"));
+        }
+        Ok(())
+    }
+
+    fn directory_at(&self, id: i32, path: &Path) -> anyhow::Result<&Disk> {
+        self.cluster.find(id)?.directory(path).with_context(|| format!("node {id} has no {}", path.display()))
+    }
+
+    /// Sends the requests of `kafka-reassign-partitions --execute`, in its order.
+    fn reassign(&self, assignment: &Assignment) -> anyhow::Result<()> {
+        let Assignment { topic, partition, replicas, log_dirs } = assignment;
+        let mut placed = replicas.iter().zip(log_dirs).filter(|(_, path)| path.is_absolute());
+        for (id, path) in placed.clone() {
+            // A broker that has no replica yet refuses, but remembers the directory for it.
+            let _ = self.cluster.operator().move_replicas(*id, topic, vec![*partition], path);
+        }
+        self.retry(|operator| operator.reassign(topic, *partition, replicas))?;
+        placed.try_for_each(|(id, path)| {
+            self.retry(|operator| operator.move_replicas(*id, topic, vec![*partition], path))
+        })
+    }
+
+    fn ensure_consumed(&self, start: &StartOffset) -> anyhow::Result<()> {
+        let StartOffset { topic, partition, offset } = start;
+        for group in &self.groups {
+            let offsets = self.retry(|operator| operator.committed_offsets(group, topic))?;
+            let Some(committed) = offsets.get(partition) else { continue };
+            ensure!(
+                committed >= offset,
+                "it deletes {topic}-{partition} up to offset {offset}, but {group} has committed only {committed}"
+            );
+        }
+        Ok(())
+    }
+
+    /// Half of the promised size is enough, since the logs change meanwhile.
+    fn wait_until_freed(&self, disk: &Disk, option: &Suggestion, before: &Segments) -> anyhow::Result<()> {
+        let expected = option.freed_bytes.min(before.values().sum()) / 2;
+        Ok(wait::until(self.timeout, || {
+            // Each listing starts a process.
+            wait::pause(LISTING_INTERVAL);
+            let now = segments::list(disk, &option.topic, Measure::DiskUsage)?;
+            let shrinkage =
+                before.iter().map(|(key, bytes)| bytes.saturating_sub(*now.get(key).unwrap_or(&0)));
+            let freed: u64 = shrinkage.sum();
+            Ok(Probe::holds(freed >= expected, || format!("it has freed {} of {}", Size(freed), disk.name)))
+        })?)
+    }
+}

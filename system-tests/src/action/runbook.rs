@@ -1,0 +1,96 @@
+//! The commands of the runbooks for damaged and deleted files, each with a check of its effect.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use serde::Deserialize;
+
+use super::Injector;
+use crate::wait::{self, Probe};
+
+/// The time in which a broker is expected to list a problem, if it has one.
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The output of `plimsoll log-dirs --json`.
+#[derive(Deserialize)]
+struct Report {
+    directories: Vec<Directory>,
+    damaged: Vec<Replica>,
+}
+
+#[derive(Deserialize)]
+struct Directory {
+    detached: Vec<Replica>,
+}
+
+#[derive(Deserialize)]
+struct Replica {
+    partition: String,
+    #[serde(default)]
+    state: String,
+}
+
+/// Selects the partitions of a report that a command is for.
+type Selector = fn(Report) -> BTreeSet<String>;
+
+impl Injector<'_> {
+    /// Gives up every damaged range that the node cannot repair.
+    pub(super) fn drop_damaged(&mut self, id: i32) -> anyhow::Result<()> {
+        self.follow_runbook(id, "--drop-damaged", |report| {
+            let unrepairable = report.damaged.into_iter().filter(|replica| replica.state == "unrepairable");
+            unrepairable.map(|replica| replica.partition).collect()
+        })
+    }
+
+    /// Releases every segment that was deleted under the node.
+    pub(super) fn confirm_removal(&mut self, id: i32) -> anyhow::Result<()> {
+        self.follow_runbook(id, "--confirm-removal", |report| {
+            let detached = report.directories.into_iter().flat_map(|directory| directory.detached);
+            detached.map(|replica| replica.partition).collect()
+        })?;
+        self.files_are_back(id);
+        Ok(())
+    }
+
+    /// Runs `log-dirs` with `option` for each partition that the node lists, until it lists none.
+    fn follow_runbook(&mut self, id: i32, option: &str, select: Selector) -> anyhow::Result<()> {
+        let node = self.cluster.find(id)?;
+        let listed = || {
+            let report = serde_json::from_slice(&node.log_dirs(&[])?).context("reading the report")?;
+            anyhow::Ok(select(report))
+        };
+        let Some(partitions) = self.noticed(|| Ok(Some(listed()?).filter(|found| !found.is_empty())))? else {
+            self.notes.push(format!("node {id} lists no partition for {option}"));
+            return Ok(());
+        };
+
+        wait::until(self.timeout, || {
+            let left = listed()?;
+            for partition in &left {
+                node.log_dirs(&[&format!("{option}={partition}")])?;
+            }
+            Ok(Probe::holds(left.is_empty(), || format!("{option} succeeds, but {left:?} stay listed")))
+        })?;
+        self.notes.push(format!("ran {option} for {}", Vec::from_iter(partitions).join(", ")));
+        Ok(())
+    }
+
+    /// Repeats a query until it finds something, or [`NOTICE_TIMEOUT`] is over. The query itself must succeed.
+    pub(super) fn noticed<T>(
+        &self,
+        query: impl Fn() -> anyhow::Result<Option<T>>,
+    ) -> anyhow::Result<Option<T>> {
+        let started = Instant::now();
+        let found = wait::until(self.timeout.max(2 * NOTICE_TIMEOUT), || {
+            let found = query()?;
+            if found.is_some() || started.elapsed() >= NOTICE_TIMEOUT {
+                return Ok(Probe::Ready(found));
+            }
+            // Each query starts a process.
+            wait::pause(NOTICE_TIMEOUT / 16);
+            Ok(Probe::NotYet("nothing is listed".into()))
+        });
+        Ok(found?)
+    }
+}

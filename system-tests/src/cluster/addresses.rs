@@ -1,0 +1,76 @@
+//! Changes the address at which other nodes reach a node. Clients keep theirs, as behind a load balancer.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use anyhow::Context as _;
+
+use super::link_proxy::LinkProxies;
+use super::properties::{CONTROLLER_ID, Properties};
+use super::{Cluster, Node};
+use crate::backend::Skip;
+
+impl Node {
+    /// The node's second address. A cluster on the loopback network has a whole /24 for itself.
+    pub(super) fn spare_ip(&self) -> Option<IpAddr> {
+        let IpAddr::V4(ip) = self.address.ip() else { return None };
+        let [first, second, third, id] = ip.octets();
+        ip.is_loopback().then_some(Ipv4Addr::new(first, second, third, id.checked_add(CONTROLLER_ID)?).into())
+    }
+}
+
+impl Cluster {
+    /// Gives the controller and replication listeners of these stopped nodes their other address, and writes it
+    /// into every node's list of voters.
+    pub(crate) fn change_addresses(&mut self, ids: &[i32]) -> anyhow::Result<()> {
+        for id in ids {
+            let node = self.node(*id)?;
+            let spare = node.spare_ip().ok_or(Skip("changing an address needs the loopback backend"))?;
+            let old = node.peer_ip;
+            let new = if old == spare { node.address.ip() } else { spare };
+            node.peer_ip = new;
+            node.events.instant("new address");
+            self.nodes.iter_mut().for_each(|node| readdress(&mut node.settings, old, new));
+        }
+
+        // The old proxies must release their ports first.
+        if self.link_proxies.take().is_some() {
+            self.nodes.extend(self.controller.take());
+            let proxies = LinkProxies::start(&mut self.nodes);
+            self.controller = self.nodes.pop_if(|node| node.id == i32::from(CONTROLLER_ID));
+            let proxies = proxies.context("moving the link proxies")?;
+            proxies.isolate(&self.isolated, &self.firewalled);
+            self.link_proxies = Some(proxies);
+        }
+        self.nodes.iter_mut().try_for_each(Node::write_properties)
+    }
+}
+
+/// Replaces an address everywhere but in the listener for clients.
+fn readdress(settings: &mut Properties, old: IpAddr, new: IpAddr) {
+    for key in ["listeners", "advertised.listeners", "controller.quorum.voters"] {
+        let Some(list) = settings.get_mut(key) else { continue };
+        for prefix in ["INTERNAL://", "CONTROLLER://", "@"] {
+            *list = list.replace(&format!("{prefix}{old}:"), &format!("{prefix}{new}:"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_and_other_voters_keep_their_addresses() {
+        let settings = |listeners: &str, voters: &str| {
+            [("listeners", listeners), ("controller.quorum.voters", voters)]
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        };
+        let mut found =
+            settings("PLAINTEXT://127.1.1.1:1,CONTROLLER://127.1.1.1:2", "1@127.1.1.1:2,11@127.1.1.11:2")
+                .into();
+        readdress(&mut found, [127, 1, 1, 1].into(), [127, 1, 1, 101].into());
+        let expected =
+            settings("PLAINTEXT://127.1.1.1:1,CONTROLLER://127.1.1.101:2", "1@127.1.1.101:2,11@127.1.1.11:2");
+        assert_eq!(found, expected.into());
+    }
+}

@@ -1,0 +1,87 @@
+//! Copies of a node's disks, as a snapshot or a cloned machine has them.
+
+use std::net::IpAddr;
+use std::process::Command;
+use std::sync::Arc;
+
+use anyhow::{Context as _, ensure};
+use rustix::process::Signal;
+
+use super::disk::STRANGER;
+use super::{Disk, Node, properties};
+use crate::backend::{Backend as _, Host, Loopback, Medium, Process, Skip};
+
+/// A second process with a node's id, at another address. It is killed when this is dropped.
+pub(crate) struct CopiedNode {
+    // First, so that it has ended before its disks go.
+    pub(crate) process: Box<dyn Process>,
+    pub(crate) ip: IpAddr,
+    _disks: Vec<Disk>,
+}
+
+impl Node {
+    /// Copies some of its disks into plain directories, in the same order.
+    pub(crate) fn copy_disks(&self, disks: &[&Disk]) -> anyhow::Result<Vec<Disk>> {
+        self.copy_disks_to(&self.host, disks)
+    }
+
+    /// The process is paused meanwhile, so the copies show one moment, as after a crash.
+    fn copy_disks_to(&self, host: &Arc<dyn Host>, disks: &[&Disk]) -> anyhow::Result<Vec<Disk>> {
+        let was_paused = self.is_paused();
+        self.signal(Signal::STOP);
+        let copies = disks.iter().map(|disk| {
+            let name = format!("copy-of-{}-{:08x}", disk.name, rand::random::<u32>());
+            let copy = Disk::create(host, name, Medium::Folder, false)?;
+            disk.copy_to(&copy)?;
+            Ok(copy)
+        });
+        let copies = copies.collect();
+        if !was_paused {
+            self.signal(Signal::CONT);
+        }
+        copies
+    }
+
+    /// Starts a second process on a copy of all its disks. Its output is kept like that of a node.
+    pub(crate) fn start_copy(&self) -> anyhow::Result<CopiedNode> {
+        if !self.address.ip().is_loopback() {
+            return Err(Skip("starting a copy of a node needs the loopback backend").into());
+        }
+        let home = self.log.parent().context("the node has no directory")?;
+        let copy_home = home.with_file_name(format!("node-{}-copy", self.id));
+        let host =
+            Loopback.hosts(&copy_home, &[u8::try_from(self.id)?])?.pop().context("there is no host")?;
+        let originals: Vec<_> = self.disks().collect();
+        let disks = self.copy_disks_to(&host, &originals)?;
+
+        let mut settings = self.settings.clone();
+        // No proxy stands before the copy.
+        settings.insert("listeners".into(), self.setting("advertised.listeners").unwrap_or_default());
+        for key in ["listeners", "advertised.listeners", "metrics.listener"] {
+            let Some(value) = settings.get_mut(key) else { continue };
+            for ip in [self.address.ip(), self.peer_ip] {
+                *value = value.replace(&format!("{ip}:"), &format!("{}:", host.address()));
+            }
+        }
+        let mut paths: Vec<_> = disks.iter().map(|disk| disk.path().display().to_string()).collect();
+        settings.insert("metadata.log.dir".into(), paths.pop().unwrap_or_default());
+        settings.insert("log.dirs".into(), paths.join(","));
+
+        let file = host.write("server.properties", &properties::to_text(&settings))?;
+        let process = host.start(self.target.server(&file), &copy_home.join("server.log"))?;
+        Ok(CopiedNode { process, ip: host.address(), _disks: disks })
+    }
+}
+
+impl Disk {
+    /// Copies all files but the one that fills it onto an empty disk of the same machine, and syncs them.
+    pub(crate) fn copy_to(&self, target: &Self) -> anyhow::Result<()> {
+        ensure!(!target.hangs(), "{} hangs", target.name);
+        let _suspension = (!self.hangs()).then(|| self.suspend_blocking_faults()).transpose()?;
+        let script = r#"find "$1" -mindepth 1 -maxdepth 1 ! -name "$3" -exec cp -a -t "$2" {} + &&
+            find "$2" -exec sync {} +"#;
+        let mut shell = Command::new("sh");
+        shell.args(["-c", script, "copy"]).args([self.path(), target.path()]).arg(STRANGER);
+        self.succeed(shell).map(drop)
+    }
+}

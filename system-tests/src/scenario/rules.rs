@@ -1,0 +1,18 @@
+//! The check that a built-in scenario has injected its faults.
+
+use anyhow::ensure;
+
+use super::{Scenario, TestContext};
+use crate::cluster::RULE_CHECK;
+
+impl Scenario {
+    /// Plays it, and fails if one of its fault rules matched no call.
+    pub(crate) fn run(&self, context: &TestContext) -> anyhow::Result<()> {
+        (self.play)(context)?;
+        // Its cluster has ended by now, and has recorded such rules.
+        let mut failed = context.recorder.failed_steps();
+        failed.retain(|step| step.starts_with(RULE_CHECK));
+        ensure!(failed.is_empty(), "{}", failed.join("\n"));
+        Ok(())
+    }
+}

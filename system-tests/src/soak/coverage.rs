@@ -1,0 +1,82 @@
+//! Counts how often each pair of features met in a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::LazyLock;
+
+use super::{Draw, EVENTS, Feature};
+
+/// Enough seeds to draw every possible pair.
+const SAMPLED_SEEDS: u64 = 4_000;
+const NAME_WIDTH: usize = 20;
+
+/// The number of runs of each pair, with the later feature first. A feature and itself count its own runs.
+#[derive(Debug, Default)]
+pub(crate) struct Coverage(BTreeMap<(Feature, Feature), u64>);
+
+impl Coverage {
+    pub(crate) fn add(&mut self, features: &BTreeSet<Feature>) {
+        for row in features {
+            for column in features.range(..=row) {
+                *self.0.entry((*row, *column)).or_default() += 1;
+            }
+        }
+    }
+
+    fn pairs(&self) -> usize {
+        self.0.keys().filter(|(row, column)| row != column).count()
+    }
+}
+
+/// The pairs that seeds can draw.
+static POSSIBLE: LazyLock<Coverage> = LazyLock::new(|| {
+    let mut possible = Coverage::default();
+    (0..SAMPLED_SEEDS).for_each(|seed| possible.add(&Draw::new(seed, EVENTS).features()));
+    possible
+});
+
+/// A triangular table of the features that occurred, whose columns are numbered like its rows.
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (used, unused): (Vec<_>, Vec<_>) =
+            Feature::all().partition(|it| self.0.contains_key(&(*it, *it)));
+        let width = self.0.values().max().map_or(0, |most| most.to_string().len()).max(2) + 1;
+        writeln!(f, "runs in which two features met (a dot: they exclude each other):")?;
+        for (number, row) in (1..).zip(&used) {
+            write!(f, "{number:2} {row:NAME_WIDTH$}")?;
+            for column in used.iter().take(number) {
+                match self.0.get(&(*row, *column)) {
+                    Some(count) => write!(f, "{count:width$}")?,
+                    None if POSSIBLE.0.contains_key(&(*row, *column)) => write!(f, "{:width$}", 0)?,
+                    None => write!(f, "{:>width$}", ".")?,
+                }
+            }
+            writeln!(f)?;
+        }
+        write!(f, "   {:NAME_WIDTH$}", "")?;
+        (1..=used.len()).try_for_each(|number| write!(f, "{number:width$}"))?;
+
+        if !unused.is_empty() {
+            let names: Vec<_> = unused.iter().map(Feature::to_string).collect();
+            write!(f, "\nin no run: {}", names.join(", "))?;
+        }
+        write!(f, "\n{} of {} possible pairs met", self.pairs(), POSSIBLE.pairs())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_tells_pairs_that_did_not_meet_from_those_that_cannot() {
+        let mut coverage = Coverage::default();
+        coverage.add(&[Feature::OneNode, Feature::Crash].into());
+        coverage.add(&[Feature::OneNode, Feature::Crash].into());
+        coverage.add(&[Feature::TwoNodes].into());
+        let text = coverage.to_string();
+        let rows = text.lines().skip(1).take(4).map(|row| Vec::from_iter(row.split_whitespace()).join(" "));
+        assert_eq!(Vec::from_iter(rows), ["1 one-node 2", "2 two-nodes . 1", "3 crash 2 0 2", "1 2 3"]);
+        assert!(text.contains("in no run: three-nodes, ") && text.contains("\n1 of "), "{text}");
+    }
+}

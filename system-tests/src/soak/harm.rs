@@ -1,0 +1,63 @@
+//! What an action does to a node, and how that is undone.
+
+use quotafs::fault::Effect;
+
+use crate::action::{Action, DiskAction, Disks, NodeAction, SegmentAction, TopicAction};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Harm {
+    None,
+    /// The node is down, cut off or has a faulty disk.
+    Outage,
+    /// It also loses or damages data.
+    Loss,
+}
+
+pub(super) fn harm(action: &Action) -> Harm {
+    use DiskAction::{Break, Corrupt, DeleteFiles, Fault, Hang, LoseWrites, RestoreCopy, Slow, Wipe};
+    use NodeAction::{
+        ChangeAddress, CloseControllerPort, Isolate, Kill, Pause, PowerLoss, Restart, Stop, Upgrade,
+    };
+    match action {
+        Action::Disk(Fault(rule), ..) if matches!(rule.effect, Effect::Corrupt(_)) => Harm::Loss,
+        Action::Disk(Corrupt | DeleteFiles | LoseWrites | Wipe | RestoreCopy, ..)
+        | Action::Node(PowerLoss, _)
+        | Action::Topic(TopicAction::Segment { .. }, _) => Harm::Loss,
+        Action::Disk(Slow(_) | Hang | Break | Fault(_), ..)
+        | Action::Node(
+            Kill | Stop | Pause | Isolate | Restart | Upgrade | CloseControllerPort | ChangeAddress,
+            _,
+        ) => Harm::Outage,
+        _ => Harm::None,
+    }
+}
+
+/// Whether it damages a file and leaves the node as it is.
+pub(super) const fn is_corruption(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::Disk(DiskAction::Corrupt, ..)
+            | Action::Topic(TopicAction::Segment { action: SegmentAction::Corrupt, .. }, _)
+    )
+}
+
+/// The actions that end the impairment which `action` causes.
+pub(super) fn undo(action: &Action) -> Vec<Action> {
+    let Some(nodes) = action.nodes() else { return Vec::new() };
+    let node = |action| Action::Node(action, nodes.clone());
+    let repair = |disks: &Disks| Action::Disk(DiskAction::Repair, nodes.clone(), *disks);
+    match action {
+        _ if is_corruption(action) => Vec::new(),
+        Action::Node(NodeAction::Restart | NodeAction::Upgrade | NodeAction::ChangeAddress, _) => Vec::new(),
+        Action::Node(NodeAction::Pause, _) => vec![node(NodeAction::Resume)],
+        Action::Node(NodeAction::Isolate | NodeAction::CloseControllerPort, _) => vec![Action::Rejoin],
+        Action::Disk(DiskAction::Slow(_), _, disks) => vec![repair(disks)],
+        // A node exits if the controller cannot be told of a hanging disk in time.
+        Action::Disk(DiskAction::Hang, _, disks) => vec![repair(disks), node(NodeAction::Start)],
+        Action::Disk(DiskAction::DeleteFiles, ..) | Action::Topic(..) => vec![node(NodeAction::Heal)],
+        Action::Disk(DiskAction::Break | DiskAction::Fault(_) | DiskAction::LoseWrites, _, disks) => {
+            vec![repair(disks), node(NodeAction::Kill), node(NodeAction::Start)]
+        }
+        _ => vec![node(NodeAction::Start)],
+    }
+}

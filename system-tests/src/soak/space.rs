@@ -1,0 +1,67 @@
+//! Tracks which filesystems the steps have filled, and so what a cluster still promises.
+
+use std::collections::BTreeSet;
+
+use crate::action::{Action, DiskAction, Disks, Nodes};
+use crate::plan::ClusterShape;
+
+/// The state of the log directories since all of them last had space.
+#[derive(Debug, Default)]
+pub(super) struct Space {
+    /// The filesystems that may be full, by node and index.
+    full: BTreeSet<(i32, usize)>,
+    /// Whether a step may have taken the space that a ballast has released.
+    is_reserve_taken: bool,
+    lacks_inodes: bool,
+}
+
+impl Space {
+    /// Takes note of an action, and returns whether it fills a log directory.
+    pub(super) fn apply(&mut self, action: &Action, shape: ClusterShape) -> bool {
+        use DiskAction::{Fill, LimitFiles, Shrink, Squeeze};
+        let Action::Disk(kind @ (Fill | Shrink | Squeeze | LimitFiles(_)), ..) = action else { return false };
+        let filled = filesystems(action, shape);
+        // `fill` and `squeeze` take time, in which the broker can release its ballast. So does a second
+        // `shrink` of a shared filesystem.
+        let is_repeated = shape.shared_filesystem && matches!(action, Action::Disk(Shrink, _, Disks::Logs));
+        self.is_reserve_taken |=
+            matches!(kind, Fill | Squeeze) || is_repeated || !self.full.is_disjoint(&filled);
+        self.lacks_inodes |= matches!(kind, LimitFiles(_));
+        self.full.extend(&filled);
+        !filled.is_empty()
+    }
+
+    pub(super) fn is_any_full(&self) -> bool {
+        !self.full.is_empty()
+    }
+
+    /// Whether the disks that an action selects may be full already.
+    pub(super) fn is_full(&self, action: &Action, shape: ClusterShape) -> bool {
+        !self.full.is_disjoint(&filesystems(action, shape))
+    }
+
+    /// Whether offset commits must go on.
+    pub(super) const fn has_reserve(&self) -> bool {
+        !self.is_reserve_taken
+    }
+
+    /// Whether every option of the advice must work. Compaction and offloading create files.
+    pub(super) const fn can_be_reclaimed(&self) -> bool {
+        self.has_reserve() && !self.lacks_inodes
+    }
+}
+
+fn filesystems(action: &Action, shape: ClusterShape) -> BTreeSet<(i32, usize)> {
+    let Action::Disk(_, nodes, disks) = action else { return BTreeSet::new() };
+    let ids = match nodes {
+        Nodes::Ids(ids) => ids.clone(),
+        _ => (1..=shape.nodes.into()).collect(),
+    };
+    let indexes = match disks {
+        Disks::Metadata => 0..0,
+        _ if shape.shared_filesystem => 0..1,
+        Disks::Index(index) => *index..index + 1,
+        Disks::Logs | Disks::All => 0..shape.directories,
+    };
+    ids.into_iter().flat_map(|id| indexes.clone().map(move |index| (id, index))).collect()
+}

@@ -1,0 +1,104 @@
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::harm::{Harm, harm, undo};
+use super::*;
+use crate::action::{Action, NodeAction, Nodes, TopicAction};
+use crate::plan::{Condition, Plan, Task, parse_strictly};
+use crate::step::FLOOD;
+
+/// Follows a plan's steps with a model of its own.
+fn assert_tolerable(plan: &Plan) {
+    let all = Vec::from_iter(1..=i32::from(plan.cluster.nodes));
+    let has_one_replica = plan.topics[0].replicas[0].len() == 1;
+    let (mut away, mut touched, mut has_loss) = (None, BTreeSet::<i32>::new(), false);
+    for step in &plan.steps {
+        match &step.task {
+            Task::Wait(Condition::InSync(None)) => (touched, has_loss) = (BTreeSet::new(), false),
+            Task::Wait(Condition::Running(_)) | Task::Do(Action::Node(NodeAction::ConfirmRemoval, _)) => {
+                away = None
+            }
+            Task::Do(action) if harm(action) != Harm::None => {
+                let place = format!("{action} in {}", plan.name);
+                assert!(away.is_none() || away == action.nodes(), "{place} while {away:?} is away");
+                if !undo(action).is_empty() {
+                    away = action.nodes();
+                }
+                touched.extend(if let Some(Nodes::Ids(ids)) = action.nodes() { ids } else { &all });
+                has_loss |= harm(action) == Harm::Loss;
+                assert!(!has_loss || touched.len() == 1, "{place}");
+
+                let has_other_copy = match action {
+                    Action::Topic(TopicAction::Segment { offloaded, .. }, topic) => {
+                        *offloaded || topic == FLOOD
+                    }
+                    Action::Node(NodeAction::PowerLoss, _) => {
+                        plan.broker.contains_key("log.flush.interval.messages")
+                    }
+                    _ => harm(action) != Harm::Loss,
+                };
+                assert!(has_other_copy || !has_one_replica, "{place}");
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn every_seed_is_tolerable_also_with_events_left_out() {
+    for seed in 0..500 {
+        let mut draw = Draw::new(seed, EVENTS);
+        while !draw.events.is_empty() {
+            assert_tolerable(&schedule(&format!("seed-{seed}"), &draw));
+            draw.events.remove(seed as usize % draw.events.len());
+        }
+    }
+}
+
+#[test]
+fn seeds_repeat_and_together_use_every_feature_and_action() {
+    assert_eq!(Draw::new(7, 5).events, Draw::new(7, EVENTS).events[..5]);
+    assert_ne!(Draw::new(7, EVENTS), Draw::new(8, EVENTS));
+    let (mut features, mut names) = (BTreeSet::new(), BTreeSet::new());
+    for draw in (0..200).map(|seed| Draw::new(seed, EVENTS)) {
+        let plan = schedule("soak", &draw);
+        let read = parse_strictly(&plan.to_toml().unwrap(), Path::new("soak.toml")).unwrap();
+        assert_eq!(format!("{read:?}"), format!("{plan:?}"));
+        features.extend(draw.features());
+        names.extend(plan.steps.iter().filter_map(|step| match &step.task {
+            Task::Do(action) => Some(action.name()),
+            _ => None,
+        }));
+    }
+    assert_eq!(features, Feature::all().collect());
+    // `heal` includes `restore-files`.
+    let expected = "add-partitions break break-store change-address close-controller-port configure-brokers \
+        configure-topic confirm-removal copy corrupt corrupt-segment delete-files delete-records delete-segment \
+        delete-topic drop-damaged elect-leaders evacuate fault fill fill-store follow-advice free hang heal isolate \
+        kill limit-files lose-writes move-replicas pause power-loss reassign recreate-topic rejoin repair \
+        repair-store resize restart restore-copy resume set-clock shrink slow squeeze start start-copy stop \
+        unmount-store upgrade wipe";
+    assert_eq!(Vec::from_iter(names).join(" "), expected);
+}
+
+#[test]
+fn the_manual_has_every_feature() {
+    let manual = include_str!("../../../docs/testing/soak.md");
+    for feature in Feature::all() {
+        assert!(manual.contains(&format!("`{feature}`")), "the manual lacks {feature}");
+    }
+}
+
+#[test]
+fn only_the_steps_that_matter_are_left() {
+    let steps = script(3).steps;
+    let (Some(first), Some(last)) = (steps.get(4).copied(), steps.get(12).copied()) else { panic!() };
+    let mut tries = 0;
+    let short = shorten(steps, |steps| {
+        tries += 1;
+        let first = steps.iter().position(|step| *step == first);
+        Ok(first.is_some_and(|first| steps.iter().skip(first + 1).any(|step| *step == last)))
+    });
+    assert_eq!(short.unwrap(), [first, last]);
+    assert!(tries < 40, "{tries}");
+}
