@@ -48,6 +48,7 @@ pub(crate) fn schedule(name: &str, draw: &Draw) -> Plan {
     draw.events.iter().for_each(|event| scheduler.add_event(event));
     scheduler.steps.push(Task::Sleep(SETTLE).into());
     scheduler.restore_replicas();
+    scheduler.wait_for_commits(IDLE);
     plan.steps = scheduler.steps;
     plan
 }
