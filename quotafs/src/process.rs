@@ -4,8 +4,12 @@ use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
+
+/// The longest wait for a process to finish execve(2).
+const EXEC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A process that has not exited.
 #[derive(Debug, Clone, Copy)]
@@ -20,11 +24,8 @@ pub(crate) struct Process {
 impl Process {
     /// See proc_pid_stat(5).
     pub(crate) fn with_id(id: u32) -> Option<Self> {
-        let stat = std::fs::read(format!("/proc/{id}/stat")).ok()?;
-        let stat = String::from_utf8_lossy(&stat);
-        // The name before the parenthesis can contain anything.
-        let fields: Vec<_> = stat.rsplit_once(") ")?.1.split(' ').collect();
-        let field = |number: usize| fields.get(number - 3).copied();
+        let stat = stat_fields(id)?;
+        let field = |number| field(&stat, number);
         // A process whose first thread has exited is a zombie with other threads.
         if matches!(field(3)?, "Z" | "X") && matches!(field(20)?, "0" | "1") {
             return None;
@@ -53,9 +54,35 @@ impl Process {
 
     /// Whether it was started with this `NAME=value` in its environment.
     pub(crate) fn has_variable(self, variable: &[u8]) -> bool {
-        let environment = std::fs::read(format!("/proc/{}/environ", self.id)).unwrap_or_default();
+        let read = || std::fs::read(format!("/proc/{}/environ", self.id)).unwrap_or_default();
+        let mut environment = read();
+        // It is empty while execve(2) loads a program.
+        if environment.is_empty() {
+            let began = Instant::now();
+            while self.is_loading() && began.elapsed() < EXEC_TIMEOUT {
+                std::thread::sleep(Duration::from_micros(300));
+            }
+            environment = read();
+        }
         environment.split(|byte| *byte == 0).any(|found| found == variable)
     }
+
+    /// Whether it has an address space (`vsize`) without a program in it (`startcode`).
+    fn is_loading(self) -> bool {
+        let stat = stat_fields(self.id).unwrap_or_default();
+        field(&stat, 23).is_some_and(|size| size != "0") && field(&stat, 26) == Some("0")
+    }
+}
+
+/// The fields of `/proc/ID/stat` that follow the name, which can contain anything.
+fn stat_fields(id: u32) -> Option<String> {
+    let stat = std::fs::read(format!("/proc/{id}/stat")).ok()?;
+    Some(String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.to_owned())
+}
+
+/// One of those fields, by its number in proc_pid_stat(5).
+fn field(fields: &str, number: usize) -> Option<&str> {
+    fields.split(' ').nth(number - 3)
 }
 
 /// The ids of all processes.
