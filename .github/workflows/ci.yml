@@ -47,4 +47,5 @@ jobs:
             target/main-job
             target/nextest
             target/nightly
+            target/soak
             target/tmp

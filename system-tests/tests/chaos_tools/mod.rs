@@ -36,7 +36,8 @@ fn wait_for_text(wanted: &str, read: impl Fn() -> anyhow::Result<String>) -> any
 #[test]
 fn scenarios_pass_with_sasl_ssl_and_acls() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
-    let (code, text) = run(directory.path(), &["run", "--secure", "--verbose", "deleted-files", "refused-starts"])?;
+    let (code, text) =
+        run(directory.path(), &["run", "--secure", "--verbose", "deleted-files", "refused-starts"])?;
     assert_eq!((code, text.matches("with SASL_SSL and ACLs").count()), (Some(0), 2));
     Ok(())
 }
