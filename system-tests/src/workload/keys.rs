@@ -63,7 +63,9 @@ impl Keys {
         let slot = index % SLOTS;
         let round = index / SLOTS;
         match LIFETIMES.get(slot as usize) {
-            Some((rounds, deletes)) => (round / rounds * SLOTS + slot, *deletes && (round + 1) % rounds == 0),
+            Some((rounds, deletes)) => {
+                (round / rounds * SLOTS + slot, *deletes && (round + 1).is_multiple_of(*rounds))
+            }
             None => (slot, false),
         }
     }
