@@ -8,7 +8,6 @@ use std::ops::ControlFlow;
 
 use wire::ids::Offset;
 
-use super::damage::Damage;
 use super::replay::State;
 use super::segment_view::{SegmentView, Verified};
 use super::transaction_index::AbortedTransaction;
@@ -40,29 +39,6 @@ pub(super) fn between(
         }
     }
     Ok(aborted)
-}
-
-/// Damage that may have destroyed the marker of a transaction with records from `from` up to `upto`, other than
-/// the `aborted` ones. Where recovery found it, the index may have lost its entries too, so the absence of one
-/// proves no commit.
-pub(super) fn hiding_outcome(
-    shared: &Shared,
-    from: Offset,
-    upto: Offset,
-    aborted: &[AbortedTransaction],
-) -> Result<Option<Damage>, FileError> {
-    let damage = shared.read().current_damage();
-    for damage in damage.0.into_iter().filter(|it| it.taints_producers && it.offsets.start > from) {
-        let is_aborted =
-            |id| aborted.iter().any(|it| it.producer_id == id && damage.offsets.contains(&it.last_offset));
-        let state = state_at(shared, damage.offsets.start)?;
-        let mut open =
-            state.producers.iter().filter_map(|(id, producer)| Some((id, producer.transaction_start?)));
-        if open.any(|(id, first_offset)| first_offset < upto && !is_aborted(id)) {
-            return Ok(Some(damage));
-        }
-    }
-    Ok(None)
 }
 
 /// Reads a whole segment and caches its aborted transactions. Takes the state at its start if the caller has

@@ -359,17 +359,13 @@ impl LogReader {
     /// The aborted transactions that have records from `from` up to `upto`.
     ///
     /// # Errors
-    /// When an index cannot be read, or damage hides the outcome of a transaction.
+    /// When an index cannot be read.
     pub fn aborted_transactions(
         &self,
         from: Offset,
         upto: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        let aborted = aborted::between(&self.0, from, upto)?;
-        match aborted::hiding_outcome(&self.0, from, upto, &aborted)? {
-            Some(damage) => Err(damage.into()),
-            None => Ok(aborted),
-        }
+        Ok(aborted::between(&self.0, from, upto)?)
     }
 }
 

@@ -39,8 +39,6 @@ pub(crate) struct Patch {
     runs: EpochRuns,
     /// The first offsets of the transactions that are open at the end of the log.
     open_transactions: Vec<Offset>,
-    /// Whether recovery found the hole. The producer state and the transaction index then lack what it held.
-    is_tainted: bool,
     /// Set once the file is complete and synced.
     indexer: Option<Indexer>,
 }
@@ -76,7 +74,6 @@ impl Log {
             next_offset: hole.offsets.start,
             runs: EpochRuns::default(),
             open_transactions: self.producers.iter().filter_map(|(_, it)| it.transaction_start).collect(),
-            is_tainted: self.shared.read().damage.find(&hole.offsets).is_some_and(|it| it.taints_producers),
             indexer: None,
             base_offset,
             old,
@@ -248,9 +245,8 @@ impl Patch {
         }
         let outcomes = filler::Outcomes {
             aborted: aborted::between(&self.shared, dropped.start, dropped.end)?,
-            open: if self.is_tainted { &[] } else { &self.open_transactions },
-            is_index_present: !self.is_tainted
-                && (!self.hole.bytes.is_empty() || self.old.segment.is_indexed(&self.hole)?),
+            open: &self.open_transactions,
+            is_index_present: !self.hole.bytes.is_empty() || self.old.segment.is_indexed(&self.hole)?,
         };
         for (offset, marker) in outcomes.markers(&state.producers, &dropped) {
             self.fill(offset)?;

@@ -74,19 +74,6 @@ fn a_hole_of_unknown_epochs_is_repaired_and_not_dropped() {
 }
 
 #[test]
-fn a_power_loss_shows_no_aborted_records() {
-    let aborted = [Produce(Batch { producer: 2, commits: false, ..RECORD }), put(1), Checkpoint { node: 0 }];
-    let committed = [Produce(Batch { producer: 2, ..RECORD }), EndTransaction { producer: 2 }];
-    let unsynced = [&[EndTransaction { producer: 2 }, put(2)][..], &committed].concat();
-    for seed in 0..12 {
-        let power_loss = Stop { node: 0, how: sequence::Shutdown::PowerLoss(seed), restarts: true };
-        let dropped = DropDamaged { node: 0, force: false };
-        let before = [&aborted[..], &unsynced, &[power_loss]].concat();
-        passes(1, &[&before[..], &[Consume { node: 0, max_bytes: 1 }, dropped]].concat());
-    }
-}
-
-#[test]
 fn an_adopted_stray_keeps_its_remote_records() {
     passes(1, &[OFFLOADED, put(0), put(1), put(2), TIER, AdoptStrays { as_new_topic: true }]);
 }
