@@ -8,5 +8,6 @@
 )]
 
 mod acl;
+mod jvm;
 mod sasl;
 mod tls;

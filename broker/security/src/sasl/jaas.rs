@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use super::Secret;
 
+const LINE_ENDS: [char; 2] = ['\n', '\r'];
+
 /// `class flag name=value ...;`
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -33,6 +35,9 @@ pub(super) fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<Entry>>, Syn
     let (mut parser, mut sections) = (Parser { text, rest: text }, BTreeMap::new());
     while !parser.is_at_end() {
         let name = parser.word("a section name")?;
+        if sections.contains_key(&name) {
+            return Err(parser.error("a different name for each section"));
+        }
         parser.expect('{', "`{`")?;
         let mut entries = Vec::new();
         while !parser.take('}') {
@@ -69,13 +74,13 @@ impl Parser<'_> {
     /// Skips white space and comments.
     fn skip(&mut self) {
         loop {
-            self.rest = self.rest.trim_start();
-            let end = match self.rest.get(..2) {
-                Some("//") => "\n",
-                Some("/*") => "*/",
+            self.rest = self.rest.trim_start_matches(|letter| letter <= ' ');
+            let after = match self.rest.split_at_checked(2) {
+                Some(("//", comment)) => comment.split_once(LINE_ENDS),
+                Some(("/*", comment)) => comment.split_once("*/"),
                 _ => return,
             };
-            self.rest = self.rest.get(2..).and_then(|rest| rest.split_once(end)).map_or("", |(_, rest)| rest);
+            self.rest = after.map_or("", |(_, rest)| rest);
         }
     }
 
@@ -97,8 +102,19 @@ impl Parser<'_> {
         if let Some(quote) = ['"', '\''].into_iter().find(|quote| self.take(*quote)) {
             return self.quoted(quote);
         }
-        let end = self.rest.find(|letter: char| letter.is_whitespace() || "=;{}\"'".contains(letter));
-        let (word, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
+        let end = self.rest.find(|letter: char| letter <= ' ' || "=;{}\"'".contains(letter));
+        let (mut word, mut rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
+        // To Java a slash begins a comment. It is taken literally only where that comment would hide the entry's end,
+        // so that Kafka could not have started.
+        if let Some(slash) = word.find('/') {
+            let (before, comment) = self.rest.split_at(slash);
+            let line = comment.split(LINE_ENDS).next().unwrap_or_default();
+            if comment.starts_with("/*") || comment.starts_with("//") {
+                (word, rest) = (before, comment);
+            } else if !line.contains(';') {
+                return Err(self.error("a quote around a value with `/`"));
+            }
+        }
         self.rest = rest;
         if word.is_empty() { Err(self.error(expected)) } else { Ok(word.to_owned()) }
     }

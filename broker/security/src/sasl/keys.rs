@@ -44,6 +44,7 @@ const READ: &[&str] = &[
     "sasl.oauthbearer.jwt.retriever.class",
     "sasl.oauthbearer.jwt.validator.class",
     "sasl.oauthbearer.scope",
+    "sasl.oauthbearer.scope.claim.name",
     "sasl.oauthbearer.sub.claim.name",
     "sasl.oauthbearer.token.endpoint.url",
     "sasl.server.callback.handler.class",

@@ -1,4 +1,4 @@
-//! PLAIN (RFC 4616), with the users of the listener's JAAS entry.
+//! PLAIN (RFC 4616), with the users of the listener's JAAS entries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,11 +10,10 @@ use super::server::{ServerFactory, ServerState};
 use super::{AuthenticationError, Identity, Secret, ServerStep, SettingError};
 
 pub(super) fn server(module: &LoginModule) -> Result<ServerFactory, SettingError> {
-    let users = Arc::new(module.with_prefix("user_"));
+    let users = Arc::new(module.plain_users.clone());
     if users.is_empty() {
-        return Err(
-            module.error("PLAIN is enabled, and needs a login module with user_NAME=\"PASSWORD\" options")
-        );
+        return Err(module
+            .error("PLAIN is enabled, and needs a PlainLoginModule with user_NAME=\"PASSWORD\" options"));
     }
     Ok(Box::new(move || Box::new(Server { users: Arc::clone(&users) })))
 }

@@ -73,13 +73,21 @@ pub fn foreign_class(key: &str, value: &str) -> Option<String> {
     (!class.is_empty() && !is_among(class, known)).then(|| class.to_owned())
 }
 
+/// The reason for refusing a secret that [`is_unresolved`].
+pub(super) const UNRESOLVED: &str = "a ${provider:...} variable was not resolved, and its text must not serve as a secret. Add the provider to config.providers";
+
+/// Whether a whole value is a config provider's variable. Anybody who has seen the template knows such a secret.
+pub(super) fn is_unresolved(value: &str) -> bool {
+    value.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')).is_some_and(|inner| inner.contains(':'))
+}
+
 fn is_among(class: &str, known: &[&str]) -> bool {
     class.strip_prefix("org.apache.kafka.common.security.").is_some_and(|name| known.contains(&name))
 }
 
 /// The properties as one listener, or one of its mechanisms, sees them.
 pub(super) struct Settings<'a> {
-    properties: &'a Properties,
+    pub(super) properties: &'a Properties,
     /// The listener's name in lower case. A command's client has none.
     pub(super) listener: Option<String>,
     /// The most specific comes first, and the last is empty.
@@ -117,6 +125,11 @@ impl<'a> Settings<'a> {
 
     fn find(&self, key: &str) -> Option<(&'a String, &'a String)> {
         self.prefixes.iter().find_map(|prefix| self.properties.get_key_value(&format!("{prefix}{key}")))
+    }
+
+    /// Whether the key is set, if only to a blank.
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.find(key).is_some()
     }
 
     /// The most specific value, unless it is blank.

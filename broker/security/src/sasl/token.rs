@@ -8,7 +8,7 @@ use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::settings::{Properties, Settings};
+use super::settings::{Properties, Settings, UNRESOLVED, is_unresolved};
 use super::{Secret, SettingError};
 use crate::Principal;
 
@@ -65,9 +65,14 @@ impl TokenSettings {
     /// Reads the settings.
     ///
     /// # Errors
-    /// When a time is not a positive number.
+    /// When a time is not a positive number, or the key is an unresolved variable.
     pub fn read(properties: &Properties) -> Result<Self, SettingError> {
+        const KEYS: [&str; 2] = ["delegation.token.secret.key", "delegation.token.master.key"];
         let settings = Settings::new(properties, None);
+        if let Some(key) = KEYS.into_iter().find(|key| settings.get(key).is_some_and(is_unresolved)) {
+            return Err(settings.error(key, UNRESOLVED));
+        }
+
         let positive = |key, default: i64| match settings.number(key, default) {
             Ok(time_ms) if time_ms > 0 => Ok(time_ms),
             _ => Err(settings.error(key, "a number from 1 up is expected")),

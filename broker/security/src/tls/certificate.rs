@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::time::ASN1Time;
-use x509_parser::x509::X509Version;
 
 use super::error::Fault;
-use super::name::rfc2253;
+use super::name::{rfc2253, text};
 
 /// A parsed X.509 certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,27 +19,18 @@ pub struct Certificate {
     pub alternative_names: BTreeSet<String>,
     not_before: ASN1Time,
     not_after: ASN1Time,
-    common_name: Option<String>,
-    is_version_3: bool,
-    pub(super) has_name_constraints: bool,
 }
 
 impl Certificate {
     /// Parses a certificate in DER.
     #[must_use]
     pub fn parse(der: &[u8]) -> Option<Self> {
-        let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
-        let names = parsed.subject_alternative_name().ok()?;
-        let names = names.iter().flat_map(|extension| &extension.value.general_names);
-        let common_name = parsed.subject().iter_common_name().last().and_then(|name| name.as_str().ok());
+        let parsed = parse(der)?;
         Some(Self {
             subject: rfc2253(parsed.subject()),
-            alternative_names: names.map(alternative_name).collect(),
+            alternative_names: alternative_names(&parsed).iter().map(alternative_name).collect(),
             not_before: parsed.validity().not_before,
             not_after: parsed.validity().not_after,
-            common_name: common_name.map(str::to_owned),
-            is_version_3: parsed.version() == X509Version::V3,
-            has_name_constraints: !matches!(parsed.name_constraints(), Ok(None)),
         })
     }
 
@@ -47,17 +38,6 @@ impl Certificate {
     #[must_use]
     pub fn expiry_s(&self) -> i64 {
         self.not_after.timestamp()
-    }
-
-    pub(super) fn check_version(&self) -> Result<(), Fault> {
-        if self.is_version_3 {
-            return Ok(());
-        }
-        Err(Fault::new(
-            format!("the certificate of {} is X.509 version 1, which is not supported", self.subject),
-            "Sign its request again with a subject alternative name, which makes it version 3: add `-extfile \
-             <(echo subjectAltName=DNS:HOST)` to `openssl x509 -req`",
-        ))
     }
 
     pub(super) fn check_validity(&self, now_s: u64) -> Result<(), Fault> {
@@ -72,25 +52,36 @@ impl Certificate {
             Ok(())
         }
     }
+}
 
-    /// Whether the common name matches a DNS name. As in Java, it counts only without a DNS alternative name.
-    pub(super) fn has_common_name(&self, host: &str) -> bool {
-        let matches = |name: &String| match (name.strip_prefix("*."), host.split_once('.')) {
-            (Some(domain), Some((_, own))) => domain.contains('.') && domain.eq_ignore_ascii_case(own),
-            _ => name.eq_ignore_ascii_case(host),
-        };
-        !self.alternative_names.iter().any(|name| name.starts_with("DNS:"))
-            && self.common_name.as_ref().is_some_and(matches)
-    }
+/// Parses a certificate in DER.
+pub(super) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
+    x509_parser::parse_x509_certificate(der).ok().map(|(_, parsed)| parsed)
+}
+
+/// As in Java, a malformed extension has no names.
+pub(super) fn alternative_names<'a>(certificate: &'a X509Certificate<'a>) -> &'a [GeneralName<'a>] {
+    certificate
+        .subject_alternative_name()
+        .ok()
+        .flatten()
+        .map_or(&[], |extension| &extension.value.general_names)
+}
+
+/// The most specific common name.
+pub(super) fn common_name(certificate: &X509Certificate<'_>) -> Option<String> {
+    let value = certificate.subject().iter_common_name().last()?.attr_value();
+    text(value.tag(), value.data)
+}
+
+pub(super) fn address(bytes: &[u8]) -> Option<IpAddr> {
+    <[u8; 4]>::try_from(bytes)
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
+        .ok()
 }
 
 fn alternative_name(name: &GeneralName<'_>) -> String {
-    let address = |bytes: &[u8]| {
-        <[u8; 4]>::try_from(bytes)
-            .map(IpAddr::from)
-            .or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
-            .ok()
-    };
     match name {
         GeneralName::DNSName(host) => format!("DNS:{}", host.to_ascii_lowercase()),
         GeneralName::IPAddress(bytes) => {

@@ -10,11 +10,17 @@ use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 
-use super::certificate::Certificate;
+use super::certificate::{self, Certificate};
 use super::error::{Fault, TlsError, explain};
-use super::store::KeyEntry;
-use super::verify::{Trust, Verifier};
-use super::{Settings, protocols, setting, store};
+use super::profile::Role;
+use super::stores::KeyEntry;
+use super::trust::Trust;
+use super::verify::Verifier;
+use super::{Settings, host, protocols, setting, signatures, stores};
+use crate::jvm;
+
+/// Java's own trust managers. Any other name selects a plugin with rules of its own.
+const TRUST_MANAGERS: [&str; 5] = ["PKIX", "SunPKIX", "X509", "X.509", "SunX509"];
 
 /// The values of `ssl.client.auth`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,24 +60,11 @@ impl Identity {
     fn new(entry: KeyEntry, provider: &CryptoProvider) -> Result<Self, TlsError> {
         let KeyEntry { origin, key, chain } = entry;
         let at = |fault: Fault| fault.at(&origin);
-        let certificate = chain.first().and_then(|own| Certificate::parse(own));
-        let certificate = certificate.ok_or_else(|| at(Fault::damaged("a malformed certificate")))?;
-        certificate.check_version().map_err(at)?;
+        let own = chain.first().and_then(|own| Some((own, Certificate::parse(own)?)));
+        let (own, certificate) = own.ok_or_else(|| at(Fault::damaged("a malformed certificate")))?;
         certificate.check_validity(UnixTime::now().as_secs()).map_err(at)?;
-        let key = provider.key_provider.load_private_key(key).map_err(|_| {
-            let remedy =
-                "Use RSA with 2048 to 8192 bits, ECDSA or Ed25519; older keytools make DSA without `-keyalg`";
-            at(Fault::new("the private key's algorithm or size is not supported", remedy))
-        })?;
-        let key = CertifiedKey::new(chain, key);
-        key.keys_match().map_err(|error| match error {
-            rustls::Error::InconsistentKeys(_) => at(Fault::new(
-                format!("the private key does not match the certificate of {}", certificate.subject),
-                "Use the key that the certificate was requested with, and put that certificate first in the chain",
-            )),
-            error => at(Fault::new(format!("the certificate cannot be used: {error}"), "Issue a new one")),
-        })?;
-        Ok(Self { origin, certificate, key: Arc::new(key) })
+        let key = signatures::signing_key(provider, key, own, &certificate.subject).map_err(at)?;
+        Ok(Self { origin, certificate, key: Arc::new(CertifiedKey::new(chain, key)) })
     }
 
     fn resolver(&self) -> Arc<SingleCertAndKey> {
@@ -101,13 +94,13 @@ impl TlsContext {
     /// # Errors
     /// When a setting, store, certificate or key is unusable.
     pub fn load(settings: &Settings) -> Result<Self, TlsError> {
+        check_enforced(settings)?;
         let provider = Arc::new(protocols::provider(settings)?);
-        let identities = store::keys(settings)?.into_iter().map(|entry| Identity::new(entry, &provider));
+        let identities = stores::keys(settings)?.into_iter().map(|entry| Identity::new(entry, &provider));
         let identity = identities.min_by_key(Result::is_err).transpose()?;
-        let (origin, trusted) = store::trusted(settings)?;
         Ok(Self {
             identity,
-            trust: Arc::new(Trust::new(origin, trusted, &provider)),
+            trust: Arc::new(Trust::new(stores::trusted(settings)?)),
             provider,
             versions: protocols::versions(settings)?,
             checks_host: settings
@@ -127,12 +120,21 @@ impl TlsContext {
     /// verified against the current time and trust store.
     ///
     /// # Errors
-    /// Without a key store, or when no cipher suite fits an enabled version.
+    /// Without a key store, without a trust store for client certificates, or when no cipher
+    /// suite fits an enabled version.
     pub fn server(&self, client_auth: ClientAuth) -> Result<Arc<ServerConfig>, TlsError> {
         let identity = self.identity.as_ref().ok_or_else(|| {
             let remedy = "Set it, or ssl.keystore.key and ssl.keystore.certificate.chain";
             Fault::new("a TLS listener needs a key store", remedy).at("ssl.keystore.location")
         })?;
+        if client_auth != ClientAuth::None && self.trust.is_default {
+            return Err(Fault::new(
+                "ssl.client.auth needs a trust store, or every public certificate authority could name a user",
+                "Set it, or ssl.truststore.certificates. To trust the system's authorities, name their PEM file",
+            )
+            .at("ssl.truststore.location"));
+        }
+
         let builder = ServerConfig::builder_with_provider(Arc::clone(&self.provider));
         let builder = builder.with_protocol_versions(&self.versions).map_err(no_common_suite)?;
         let builder = match client_auth {
@@ -163,8 +165,12 @@ impl TlsContext {
     }
 
     fn verifier(&self, client_auth: ClientAuth) -> Arc<Verifier> {
-        let requires_client = client_auth == ClientAuth::Required;
-        Arc::new(Verifier { trust: Arc::clone(&self.trust), checks_host: self.checks_host, requires_client })
+        Arc::new(Verifier {
+            trust: Arc::clone(&self.trust),
+            algorithms: self.provider.signature_verification_algorithms,
+            checks_host: self.checks_host,
+            requires_client: client_auth == ClientAuth::Required,
+        })
     }
 
     /// Checks that a node with these settings accepts the certificate of a node with `peer`'s.
@@ -174,9 +180,10 @@ impl TlsContext {
     pub fn check_trusts(&self, peer: &Self, client_auth: ClientAuth) -> Result<(), TlsError> {
         let Some(identity) = &peer.identity else { return Ok(()) };
         let Some((own, issuers)) = identity.key.cert.split_first() else { return Ok(()) };
-        let mut checked = self.trust.check_server(own, issuers, UnixTime::now());
+        let mut checked = self.trust.check(own, issuers, Role::Server, None, UnixTime::now());
         if client_auth != ClientAuth::None {
-            checked = checked.and_then(|()| self.trust.check_client(own, issuers, UnixTime::now()));
+            checked =
+                checked.and_then(|()| self.trust.check(own, issuers, Role::Client, None, UnixTime::now()));
         }
         checked.map_err(|error| {
             let cause = format!("nodes that trust {} would refuse this certificate", self.trust.origin);
@@ -190,20 +197,26 @@ impl TlsContext {
     /// When they would not.
     pub fn check_host(&self, host: &str) -> Result<(), TlsError> {
         let (Some(identity), Ok(name)) = (&self.identity, ServerName::try_from(host)) else { return Ok(()) };
-        let Some((own, issuers)) = identity.key.cert.split_first().filter(|_| self.checks_host) else {
+        let chain: Vec<_> = identity.key.cert.iter().map_while(|der| certificate::parse(der)).collect();
+        let Some((own, issuers)) = chain.split_first().filter(|_| self.checks_host) else { return Ok(()) };
+        if host::matches(own, issuers, &name, false) {
             return Ok(());
-        };
-        self.trust.check_name(own, issuers, &name).map_err(|_| {
-            let kind = if matches!(name, ServerName::DnsName(_)) { "DNS" } else { "IP" };
+        }
+
+        let fault = if host.contains('_') {
             Fault::new(
-                format!(
-                    "the certificate of {} has no subject alternative name (SAN) for {host}",
-                    identity.certificate.subject
-                ),
+                format!("no certificate is valid for {host}"),
+                "Advertise a name without an underscore",
+            )
+        } else {
+            let kind = if matches!(name, ServerName::DnsName(_)) { "DNS" } else { "IP" };
+            let subject = &identity.certificate.subject;
+            Fault::new(
+                format!("the certificate of {subject} has no subject alternative name (SAN) for {host}"),
                 format!("Issue one with subjectAltName={kind}:{host}, or advertise a name that it has"),
             )
-            .at(&identity.origin)
-        })
+        };
+        Err(fault.at(&identity.origin))
     }
 
     /// Applies Kafka's rules for a reloaded key store: the subject stays, and no alternative name is lost.
@@ -237,6 +250,23 @@ impl TlsContext {
             }
             None => Ok(()),
         }
+    }
+}
+
+/// Refuses the settings with which Java would apply further rules to a peer.
+fn check_enforced(settings: &Settings) -> Result<(), TlsError> {
+    const KEY: &str = "ssl.trustmanager.algorithm";
+    let is_known = |name: &&str| TRUST_MANAGERS.iter().any(|known| known.eq_ignore_ascii_case(name));
+    if let Some(name) = setting(settings, KEY).filter(|name| !is_known(name)) {
+        return Err(Fault::new(format!("the trust manager {name} is not built in"), "Use PKIX").at(KEY));
+    }
+    match jvm::tls_restriction(settings) {
+        Some(option) => Err(Fault::new(
+            "this JVM option restricts TLS, and would not be enforced",
+            "Remove it only if the node may run without it. ssl.enabled.protocols and ssl.cipher.suites are enforced",
+        )
+        .at(option)),
+        None => Ok(()),
     }
 }
 

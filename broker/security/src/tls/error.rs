@@ -1,6 +1,8 @@
 //! Messages for unusable TLS settings and failed handshakes.
 
-use rustls::{AlertDescription, CertificateError, Error};
+use std::sync::Arc;
+
+use rustls::{AlertDescription, CertificateError, Error, OtherError};
 
 /// An unusable TLS setting, store, certificate or key. It never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,6 +44,16 @@ impl Fault {
     }
 }
 
+/// A fault of a peer's chain that rustls has no name for.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct InvalidChain(String);
+
+/// Refuses a peer's chain. The peer gets an alert about its certificate, and the log gets `explained`.
+pub(super) fn invalid_chain(explained: String) -> Error {
+    CertificateError::Other(OtherError(Arc::new(InvalidChain(explained)))).into()
+}
+
 /// The cause and remedy of a failed handshake, for the log of either end.
 #[must_use]
 pub fn explain(error: &Error) -> String {
@@ -68,6 +80,7 @@ pub fn explain(error: &Error) -> String {
         ) => "The peer refused this end's certificate: check its names and the peer's trust store",
         Error::InvalidMessage(_) => "The peer does not seem to use TLS: check its security protocol",
         Error::PeerIncompatible(_) => "Check ssl.enabled.protocols and ssl.cipher.suites at both ends",
+        Error::InvalidCertificate(CertificateError::Other(explained)) => return explained.to_string(),
         Error::General(explained) => return explained.clone(),
         _ => return error.to_string(),
     };

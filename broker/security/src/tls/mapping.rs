@@ -1,8 +1,7 @@
 //! `ssl.principal.mapping.rules`: from a distinguished name to a user name.
 
-use regex::{Captures, Regex};
-
 use super::error::{Fault, TlsError};
+use crate::pattern::{MatchError, Pattern};
 
 /// The parsed rules. The first that matches applies.
 #[derive(Clone, Debug)]
@@ -11,14 +10,14 @@ pub struct MappingRules(Vec<Rule>);
 #[derive(Clone, Debug)]
 enum Rule {
     Default,
-    Replace { whole: Regex, pattern: Regex, replacement: String, case: Option<char> },
+    Replace { pattern: Box<Pattern>, replacement: String, case: Option<char> },
 }
 
 impl MappingRules {
     /// Parses comma-separated rules: `DEFAULT` or `RULE:pattern/replacement/[LU]`.
     ///
     /// # Errors
-    /// When a rule is malformed, or its pattern uses look-around or back-references.
+    /// When a rule is malformed, or its pattern is not valid in Java.
     pub fn parse(text: &str) -> Result<Self, TlsError> {
         let (mut rules, mut rest) = (Vec::new(), text.trim());
         while !rest.is_empty() {
@@ -31,11 +30,11 @@ impl MappingRules {
     /// The user name for a distinguished name, if a rule matches it.
     #[must_use]
     pub fn apply(&self, name: &str) -> Option<String> {
-        self.0.iter().find_map(|rule| rule.apply(name))
+        self.0.iter().find_map(|rule| rule.apply(name).transpose())?.ok()
     }
 }
 
-fn take_rule(rest: &mut &str) -> Result<Rule, Fault> {
+fn take_rule<'a>(rest: &mut &'a str) -> Result<Rule, Fault> {
     let text = *rest;
     let malformed = || {
         Fault::new(
@@ -43,28 +42,40 @@ fn take_rule(rest: &mut &str) -> Result<Rule, Fault> {
             "Write DEFAULT or RULE:pattern/replacement/[LU], with commas",
         )
     };
+    let end =
+        |after: &'a str| Some(after.trim_start()).filter(|after| after.is_empty() || after.starts_with(','));
     if let Some(after) = text.strip_prefix("DEFAULT") {
-        *rest = after;
+        *rest = end(after).ok_or_else(malformed)?;
         return Ok(Rule::Default);
     }
+
     let (pattern, after) = text.strip_prefix("RULE:").and_then(until_slash).ok_or_else(malformed)?;
     let (replacement, after) = until_slash(after).ok_or_else(malformed)?;
-    let (flags, after) = after.split_once(',').unwrap_or((after, ""));
-    *rest = after;
-    let compile = |expression: &str| {
-        Regex::new(expression).map_err(|error| {
-            Fault::new(
-                format!("the pattern `{pattern}` is not supported: {error}"),
-                "Write it without look-around and back-references",
-            )
-        })
+    let case = after.chars().next().filter(|flag| ['L', 'U'].contains(flag));
+    *rest = end(after.strip_prefix(['L', 'U']).unwrap_or(after)).ok_or_else(malformed)?;
+
+    let pattern = Pattern::new(pattern).map_err(|error| {
+        Fault::new(
+            format!("the pattern `{pattern}` cannot be used: {error}"),
+            "Write it in the syntax of java.util.regex",
+        )
+    })?;
+    let replacement = escape_missing_groups(replacement, pattern.group_count());
+    Ok(Rule::Replace { pattern: pattern.into(), replacement, case })
+}
+
+/// Kafka takes a reference to a missing group as text, but only one, and only if the pattern has groups. Any other
+/// makes the rule refuse the names that it matches.
+fn escape_missing_groups(replacement: &str, group_count: usize) -> String {
+    let is_missing = |(position, _): &(usize, &str)| {
+        let digit = replacement.get(position + 1..).and_then(|rest| rest.chars().next()?.to_digit(10));
+        group_count > 0 && digit.is_some_and(|group| group as usize > group_count)
     };
-    Ok(Rule::Replace {
-        pattern: compile(pattern)?,
-        whole: compile(&format!("^(?:{pattern})$"))?,
-        replacement: replacement.to_owned(),
-        case: flags.chars().next(),
-    })
+    let mut escaped = replacement.to_owned();
+    if let Some((position, _)) = replacement.match_indices('$').find(is_missing) {
+        escaped.insert(position, '\\');
+    }
+    escaped
 }
 
 /// Splits at the first slash that is not escaped.
@@ -78,55 +89,16 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
 }
 
 impl Rule {
-    fn apply(&self, name: &str) -> Option<String> {
-        let Self::Replace { whole, pattern, replacement, case } = self else { return Some(name.to_owned()) };
-        if !whole.is_match(name) {
-            return None;
+    fn apply(&self, name: &str) -> Result<Option<String>, MatchError> {
+        let Self::Replace { pattern, replacement, case } = self else { return Ok(Some(name.to_owned())) };
+        if !pattern.matches(name)? {
+            return Ok(None);
         }
-        let mapped = replace_all(pattern, name, replacement);
-        Some(match case {
+        let mapped = pattern.replace(name, replacement, usize::MAX)?;
+        Ok(Some(match case {
             Some('L') => mapped.to_lowercase(),
             Some('U') => mapped.to_uppercase(),
             _ => mapped,
-        })
-    }
-}
-
-/// Java's `replaceAll`, which unlike the `regex` crate's also takes an empty match directly after another.
-fn replace_all(pattern: &Regex, name: &str, replacement: &str) -> String {
-    let (mut result, mut copied, mut from) = (String::new(), 0, 0);
-    while let Some(found) = (from <= name.len()).then(|| pattern.captures_at(name, from)).flatten() {
-        let Some(range) = found.get(0).map(|whole| whole.range()) else { break };
-        result.push_str(name.get(copied..range.start).unwrap_or_default());
-        expand(&found, replacement, &mut result);
-        let next = name.get(range.end..).and_then(|rest| rest.chars().next());
-        copied = range.end;
-        from = range.end + if range.is_empty() { next.map_or(1, char::len_utf8) } else { 0 };
-    }
-    result + name.get(copied..).unwrap_or_default()
-}
-
-/// Expands `$1`, `${name}` and backslashes as Java does. A reference to a missing group stays as it is.
-fn expand(found: &Captures<'_>, replacement: &str, result: &mut String) {
-    let mut characters = replacement.chars().peekable();
-    let group_after = |group: usize, digit: &char| {
-        Some(group * 10 + digit.to_digit(10)? as usize).filter(|group| *group < found.len())
-    };
-    while let Some(character) = characters.next() {
-        if character == '\\' {
-            result.extend(characters.next());
-        } else if character == '$' && characters.next_if_eq(&'{').is_some() {
-            let name: String = characters.by_ref().take_while(|next| *next != '}').collect();
-            result.extend(found.name(&name).map(|group| group.as_str()));
-        } else if character == '$' && characters.peek().and_then(|digit| group_after(0, digit)).is_some() {
-            let mut group = 0;
-            while let Some(longer) = characters.peek().and_then(|digit| group_after(group, digit)) {
-                group = longer;
-                characters.next();
-            }
-            result.extend(found.get(group).map(|group| group.as_str()));
-        } else {
-            result.push(character);
-        }
+        }))
     }
 }

@@ -1,14 +1,19 @@
 //! Key stores, TLS configurations, and principals from certificates.
 
+mod accepted;
+mod aws_lc;
 mod certificate;
+mod constraints;
 mod context;
 mod error;
-mod jks;
+mod host;
 mod mapping;
 mod name;
-mod pem;
+mod profile;
 mod protocols;
-mod store;
+mod signatures;
+mod stores;
+mod trust;
 mod verify;
 
 pub use certificate::Certificate;
@@ -16,7 +21,7 @@ pub use context::{ClientAuth, TlsContext};
 pub use error::{TlsError, explain};
 pub use mapping::MappingRules;
 
-/// The `ssl.*` keys of one listener or client, without a listener prefix.
+/// The `ssl.*` keys of one listener or client, without a listener prefix, and the [JVM options](crate::jvm).
 pub type Settings = std::collections::BTreeMap<String, String>;
 
 /// The keys whose values are paths of stores.

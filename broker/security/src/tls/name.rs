@@ -1,9 +1,12 @@
-//! Prints a distinguished name as Java's `X500Principal.getName()` does (RFC 2253). ACLs compare this text.
+//! Prints and compares distinguished names as Java's `X500Principal` does. ACLs compare the printed text.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use x509_parser::asn1_rs::Tag;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
+
+use crate::der;
 
 const KEYWORDS: &[(&str, &str)] = &[
     ("2.5.4.3", "CN"),
@@ -32,14 +35,17 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
         return format!("{keyword}={}", escape(&text));
     }
     let identifier = value.tag().0 as u8 | if value.header.is_constructed() { 0x20 } else { 0 };
-    der(identifier, value.data).iter().fold(format!("{}=#", keyword.unwrap_or(&oid)), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    der::element(identifier, value.data).iter().fold(
+        format!("{}=#", keyword.unwrap_or(&oid)),
+        |mut text, byte| {
+            let _ = write!(text, "{byte:02x}");
+            text
+        },
+    )
 }
 
 /// The value of a string type. Invalid text has none, so that two names never print alike.
-fn text(tag: Tag, bytes: &[u8]) -> Option<String> {
+pub(super) fn text(tag: Tag, bytes: &[u8]) -> Option<String> {
     match tag {
         Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::GeneralString => {
             String::from_utf8(bytes.to_vec()).ok()
@@ -71,16 +77,39 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-/// Encodes one DER element.
-pub(super) fn der(identifier: u8, content: &[u8]) -> Vec<u8> {
-    let mut element = vec![identifier];
-    let length: Vec<u8> = content.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();
-    if content.len() < 0x80 {
-        element.push(content.len() as u8);
-    } else {
-        element.push(0x80 | length.len() as u8);
-        element.extend(length);
+/// A name in the form in which Java compares it. Letter case and extra spaces do not count in a PrintableString or
+/// UTF8String, and those two types are alike. Other types are compared by their bytes.
+#[derive(PartialEq, Eq)]
+pub(super) struct Canonical(Vec<BTreeSet<CanonicalAttribute>>);
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct CanonicalAttribute {
+    oid: Vec<u8>,
+    tag: u32,
+    value: Vec<u8>,
+}
+
+impl Canonical {
+    pub(super) fn of(name: &X509Name<'_>) -> Self {
+        let attribute = |attribute: &AttributeTypeAndValue<'_>| {
+            let oid = attribute.attr_type().as_bytes().to_vec();
+            let value = attribute.attr_value();
+            match (value.tag(), str::from_utf8(value.data)) {
+                (Tag::Utf8String | Tag::PrintableString, Ok(text)) => {
+                    let words = Vec::from_iter(text.split(' ').filter(|word| !word.is_empty()));
+                    CanonicalAttribute {
+                        oid,
+                        tag: Tag::Utf8String.0,
+                        value: words.join(" ").to_lowercase().into(),
+                    }
+                }
+                (tag, _) => CanonicalAttribute { oid, tag: tag.0, value: value.data.to_vec() },
+            }
+        };
+        Self(name.iter().map(|part| part.iter().map(attribute).collect()).collect())
     }
-    element.extend(content);
-    element
+
+    pub(super) fn is_within(&self, base: &Self) -> bool {
+        self.0.starts_with(&base.0)
+    }
 }

@@ -45,7 +45,14 @@ impl Credentials for Stored {
 }
 
 pub(crate) fn server_with(text: &str, provider: &Arc<Provider>) -> Result<SaslServer, SettingError> {
-    SaslServer::new(&properties(text), "OUTER", &(Arc::new(Stored) as _), &(provider.clone() as _))
+    server_from(&properties(text), provider)
+}
+
+pub(crate) fn server_from(
+    properties: &BTreeMap<String, String>,
+    provider: &Arc<Provider>,
+) -> Result<SaslServer, SettingError> {
+    SaslServer::new(properties, "OUTER", &(Arc::new(Stored) as _), &(provider.clone() as _))
 }
 
 pub(crate) fn server(text: &str) -> Result<SaslServer, SettingError> {

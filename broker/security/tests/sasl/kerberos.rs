@@ -11,6 +11,7 @@ fn the_first_matching_rule_gives_the_name() {
         "RULE:[2:$1-$2](app-.*)s/app-(.*)/$1x/",
         "RULE:[2:$1](a+b)s/a/o/g/U",
         "RULE:[1:$1@$0](.*@KEPT)",
+        r"RULE:[1:$1@$0]([\w-.]+@\QJAVA.TEST\E)s/(?<!x)@\p{Upper}.*//",
         "DEFAULT",
     ];
     let rules = NameRules::parse(&rules, Some("HOME.TEST".to_owned())).unwrap();
@@ -22,6 +23,8 @@ fn the_first_matching_rule_gives_the_name() {
         ("aab/host@ANY", Some("OOB")),
         ("aabc/host@ANY", None),
         ("alice@FOREIGN.TEST", None),
+        ("a-b.c@JAVA.TEST", Some("a-b.c")),
+        ("köln@JAVA.TEST", None),
         ("alice@KEPT", None),
         ("a/b/c@HOME.TEST", None),
         (r"admin\/x@HOME.TEST", None),

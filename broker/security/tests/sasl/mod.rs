@@ -1,10 +1,10 @@
 //! The SASL mechanisms, driven without a network.
 
-mod fixture;
+pub(crate) mod fixture;
 mod kerberos;
 mod oauth;
 mod parsers;
 mod plain;
-mod provider;
+pub(crate) mod provider;
 mod scram;
 mod settings;

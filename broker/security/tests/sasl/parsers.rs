@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use security::sasl::{NameRules, ServerStep, parse_scram_argument};
+use security::tls::MappingRules;
 
 use super::fixture::*;
 use super::provider::Provider;
@@ -29,6 +30,11 @@ fn jaas_rules_and_arguments() {
     on_texts("$|1|0|9|]|(|)|s/|/|g|L|\\|.*|é|@", |text| {
         if let Ok(rules) = NameRules::parse(&[&format!("RULE:[1:{text}")], None) {
             let _ = (rules.short_name("a@B"), rules.short_name(text));
+        }
+    });
+    on_texts(r"\|[|]|(|)|?|<|>|^|$|-|&&|{|}|1|,|Q|E|p|x|k|i|é|+|(?x)|#| ", |text| {
+        if let Ok(rules) = MappingRules::parse(&format!("RULE:{text}/{text}/")) {
+            let _ = (rules.apply(""), rules.apply(text));
         }
     });
     on_texts("name=|salt=|saltedpassword=|iterations=|,|\"|=|]|4096|é|QQ==", |text| {

@@ -3,7 +3,7 @@
 use rustls::{ClientConnection, Connection, ServerConnection};
 use security::tls::{ClientAuth, TlsContext, explain};
 
-use super::support::{Files, NEW_KEY};
+use super::support::{Files, NEW_KEY, shake_hands};
 
 /// Returns the version and cipher suite, or the first error of either end.
 fn handshake(
@@ -15,16 +15,7 @@ fn handshake(
     let mut from =
         Connection::from(ClientConnection::new(client.client().unwrap(), host.try_into().unwrap()).unwrap());
     let mut to = Connection::from(ServerConnection::new(server.server(client_auth).unwrap()).unwrap());
-    while from.is_handshaking() || to.is_handshaking() {
-        let mut bytes = Vec::new();
-        from.write_tls(&mut bytes).unwrap();
-        let mut unread = bytes.as_slice();
-        while !unread.is_empty() {
-            to.read_tls(&mut unread).unwrap();
-            to.process_new_packets().map_err(|error| explain(&error))?;
-        }
-        std::mem::swap(&mut from, &mut to);
-    }
+    shake_hands(&mut from, &mut to).map_err(|error| explain(&error))?;
     Ok(format!("{:?} {:?}", to.protocol_version().unwrap(), to.negotiated_cipher_suite().unwrap()))
 }
 
@@ -76,6 +67,25 @@ fn a_client_certificate_is_needed_only_if_it_is_required() {
     handshake(&server, ClientAuth::Requested, &anonymous, "localhost").unwrap();
     let error = handshake(&server, ClientAuth::Required, &anonymous, "localhost").unwrap_err();
     assert!(error.contains("ssl.client.auth=required"), "{error}");
+}
+
+#[test]
+fn client_certificates_need_a_trust_store_of_their_own() {
+    let files = Files::new();
+    let settings = [("ssl.keystore.location".to_owned(), files.path("node.store"))];
+    let context = TlsContext::load(&settings.into()).unwrap();
+    context.server(ClientAuth::None).unwrap();
+    for client_auth in [ClientAuth::Requested, ClientAuth::Required] {
+        assert_eq!(context.server(client_auth).unwrap_err().origin, "ssl.truststore.location");
+    }
+}
+
+#[test]
+fn nodes_with_rsa_pss_keys_accept_each_other() {
+    let files = Files::new();
+    files.run("openssl req -x509 -newkey rsa-pss -nodes -subj /CN=localhost -keyout pss.key -out pss.pem; cat pss.* >pss");
+    let node = files.load("pss", &[("ssl.truststore.location", "pss.pem")]).unwrap();
+    handshake(&node, ClientAuth::Required, &node, "localhost").unwrap();
 }
 
 #[test]

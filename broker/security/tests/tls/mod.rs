@@ -3,4 +3,4 @@
 mod handshakes;
 mod principals;
 mod stores;
-mod support;
+pub(crate) mod support;

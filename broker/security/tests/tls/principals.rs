@@ -44,8 +44,15 @@ fn the_first_matching_rule_maps_a_name() {
 }
 
 #[test]
+fn a_match_that_takes_too_long_refuses_the_client_and_tries_no_later_rule() {
+    let rules = MappingRules::parse(r"RULE:(?:a(?=a)|(?=a)a)+(?=b)./x/,DEFAULT").unwrap();
+    assert_eq!(rules.apply("aa").as_deref(), Some("aa"));
+    assert_eq!(rules.apply(&"a".repeat(60)), None);
+}
+
+#[test]
 fn a_malformed_rule_is_refused() {
-    for rules in ["RULE:a/b", "default", "RULE:(/b/", "RULE:a)|(b/c/", "RULE:(?=a)a/b/"] {
+    for rules in ["RULE:a/b", "default", "RULE:(/b/", "RULE:a)|(b/c/", "RULE:a{/b/", "RULE:a/b/l"] {
         assert_eq!(MappingRules::parse(rules).unwrap_err().origin, "ssl.principal.mapping.rules");
     }
 }

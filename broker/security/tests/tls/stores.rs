@@ -39,6 +39,7 @@ fn all_formats() -> Files {
          $encrypt -v2 aes256 | cat - node.pem >aes.pem
          $encrypt -v2 des3 | cat - node.pem >des.pem
          $encrypt -v1 PBE-SHA1-3DES | cat - node.pem >pbe.pem
+         $encrypt -scrypt -scrypt_N 16 | cat - node.pem >scrypt.pem
          openssl ec -in node.key | cat node.pem - >sec1.pem",
     );
     files
@@ -57,8 +58,17 @@ fn every_format_is_detected_by_its_content() {
         ("ssl.truststore.certificates", &trusted),
         (KEY_PASSWORD, "key-secret"),
     ];
-    let stores =
-        ["node.store", "real.jks", "pkcs12.jks", "old.p12", "aes.pem", "des.pem", "pbe.pem", "sec1.pem"];
+    let stores = [
+        "node.store",
+        "real.jks",
+        "pkcs12.jks",
+        "old.p12",
+        "aes.pem",
+        "des.pem",
+        "pbe.pem",
+        "scrypt.pem",
+        "sec1.pem",
+    ];
     let loaded = stores.map(|store| files.load(store, &passwords));
     let trusting_jks = files.load("node.store", &[("ssl.truststore.location", "real.jks")]);
     for context in loaded.into_iter().chain([files.load("", &inline), trusting_jks]) {
@@ -78,7 +88,6 @@ fn an_unusable_store_is_named_with_cause_and_remedy() {
     old.not_after = rcgen::date_time_ymd(2020, 1, 1);
     std::fs::write(files.path("expired.pem"), key.serialize_pem() + &old.self_signed(&key).unwrap().pem())
         .unwrap();
-    std::fs::write(files.path("v1.pem"), files.read("node.key") + include_str!("version-1.pem")).unwrap();
     let wrong = [(PASSWORD, "wrong-secret"), (KEY_PASSWORD, "wrong-secret")];
     for (store, settings, cause, remedy) in [
         ("pkcs12.jks", &wrong[..], "password is wrong", PASSWORD),
@@ -88,7 +97,6 @@ fn an_unusable_store_is_named_with_cause_and_remedy() {
         ("pbe.pem", &wrong, "password is wrong", KEY_PASSWORD),
         ("mismatch.pem", &[], "does not match", "Use the key"),
         ("expired.pem", &[], "expired on Jan  1", "renewed"),
-        ("v1.pem", &[], "version 1", "subjectAltName"),
         ("ca.pem", &[], "no private key", "trust store"),
         ("text", &[], "not in PEM, PKCS12 or JKS", "path"),
         ("fifo", &[], "not a regular file", "path"),
@@ -113,6 +121,22 @@ fn a_damaged_jks_store_without_a_password_is_refused_or_read_but_never_panics() 
         refused += usize::from(files.load("", &[("ssl.truststore.location", "damaged")]).is_err());
     }
     assert!(refused > 10);
+}
+
+#[test]
+fn a_damaged_pkcs12_store_without_a_mac_is_refused_or_read_but_never_panics() {
+    let files = Files::new();
+    files.run("openssl pkcs12 -export -in node.store -passout pass: -nomac -certpbe NONE -noiter -out whole");
+    let whole = std::fs::read(files.path("whole")).unwrap();
+    files.load("whole", &[]).unwrap();
+    let mut refused = 0;
+    for position in 0..whole.len() {
+        let mut damaged = whole.clone();
+        damaged[position] = 0x80;
+        std::fs::write(files.path("damaged"), damaged).unwrap();
+        refused += usize::from(files.load("damaged", &[]).is_err());
+    }
+    assert!(refused > 100);
 }
 
 #[test]

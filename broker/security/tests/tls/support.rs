@@ -1,11 +1,30 @@
-//! A directory with a certificate authority.
+//! A directory with a certificate authority, and handshakes in memory.
 
 use std::process::Command;
 
+use rustls::Connection;
 use security::tls::{Settings, TlsContext, TlsError};
 use tempfile::TempDir;
 
 pub(crate) const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
+
+/// Returns the first error of either end.
+pub(crate) fn shake_hands<'a>(
+    mut from: &'a mut Connection,
+    mut to: &'a mut Connection,
+) -> Result<(), rustls::Error> {
+    while from.is_handshaking() || to.is_handshaking() {
+        let mut bytes = Vec::new();
+        from.write_tls(&mut bytes).unwrap();
+        let mut unread = bytes.as_slice();
+        while !unread.is_empty() {
+            to.read_tls(&mut unread).unwrap();
+            to.process_new_packets()?;
+        }
+        std::mem::swap(&mut from, &mut to);
+    }
+    Ok(())
+}
 
 pub(crate) struct Files(TempDir);
 

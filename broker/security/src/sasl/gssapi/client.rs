@@ -26,6 +26,7 @@ pub(in crate::sasl) fn client(
         }
     };
     let service = service.map_err(|reason| settings.error(SERVICE_KEY, reason))?.to_owned();
+    super::check_jvm_options(settings)?;
     let options = store_options(module)?;
     let library = Library::get().map_err(|reason| module.error(reason))?;
     let principal = module.get("principal").map(str::to_owned);

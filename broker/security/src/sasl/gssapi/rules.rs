@@ -2,6 +2,8 @@
 
 use regex::{Captures, Regex};
 
+use crate::pattern::{MatchError, Pattern};
+
 const RULE: &str = r"^RULE:\[(\d+):([^\]]*)\](?:\(([^)]*)\))?(?:s/([^/]*)/([^/]*)/(g)?)?/?([LU])?$";
 
 /// Rules in the form of Kerberos' `auth_to_local`. The first that matches gives the name.
@@ -23,9 +25,9 @@ struct CustomRule {
     components: usize,
     /// `$0` is the realm, and `$1` and `$2` are the components.
     format: String,
-    filter: Option<Regex>,
-    /// The pattern, its replacement, and the number of replacements, where 0 means all.
-    substitution: Option<(Regex, String, usize)>,
+    filter: Option<Pattern>,
+    /// The pattern, its replacement, and the number of replacements.
+    substitution: Option<(Pattern, String, usize)>,
     change_case: fn(&str) -> String,
 }
 
@@ -58,31 +60,31 @@ impl NameRules {
         }
         let name = self.rules.iter().find_map(|rule| match rule {
             Rule::Default if self.default_realm.as_deref() == Some(realm) => {
-                parts.get(1).map(|name| (*name).to_owned())
+                parts.get(1).map(|name| Ok((*name).to_owned()))
             }
             Rule::Default => None,
-            Rule::Custom(rule) => rule.apply(&parts),
+            Rule::Custom(rule) => rule.apply(&parts).transpose(),
         });
-        name.filter(|name| !name.is_empty() && !name.contains(['/', '@']))
+        name?.ok().filter(|name| !name.is_empty() && !name.contains(['/', '@']))
     }
 }
 
 impl CustomRule {
     fn parse(parts: &Captures<'_>) -> Result<Box<Self>, String> {
         let part = |index| parts.get(index).map(|part| part.as_str());
-        let regex = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
+        let regex = |pattern: &str| Pattern::new(pattern).map_err(|error| error.to_string());
         let components =
             part(1).and_then(|count| count.parse::<u8>().ok()).ok_or("too many components")?.into();
         let format = part(2).unwrap_or_default().to_owned();
         expand(&format, &vec![""; components + 1])
             .ok_or("the format refers to a component that is not there")?;
-        let limit = usize::from(part(6).is_none());
+        let limit = if part(6).is_some() { usize::MAX } else { 1 };
         let substitution = part(4).map(regex).transpose()?;
         Ok(Box::new(Self {
             components,
             format,
-            filter: part(3).map(|filter| regex(&format!("^(?:{filter})$"))).transpose()?,
-            substitution: substitution.map(|from| (from, replacement(part(5).unwrap_or_default()), limit)),
+            filter: part(3).map(regex).transpose()?,
+            substitution: substitution.map(|from| (from, part(5).unwrap_or_default().to_owned(), limit)),
             change_case: match part(7) {
                 Some("L") => str::to_lowercase,
                 Some(_) => str::to_uppercase,
@@ -91,15 +93,16 @@ impl CustomRule {
         }))
     }
 
-    fn apply(&self, parts: &[&str]) -> Option<String> {
-        let name = expand(&self.format, parts).filter(|_| parts.len() == self.components + 1)?;
-        if self.filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
-            return None;
+    fn apply(&self, parts: &[&str]) -> Result<Option<String>, MatchError> {
+        let name = expand(&self.format, parts).filter(|_| parts.len() == self.components + 1);
+        let Some(name) = name else { return Ok(None) };
+        if !self.filter.as_ref().map_or(Ok(true), |filter| filter.matches(&name))? {
+            return Ok(None);
         }
-        Some(match &self.substitution {
-            Some((from, to, limit)) => (self.change_case)(&from.replacen(&name, *limit, to)),
+        Ok(Some(match &self.substitution {
+            Some((from, to, limit)) => (self.change_case)(&from.replace(&name, to, *limit)?),
             None => (self.change_case)(&name),
-        })
+        }))
     }
 }
 
@@ -112,21 +115,4 @@ fn expand(format: &str, parts: &[&str]) -> Option<String> {
         text.push_str(rest);
     }
     Some(text)
-}
-
-/// Translates Java's replacement syntax, where `$1x` is group 1 and `x`, and a backslash escapes.
-fn replacement(java: &str) -> String {
-    let (mut text, mut letters) = (String::new(), java.chars().peekable());
-    while let Some(letter) = letters.next() {
-        match letter {
-            '\\' if letters.next_if_eq(&'$').is_some() => text.push_str("$$"),
-            '\\' => text.extend(letters.next()),
-            '$' => match letters.next_if(char::is_ascii_digit) {
-                Some(group) => text.push_str(&format!("${{{group}}}")),
-                None => text.push('$'),
-            },
-            _ => text.push(letter),
-        }
-    }
-    text
 }

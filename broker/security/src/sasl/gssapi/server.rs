@@ -25,6 +25,7 @@ pub(in crate::sasl) fn server(
              sasl.enabled.mechanisms names other mechanisms",
         )
     })?;
+    super::check_jvm_options(settings)?;
     let library = Library::get().map_err(|reason| module.error(reason))?;
     let rules = NameRules::parse(&settings.list(RULES_KEY), library.default_realm());
     let rules = rules.map_err(|reason| settings.error(RULES_KEY, reason))?;

@@ -4,16 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::jvm;
 use crate::sasl::login_module::LoginModule;
 use crate::sasl::settings::Settings;
 use crate::sasl::{Secret, SettingError};
+
+const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// A request to an identity provider.
 #[derive(Clone, Debug)]
 pub struct HttpRequest {
     /// An `http` or `https` URL.
     pub url: String,
-    /// The login module's `ssl.*` options, by their full names.
+    /// The login module's `ssl.*` options, by their full names, and the JVM options.
     pub tls: BTreeMap<String, Secret>,
     /// The time for the whole request.
     pub timeout: Duration,
@@ -47,6 +50,10 @@ impl Endpoint {
         http: &Arc<dyn Http>,
     ) -> Result<Option<Self>, SettingError> {
         let Some(url) = settings.get(key) else { return Ok(None) };
+        if jvm::lists(settings.properties, ALLOWED_URLS, url) == Some(false) {
+            return Err(settings.error(key, format!("the JVM option -D{ALLOWED_URLS} does not list it")));
+        }
+
         let (scheme, rest) = url.split_once(':').unwrap_or_default();
         let rest = rest.strip_prefix("//").unwrap_or(rest);
         match scheme.to_lowercase().as_str() {
@@ -56,10 +63,12 @@ impl Endpoint {
                     .with_prefix("ssl.")
                     .into_iter()
                     .map(|(name, value)| (format!("ssl.{name}"), value));
+                let options = settings.properties.iter().filter(|(key, _)| jvm::is_option(key));
+                let options = options.map(|(key, value)| (key.clone(), Secret::new(value)));
                 let timeout = settings.duration("sasl.login.read.timeout.ms", 5000)?;
                 let request = HttpRequest {
                     url: url.to_owned(),
-                    tls: tls.collect(),
+                    tls: tls.chain(options).collect(),
                     timeout,
                     authorization: None,
                     form: None,

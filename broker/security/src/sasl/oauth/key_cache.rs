@@ -45,9 +45,8 @@ impl KeyCache {
             .and_then(|json| KeySet::parse(&json))
             .map_err(|reason| settings.error(URL_KEY, reason))?;
         if keys.is_empty() {
-            return Err(
-                settings.error(URL_KEY, "the key set has no RSA, P-256, P-384 or Ed25519 signature key")
-            );
+            return Err(settings
+                .error(URL_KEY, "the key set has no RSA, P-256, P-384, P-521 or Ed25519 signature key"));
         }
         let (current, last_attempt) =
             ((Arc::new(keys), Instant::now()).into(), (begun, Duration::ZERO).into());

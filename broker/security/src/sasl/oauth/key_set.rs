@@ -1,70 +1,125 @@
 //! The public keys of a JSON Web Key Set (RFC 7517).
 
-use jsonwebtoken::{Algorithm, DecodingKey};
-use serde::Deserialize;
+use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
+
+use super::encoding::{self, Object};
+use super::token::{THUMBPRINTS, Token};
+use crate::der;
 
 /// The signature keys of an identity provider.
 pub(super) struct KeySet(Vec<Key>);
 
 struct Key {
     id: Option<String>,
-    /// The only algorithm that the key may be used with.
-    algorithm: Option<Algorithm>,
-    key: DecodingKey,
+    kind: String,
+    curve: Option<String>,
+    algorithm: Option<String>,
+    thumbprints: [Option<String>; 2],
+    /// The key as a certificate has it. A key that cannot be used here has none, but still takes part in the choice.
+    public: Option<Vec<u8>>,
 }
 
 impl KeySet {
     /// Skips keys for encryption, symmetric keys and unknown kinds, since providers publish those too.
     pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
-        #[derive(Deserialize)]
-        struct Document {
-            keys: Vec<Value>,
-        }
-        let document: Document = serde_json::from_slice(json)
-            .map_err(|_| "the content is not a JSON Web Key Set: an object with `keys` is expected")?;
-        Ok(Self(document.keys.iter().filter_map(Key::parse).collect()))
+        let document = encoding::object(json);
+        let keys = document.as_ref().and_then(|document| document.get("keys")?.as_array()).ok_or(
+            "the content is not a JSON Web Key Set: an object with `keys`, and with no name twice, is expected",
+        )?;
+        Ok(Self(keys.iter().filter_map(Value::as_object).filter_map(Key::parse).collect()))
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.0.iter().all(|key| key.public.is_none())
     }
 
     pub(super) fn has(&self, id: &str) -> bool {
         self.0.iter().any(|key| key.id.as_deref() == Some(id))
     }
 
-    /// The keys that may have signed a token with this header.
-    pub(super) fn candidates(
-        &self,
-        id: Option<&str>,
-        algorithm: Algorithm,
-    ) -> impl Iterator<Item = &DecodingKey> {
-        let fits = move |key: &&Key| {
-            id.is_none_or(|id| key.id.as_deref() == Some(id))
-                && key.algorithm.is_none_or(|own| own == algorithm)
-                && key.key.family().algorithms().contains(&algorithm)
+    /// The one key that Kafka tries for a token. A key's `alg` and curve only decide between several.
+    pub(super) fn choose(&self, token: &Token<'_>) -> Option<&[u8]> {
+        let algorithm = &token.algorithm;
+        let is_named = |key: &&Key| {
+            let mut thumbprints = key.thumbprints.iter().zip(&token.thumbprints);
+            key.kind == algorithm.key_type
+                && (token.key_id.is_none() || key.id == token.key_id)
+                && thumbprints.all(|(own, wanted)| own.is_none() || wanted.is_none() || own == wanted)
         };
-        self.0.iter().filter(fits).map(|key| &key.key)
+        let has_curve = |key: &&Key| key.curve.as_deref() == algorithm.curve;
+
+        let mut keys = Vec::from_iter(self.0.iter().filter(is_named));
+        if keys.len() > 1 {
+            keys.retain(|key| key.algorithm.as_deref().is_none_or(|own| own == algorithm.name));
+        }
+        if keys.len() > 1 && algorithm.key_type == "EC" {
+            keys.retain(has_curve);
+        }
+        keys.into_iter().next().filter(has_curve)?.public.as_deref()
     }
 }
 
 impl Key {
-    fn parse(jwk: &Value) -> Option<Self> {
-        let field = |name| jwk.get(name).and_then(Value::as_str);
-        let operations = jwk.get("key_ops").and_then(Value::as_array);
-        if field("use").is_some_and(|purpose| purpose != "sig")
-            || operations.is_some_and(|operations| !operations.iter().any(|operation| operation == "verify"))
+    fn parse(jwk: &Object) -> Option<Self> {
+        // The outer `None` is a member of the wrong type, which makes the key invalid.
+        let member = |name| encoding::text(jwk, name).ok().map(|value| value.map(str::to_owned));
+        if member("use")?.is_some_and(|purpose| purpose != "sig")
+            || encoding::texts(jwk, "key_ops").ok()?.is_some_and(|operations| !operations.contains(&"verify"))
         {
             return None;
         }
-        let key = match (field("kty")?, field("crv")) {
-            ("RSA", _) => DecodingKey::from_rsa_components(field("n")?, field("e")?),
-            ("EC", Some("P-256" | "P-384")) => DecodingKey::from_ec_components(field("x")?, field("y")?),
-            ("OKP", Some("Ed25519")) => DecodingKey::from_ed_components(field("x")?),
+
+        let kind = member("kty")??;
+        let curve = if kind == "RSA" { None } else { member("crv")? };
+        let bytes = |name| encoding::base64(jwk.get(name)?.as_str()?);
+        let point = |length| {
+            Some([vec![4], coordinate(&bytes("x")?, length)?, coordinate(&bytes("y")?, length)?].concat())
+        };
+        let public = match (kind.as_str(), curve.as_deref()) {
+            ("RSA", _) => {
+                Some(der::element(der::SEQUENCE, &[integer(&bytes("n")?), integer(&bytes("e")?)].concat()))
+            }
+            ("EC", Some("P-256")) => Some(point(32)?),
+            ("EC", Some("P-384")) => Some(point(48)?),
+            ("EC", Some("P-521")) => Some(point(66)?),
+            ("OKP", Some("Ed25519")) => Some(bytes("x")?),
+            ("OKP", Some("Ed448")) => None,
             _ => return None,
         };
-        let algorithm = field("alg").map(str::parse).transpose().ok()?;
-        Some(Self { id: field("kid").map(str::to_owned), algorithm, key: key.ok()? })
+
+        let [sha1, sha256] = THUMBPRINTS.map(member);
+        let mut thumbprints = [sha1?, sha256?];
+        if let Some(certificate) = encoding::texts(jwk, "x5c").ok()?.unwrap_or_default().first() {
+            let certificate = encoding::base64(certificate)?;
+            let (_, parsed) = x509_parser::parse_x509_certificate(&certificate).ok()?;
+            if public.as_deref() != Some(&*parsed.public_key().subject_public_key.data) {
+                return None;
+            }
+            for (thumbprint, hash) in thumbprints.iter_mut().zip([&SHA1_FOR_LEGACY_USE_ONLY, &SHA256]) {
+                thumbprint.get_or_insert_with(|| URL_SAFE_NO_PAD.encode(digest(hash, &certificate)));
+            }
+        }
+        Some(Self { id: member("kid")?, kind, curve, algorithm: member("alg")?, thumbprints, public })
     }
+}
+
+/// Providers that encode a Java `BigInteger` add a sign byte, or leave out leading zeros.
+fn magnitude(number: &[u8]) -> Vec<u8> {
+    number.iter().copied().skip_while(|byte| *byte == 0).collect()
+}
+
+fn coordinate(number: &[u8], length: usize) -> Option<Vec<u8>> {
+    let magnitude = magnitude(number);
+    Some([vec![0; length.checked_sub(magnitude.len())?], magnitude].concat())
+}
+
+fn integer(number: &[u8]) -> Vec<u8> {
+    let mut content = magnitude(number);
+    if content.first().is_none_or(|byte| *byte >= 0x80) {
+        content.insert(0, 0);
+    }
+    der::element(der::INTEGER, &content)
 }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::endpoint::{Endpoint, Http, HttpRequest};
+use super::token::unverified_claims;
 use crate::sasl::login_module::LoginModule;
 use crate::sasl::settings::Settings;
 use crate::sasl::{Secret, SettingError, now_ms};
@@ -85,7 +86,7 @@ impl Login {
         let text = ["access_token", "id_token"].into_iter().find_map(|name| response.get(name)?.as_str());
         let text = text.ok_or("the provider's response has no access_token")?;
         // The server verifies the token. Its expiry only schedules the next request.
-        let claims: Value = jsonwebtoken::dangerous::insecure_decode_claims(text).unwrap_or_default();
+        let claims: Value = unverified_claims(text).map(Value::Object).unwrap_or_default();
         let now = now_ms() as f64;
         let milliseconds =
             |json: &Value, name| json.get(name).and_then(Value::as_f64).map(|time| time * 1000.0);

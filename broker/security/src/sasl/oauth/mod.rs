@@ -1,11 +1,14 @@
 //! OAUTHBEARER (RFC 7628) with signed JSON Web Tokens.
 
+mod claims;
 mod client;
+mod encoding;
 mod endpoint;
 mod key_cache;
 mod key_set;
 mod login;
 mod server;
+mod token;
 mod validator;
 
 pub(super) use client::client;

@@ -55,12 +55,27 @@ impl ServerState for Server {
     }
 }
 
-/// The header and the token. Extensions are ignored, as by Kafka's validator.
+/// The header and the token, by Kafka's grammar. Extensions are ignored, as by Kafka's validator.
 fn parse(message: &str) -> Option<(Header<'_>, &str)> {
-    let (header, rest) = split_header(message)?;
+    let (header, rest) =
+        split_header(message).filter(|(header, _)| header.text.starts_with('n') && header.text.is_ascii())?;
     let pairs = rest.strip_prefix(SEPARATOR)?.strip_suffix(SEPARATOR)?.strip_suffix(SEPARATOR)?;
-    let (scheme, token) =
-        pairs.split(SEPARATOR).find_map(|pair| pair.strip_prefix("auth="))?.split_once(' ')?;
-    (scheme.eq_ignore_ascii_case("bearer") && token.len() <= TOKEN_BYTES_MAX)
-        .then(|| (header, token.trim_start()))
+    let pairs: Vec<_> = pairs.split(SEPARATOR).map(pair).collect::<Option<_>>()?;
+
+    let (scheme, token) = pairs.into_iter().rfind(|(key, _)| *key == "auth")?.1.split_once(' ')?;
+    let token = token.trim_start_matches(' ');
+    let is_token = token
+        .trim_end_matches('=')
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-._~+/".contains(&byte));
+    (scheme.eq_ignore_ascii_case("bearer") && is_token && token.len() <= TOKEN_BYTES_MAX)
+        .then_some((header, token))
+}
+
+fn pair(text: &str) -> Option<(&str, &str)> {
+    let (key, value) = text.split_once('=')?;
+    let is_key = !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphabetic());
+    let is_value =
+        !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic() || b" \t\r\n".contains(&byte));
+    (is_key && is_value).then_some((key, value))
 }

@@ -1,14 +1,20 @@
 //! Loads key stores and trust stores. The content tells the format, whatever `ssl.*.type` says: `keytool`
 //! writes PKCS12 into files named `.jks`.
 
+mod ber;
+mod jks;
+mod pbe;
+mod pem;
+mod pkcs12;
+
 use std::io::Read as _;
 use std::path::Path;
 
-use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::error::{Fault, TlsError};
-use super::{Settings, jks, pem, setting};
+use super::{Settings, setting};
+use crate::jvm;
 
 const STORE_BYTES_MAX: u64 = 16 << 20;
 /// The system's certificate authorities stand in for Java's `cacerts`.
@@ -22,6 +28,14 @@ pub(super) struct KeyEntry {
     pub(super) origin: String,
     pub(super) key: PrivateKeyDer<'static>,
     pub(super) chain: Chain,
+}
+
+/// The content of a trust store, with the key and file that it came from.
+pub(super) struct Trusted {
+    pub(super) origin: String,
+    /// Whether no store is configured, so that these are the system's certificate authorities.
+    pub(super) is_default: bool,
+    pub(super) certificates: Chain,
 }
 
 enum Format {
@@ -65,32 +79,53 @@ pub(super) fn keys(settings: &Settings) -> Result<Vec<KeyEntry>, TlsError> {
     Ok(found.into_iter().map(|(key, chain)| KeyEntry { origin: origin.clone(), key, chain }).collect())
 }
 
-/// The origin and certificates of the configured trust store, or else of the system's.
-pub(super) fn trusted(settings: &Settings) -> Result<(String, Chain), TlsError> {
-    let get = |key| setting(settings, key);
-    let (origin, found) = match (get("ssl.truststore.location"), get("ssl.truststore.certificates")) {
-        (None, None) => return Ok(system_bundle()),
-        (Some(path), None) => {
-            let found = read(path).and_then(|bytes| trusted_of(&bytes, get("ssl.truststore.password")));
-            (format!("ssl.truststore.location={path}"), found)
-        }
-        (None, Some(text)) => ("ssl.truststore.certificates".to_owned(), pem::certificates(text)),
+/// The configured trust store, or else that of the JVM options, or else the system's.
+pub(super) fn trusted(settings: &Settings) -> Result<Trusted, TlsError> {
+    const LOCATION: &str = "ssl.truststore.location";
+    const CERTIFICATES: &str = "ssl.truststore.certificates";
+    const PASSWORD: &str = "ssl.truststore.password";
+    let from_file = |key: &str, path: &str, password_key: &str| {
+        let password = settings.get(password_key).map(|password| password.trim());
+        (format!("{key}={path}"), read(path).and_then(|bytes| trusted_of(&bytes, password, password_key)))
+    };
+
+    let (origin, found) = match (setting(settings, LOCATION), setting(settings, CERTIFICATES)) {
+        (Some(path), None) => from_file(LOCATION, path, PASSWORD),
+        (None, Some(text)) => (CERTIFICATES.to_owned(), pem::certificates(text)),
         (Some(_), Some(_)) => {
-            let fault = Fault::new("ssl.truststore.location is set as well", "Remove one of them");
-            return Err(fault.at("ssl.truststore.certificates"));
+            return Err(
+                Fault::new("ssl.truststore.location is set as well", "Remove one of them").at(CERTIFICATES)
+            );
+        }
+        (None, None) => {
+            // A store was meant, as when a template's variable is not set. Other authorities must not replace it.
+            if let Some(key) =
+                [LOCATION, CERTIFICATES, PASSWORD].into_iter().find(|key| settings.contains_key(*key))
+            {
+                let remedy =
+                    "Name a trust store, or remove the key to trust the system's certificate authorities";
+                return Err(Fault::new("the key is set, but no trust store is named", remedy).at(key));
+            }
+            let Some(path) = settings.get(jvm::TRUST_STORE) else { return Ok(system_bundle()) };
+            from_file(jvm::TRUST_STORE, path, jvm::TRUST_STORE_PASSWORD)
         }
     };
-    let found = found.map_err(|fault| fault.at(&origin))?;
-    if found.is_empty() {
+
+    let certificates = found.map_err(|fault| fault.at(&origin))?;
+    if certificates.is_empty() {
         let remedy = "Add the certificate authority with `keytool -importcert`, or give its PEM file";
         return Err(Fault::new("there is no trusted certificate", remedy).at(&origin));
     }
-    Ok((origin, found))
+    Ok(Trusted { origin, is_default: false, certificates })
 }
 
-fn system_bundle() -> (String, Chain) {
-    let found = SYSTEM_BUNDLES.iter().find_map(|path| trusted_of(&read(path).ok()?, None).ok());
-    ("the system's certificate authorities".to_owned(), found.unwrap_or_default())
+fn system_bundle() -> Trusted {
+    let certificates = |path: &&str| pem::certificates(&String::from_utf8_lossy(&read(path).ok()?)).ok();
+    Trusted {
+        origin: "the system's certificate authorities".to_owned(),
+        is_default: true,
+        certificates: SYSTEM_BUNDLES.iter().find_map(certificates).unwrap_or_default(),
+    }
 }
 
 fn read(path: &str) -> Result<Vec<u8>, Fault> {
@@ -156,34 +191,33 @@ fn keys_of(
                 .collect()
         }
         Format::Pkcs12 => {
-            let store = pkcs12(bytes, password, PASSWORD)?;
-            let keys = store.entries().filter_map(|(_, entry)| {
-                let KeyStoreEntry::PrivateKeyChain(entry) = entry else { return None };
-                let chain = entry.certs().iter().map(|certificate| certificate.as_der().to_vec().into());
-                Some((PrivateKeyDer::Pkcs8(entry.key().as_der().to_vec().into()), chain.collect()))
-            });
-            Ok(keys.collect())
+            let password = password.unwrap_or_default();
+            let store =
+                pkcs12::Store::read(bytes, Some(password)).map_err(|failure| failure.explain(PASSWORD))?;
+            // keytool ignores `-keypass` for this format, so a configured key password is often not the key's.
+            let passwords = Vec::from_iter(key_password.into_iter().chain([password]));
+            store.keys(&passwords).map_err(|failure| failure.explain("ssl.key.password"))
         }
     }
 }
 
 /// As in Java, a key entry contributes its own certificate, but not its issuers.
-fn trusted_of(bytes: &[u8], password: Option<&str>) -> Result<Chain, Fault> {
-    const PASSWORD: &str = "ssl.truststore.password";
+fn trusted_of(bytes: &[u8], password: Option<&str>, password_key: &str) -> Result<Chain, Fault> {
     match format(bytes)? {
         Format::Pem => pem::certificates(&String::from_utf8_lossy(bytes)),
         Format::Jks => {
-            let entries = jks_entries(bytes, password, PASSWORD)?;
+            let entries = jks_entries(bytes, password.filter(|it| !it.is_empty()), password_key)?;
             Ok(entries.into_iter().filter_map(|entry| entry.chain.into_iter().next()).collect())
         }
         Format::Pkcs12 => {
-            let store = pkcs12(bytes, password, PASSWORD)?;
-            let certificates = store.entries().filter_map(|(_, entry)| match entry {
-                KeyStoreEntry::Certificate(certificate) => Some(certificate),
-                KeyStoreEntry::PrivateKeyChain(entry) => entry.certs().first(),
-                KeyStoreEntry::Secret(_) => None,
-            });
-            Ok(certificates.map(|certificate| certificate.as_der().to_vec().into()).collect())
+            let store =
+                pkcs12::Store::read(bytes, password).map_err(|failure| failure.explain(password_key))?;
+            let trusted = store.trusted();
+            if trusted.is_empty() && store.is_partial {
+                Err(Fault::password(password_key))
+            } else {
+                Ok(trusted)
+            }
         }
     }
 }
@@ -193,21 +227,4 @@ fn jks_entries<'a>(bytes: &'a [u8], password: Option<&str>, key: &str) -> Result
         return Err(Fault::password(key));
     }
     jks::entries(bytes).ok_or_else(|| Fault::damaged("an incomplete JKS entry"))
-}
-
-fn pkcs12(bytes: &[u8], password: Option<&str>, key: &str) -> Result<KeyStore, Fault> {
-    use p12_keystore::error::Error;
-    KeyStore::from_pkcs12(bytes, password.unwrap_or_default(), Pkcs12ImportPolicy::Strict).map_err(|error| {
-        match error {
-            Error::MacError(_) => Fault::password(key),
-            Error::Pkcs5Error(_) | Error::UnpadError => Fault::new(
-                "an entry cannot be decrypted with the store's password",
-                format!("Check {key}; a PKCS12 store and its key need the same password"),
-            ),
-            error => Fault::new(
-                format!("cannot read it as PKCS12 ({error})"),
-                "Write it again with `keytool -importkeystore -deststoretype PKCS12`, or use PEM",
-            ),
-        }
-    })
 }

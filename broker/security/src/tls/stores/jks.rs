@@ -7,7 +7,7 @@ use bytes::Buf as _;
 use jks::common::{PRIVATE_KEY_TAG, TRUSTED_CERT_TAG, VERSION_02, WHITENER_MESSAGE};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::error::Fault;
+use crate::tls::error::Fault;
 
 pub(super) const MAGIC: &[u8] = b"\xfe\xed\xfe\xed";
 pub(super) const JCEKS_MAGIC: &[u8] = b"\xce\xce\xce\xce";

@@ -1,0 +1,158 @@
+//! The JVM options that Kafka would be started with. Some of them are security settings, so each of those is either
+//! honoured or refused.
+//!
+//! A system property `NAME` becomes the setting `-DNAME`, which no key of Kafka's can be taken for.
+
+use std::collections::BTreeMap;
+
+type Settings = BTreeMap<String, String>;
+
+/// The setting with the path of the JVM's default trust store.
+pub const TRUST_STORE: &str = "-Djavax.net.ssl.trustStore";
+pub(crate) const TRUST_STORE_PASSWORD: &str = "-Djavax.net.ssl.trustStorePassword";
+pub(crate) const JAAS_FILE: &str = "-Djava.security.auth.login.config";
+
+/// The variables that hold options. A later one overrides an earlier one. The JVM itself reads those with `JAVA` in
+/// their name, and Kafka's start scripts pass on the others.
+const VARIABLES: [&str; 10] = [
+    "JAVA_TOOL_OPTIONS",
+    "JDK_JAVA_OPTIONS",
+    "KAFKA_HEAP_OPTS",
+    "KAFKA_JVM_PERFORMANCE_OPTS",
+    "KAFKA_GC_LOG_OPTS",
+    "KAFKA_JMX_OPTS",
+    "KAFKA_LOG4J_OPTS",
+    "KAFKA_OPTS",
+    "EXTRA_ARGS",
+    "_JAVA_OPTIONS",
+];
+
+/// The beginnings of the options that name a file with further options or security properties.
+const INDIRECT: [&str; 3] = ["@", "-XX:VMOptionsFile", "-Djava.security.properties"];
+/// The beginnings of the options that narrow which peers Java's TLS accepts.
+const TLS_RESTRICTIONS: [&str; 8] = [
+    "-Dcom.sun.net.ssl.checkRevocation",
+    "-Djdk.certpath.",
+    "-Djdk.tls.client.",
+    "-Djdk.tls.disabledAlgorithms",
+    "-Djdk.tls.maxCertificateChainLength",
+    "-Djdk.tls.namedGroups",
+    "-Djdk.tls.server.",
+    "-Docsp.",
+];
+/// The ends of those among them that do not. Kafka overrides the protocols with `ssl.enabled.protocols`.
+const HARMLESS: [&str; 5] = [
+    ".protocols",
+    "disableExtensions",
+    "enableCAExtension",
+    "enableSessionTicketExtension",
+    "enableStatusRequestExtension",
+];
+
+/// A variable whose options cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("it has an unclosed quote, so its JVM options cannot be read")]
+#[non_exhaustive]
+pub struct OptionsError {
+    /// The variable's name.
+    pub variable: &'static str,
+}
+
+/// Whether a setting comes from a JVM option.
+#[must_use]
+pub fn is_option(key: &str) -> bool {
+    key.starts_with(['-', '@'])
+}
+
+/// The JVM options of the environment, as settings for [`tls`](crate::tls) and [`sasl`](crate::sasl). `variable`
+/// gives the value of an environment variable.
+///
+/// # Errors
+/// When a variable has an unclosed quote.
+pub fn settings(variable: impl Fn(&str) -> Option<String>) -> Result<Settings, OptionsError> {
+    let mut settings = Settings::new();
+    settings.extend(variable("HOME").map(|home| ("-Duser.home".to_owned(), home)));
+    for name in VARIABLES {
+        let text = variable(name).unwrap_or_default();
+        for word in split(name, &text).ok_or(OptionsError { variable: name })? {
+            let (key, value) = word.split_once('=').unwrap_or((&word, ""));
+            if key.starts_with("-D") || INDIRECT.iter().any(|option| key.starts_with(option)) {
+                settings.insert(key.to_owned(), value.to_owned());
+            }
+        }
+    }
+    Ok(settings)
+}
+
+/// The start scripts split at white space and keep quotes, so a quote can be part of a password. The JVM removes
+/// quotes. So does this where Kafka could not start otherwise: around an option, or around the JAAS file's path.
+fn split(variable: &str, text: &str) -> Option<Vec<String>> {
+    const QUOTES: [char; 2] = ['"', '\''];
+    let is_quoted =
+        |word: &str| word.trim_start_matches(JAAS_FILE).trim_start_matches('=').starts_with(QUOTES);
+    if !variable.contains("JAVA") && !text.split_ascii_whitespace().any(is_quoted) {
+        return Some(text.split_ascii_whitespace().map(str::to_owned).collect());
+    }
+
+    let mut words = vec![String::new()];
+    let mut open_quote = None;
+    for letter in text.chars() {
+        match open_quote {
+            Some(quote) if quote == letter => open_quote = None,
+            None if QUOTES.contains(&letter) => open_quote = Some(letter),
+            None if letter.is_ascii_whitespace() => words.push(String::new()),
+            _ => words.last_mut()?.push(letter),
+        }
+    }
+    match (open_quote, &words[..]) {
+        (Some(_), _) => None,
+        // The whole value is in quotes, as an env file or a Compose list leaves it.
+        (None, [all]) if !variable.contains("JAVA") && all.contains(" -") => split(variable, all),
+        (None, _) => Some(words),
+    }
+}
+
+/// An option that names a file with further settings, which is not read.
+pub(crate) fn indirect(settings: &Settings) -> Option<&str> {
+    settings.keys().map(String::as_str).find(|key| INDIRECT.iter().any(|option| key.starts_with(option)))
+}
+
+/// An option with which Java might refuse a TLS peer that this crate accepts.
+pub(crate) fn tls_restriction(settings: &Settings) -> Option<&str> {
+    let restricts = |(key, value): &(&String, &String)| {
+        TLS_RESTRICTIONS.iter().any(|option| key.starts_with(option))
+            && !HARMLESS.iter().any(|ending| key.ends_with(ending))
+            && !value.eq_ignore_ascii_case("false")
+    };
+    indirect(settings).or_else(|| settings.iter().find(restricts).map(|(key, _)| key.as_str()))
+}
+
+/// The value of a system property.
+pub(crate) fn property<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
+    settings.get(&format!("-D{name}")).map(String::as_str)
+}
+
+/// Whether a property that lists items has `item`, if it is set.
+pub(crate) fn lists(settings: &Settings, name: &str, item: &str) -> Option<bool> {
+    property(settings, name).map(|list| list.split(',').any(|listed| listed.trim() == item))
+}
+
+/// Replaces each `${name}` with a system property, as Java's `PropertyExpander` does. The error is the name of one
+/// that is not set.
+pub(crate) fn expand<'a>(settings: &Settings, text: &'a str) -> Result<String, &'a str> {
+    let mut expanded = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once("${") {
+        // Java keeps `${{name}}`, and a placeholder without an end.
+        let is_kept = after.starts_with('{');
+        let Some((name, after)) = after.split_once(if is_kept { "}}" } else { "}" }) else { break };
+        expanded.push_str(before);
+        match name {
+            _ if is_kept => expanded.extend(["${", name, "}}"]),
+            "/" | "file.separator" => expanded.push('/'),
+            _ => expanded.push_str(property(settings, name).ok_or(name)?),
+        }
+        rest = after;
+    }
+    Ok(expanded + rest)
+}

@@ -1,0 +1,100 @@
+//! Java's regular expressions, for the rules that turn a name into a principal.
+//!
+//! Patterns are translated, because the same text can mean something else to a Rust engine: Java's `\w`, `\d` and
+//! `(?i)` know only ASCII, and its `.` and `$` know more line terminators.
+
+mod classes;
+mod translate;
+
+use fancy_regex::{Captures, Regex};
+
+/// A pattern that is not valid, or that has no equivalent.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PatternError {
+    #[error("{0} is expected")]
+    Expected(&'static str),
+    #[error("{0} is not supported")]
+    Unsupported(String),
+    #[error("{0}")]
+    Engine(Box<fancy_regex::Error>),
+}
+
+/// Java throws an exception here, or the match takes too long. The client must be refused: a later rule might give it
+/// a name that this one was to withhold.
+#[derive(Debug)]
+pub(crate) struct MatchError;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Pattern {
+    anywhere: Regex,
+    whole: Regex,
+}
+
+impl Pattern {
+    pub(crate) fn new(java: &str) -> Result<Self, PatternError> {
+        let translated = translate::translate(java)?;
+        let compile = |text: &str| Regex::new(text).map_err(|error| PatternError::Engine(error.into()));
+        Ok(Self { anywhere: compile(&translated)?, whole: compile(&format!(r"\A(?:{translated})\z"))? })
+    }
+
+    pub(crate) fn group_count(&self) -> usize {
+        self.anywhere.captures_len().saturating_sub(1)
+    }
+
+    /// Java's `matches`.
+    pub(crate) fn matches(&self, text: &str) -> Result<bool, MatchError> {
+        self.whole.is_match(text).map_err(|_| MatchError)
+    }
+
+    /// Java's `replaceAll`, for the first `limit` matches. It also takes an empty match directly after another.
+    pub(crate) fn replace(&self, text: &str, replacement: &str, limit: usize) -> Result<String, MatchError> {
+        let mut result = String::new();
+        let mut copied = 0;
+        let mut from = 0;
+        for _ in 0..limit {
+            if from > text.len() {
+                break;
+            }
+            let Some(found) = self.anywhere.captures_from_pos(text, from).map_err(|_| MatchError)? else {
+                break;
+            };
+            let range = found.get(0).ok_or(MatchError)?.range();
+            result.push_str(text.get(copied..range.start).ok_or(MatchError)?);
+            self.expand(&found, replacement, &mut result).ok_or(MatchError)?;
+
+            let next = text.get(range.end..).and_then(|rest| rest.chars().next());
+            copied = range.end;
+            from = range.end + if range.is_empty() { next.map_or(1, char::len_utf8) } else { 0 };
+        }
+        Ok(result + text.get(copied..).ok_or(MatchError)?)
+    }
+
+    /// Expands `$1`, `${name}` and backslashes. It fails at a reference to a group that the pattern does not have.
+    fn expand(&self, found: &Captures<'_, str>, replacement: &str, result: &mut String) -> Option<()> {
+        let group_after = |group: usize, digit: &char| {
+            Some(group * 10 + digit.to_digit(10)? as usize).filter(|group| *group <= self.group_count())
+        };
+        let mut rest = replacement.chars().peekable();
+        while let Some(letter) = rest.next() {
+            if letter != '$' {
+                result.push(if letter == '\\' { rest.next()? } else { letter });
+                continue;
+            }
+
+            let group = if rest.next_if_eq(&'{').is_some() {
+                let name: String = std::iter::from_fn(|| rest.next_if(char::is_ascii_alphanumeric)).collect();
+                rest.next_if_eq(&'}')?;
+                self.anywhere.capture_names().position(|known| known == Some(name.as_str()))?
+            } else {
+                let mut group = group_after(0, &rest.next()?)?;
+                while let Some(longer) = rest.peek().and_then(|digit| group_after(group, digit)) {
+                    group = longer;
+                    rest.next();
+                }
+                group
+            };
+            result.extend(found.get(group).map(|group| group.as_str()));
+        }
+        Some(())
+    }
+}

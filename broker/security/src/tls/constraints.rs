@@ -1,0 +1,81 @@
+//! The two points in which Java applies name constraints more strictly than AWS-LC: a common name stands in for a
+//! missing DNS name or address, and directory names are compared with their string types.
+
+use std::net::IpAddr;
+
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::{GeneralName, GeneralSubtree};
+
+use super::certificate::{alternative_names, common_name};
+use super::name::Canonical;
+
+/// Whether the name constraints of `issuer` allow the subject of `certificate`.
+pub(super) fn allow_subject(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
+    let subject = certificate.subject();
+    let is_within = |base: &GeneralName<'_>| match base {
+        GeneralName::DirectoryName(base) => Some(Canonical::of(subject).is_within(&Canonical::of(base))),
+        _ => None,
+    };
+    (subject.iter().next().is_none() || allow(issuer, is_within)) && allow_common_name(issuer, certificate)
+}
+
+fn allow_common_name(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
+    let Some(name) = common_name(certificate) else { return true };
+    let alternatives = alternative_names(certificate);
+    if let Ok(address) = name.parse() {
+        return alternatives.iter().any(|name| matches!(name, GeneralName::IPAddress(_)))
+            || allow_address(issuer, address);
+    }
+
+    let is_label = |label: &str| {
+        label.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && label.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-')
+    };
+    !name.split('.').all(is_label)
+        || alternatives.iter().any(|name| matches!(name, GeneralName::DNSName(_)))
+        || allow_host(issuer, &name)
+}
+
+/// Whether the name constraints of `issuer` allow a DNS name.
+pub(super) fn allow_host(issuer: &X509Certificate<'_>, host: &str) -> bool {
+    let host = host.to_ascii_lowercase();
+    allow(issuer, |base| {
+        let GeneralName::DNSName(base) = base else { return None };
+        let prefix = host.strip_suffix(&base.to_ascii_lowercase());
+        Some(
+            prefix.is_some_and(|it| {
+                it.is_empty() || it.ends_with('.') || base.is_empty() || base.starts_with('.')
+            }),
+        )
+    })
+}
+
+fn allow_address(issuer: &X509Certificate<'_>, address: IpAddr) -> bool {
+    let address = match address {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    };
+    allow(issuer, |base| {
+        let GeneralName::IPAddress(base) = base else { return None };
+        let (network, mask) = base.split_at(base.len() / 2);
+        let mut bytes = address.iter().zip(network).zip(mask);
+        Some(
+            network.len() == address.len() && bytes.all(|((own, network), mask)| (own ^ network) & mask == 0),
+        )
+    })
+}
+
+/// `is_within` tells whether the name is in a subtree, and returns `None` for a subtree of another type.
+fn allow(issuer: &X509Certificate<'_>, is_within: impl Fn(&GeneralName<'_>) -> Option<bool>) -> bool {
+    let constraints = match issuer.name_constraints() {
+        Ok(Some(extension)) => extension.value,
+        Ok(None) => return true,
+        Err(_) => return false,
+    };
+    let matches = |subtrees: &Option<Vec<GeneralSubtree<'_>>>| -> Vec<bool> {
+        subtrees.iter().flatten().filter_map(|subtree| is_within(&subtree.base)).collect()
+    };
+    let permitted = matches(&constraints.permitted_subtrees);
+    (permitted.is_empty() || permitted.contains(&true))
+        && !matches(&constraints.excluded_subtrees).contains(&true)
+}

@@ -1,0 +1,75 @@
+//! Matches a certificate with the host that was dialled, as Java's `HostnameChecker` does.
+
+use std::net::IpAddr;
+
+use rustls::pki_types::ServerName;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
+
+use super::certificate::{address, alternative_names, common_name};
+use super::constraints;
+
+/// `issuers` are those of the validated path. `is_public` tells that it ends at one of the system's authorities.
+pub(super) fn matches(
+    own: &X509Certificate<'_>,
+    issuers: &[X509Certificate<'_>],
+    host: &ServerName<'_>,
+    is_public: bool,
+) -> bool {
+    let names = alternative_names(own);
+    let host = match host {
+        ServerName::DnsName(host) => host.as_ref().trim_end_matches('.').to_ascii_lowercase(),
+        ServerName::IpAddress(host) => {
+            let host = Some(IpAddr::from(*host));
+            return names
+                .iter()
+                .any(|name| matches!(name, GeneralName::IPAddress(it) if address(it) == host));
+        }
+        _ => return false,
+    };
+
+    let mut templates = Vec::from_iter(names.iter().filter_map(|name| match name {
+        GeneralName::DNSName(name) => Some((*name).to_owned()),
+        _ => None,
+    }));
+    if templates.is_empty() {
+        templates.extend(common_name(own));
+    }
+    // The validator takes a common name and a partial wildcard literally, so either could evade name constraints.
+    templates.iter().any(|template| matches_template(&host, &template.to_ascii_lowercase(), is_public))
+        && issuers.iter().all(|issuer| constraints::allow_host(issuer, &host))
+}
+
+/// Wildcards count only in the first label, and need a domain after them.
+fn matches_template(host: &str, template: &str, is_public: bool) -> bool {
+    // Java takes only letters, digits and hyphens for a host name.
+    if host.contains('_') {
+        return false;
+    }
+    let (Some((label, domain)), Some((pattern, wanted))) = (host.split_once('.'), template.split_once('.'))
+    else {
+        return host == template;
+    };
+    let Some((prefix, pattern)) = pattern.split_once('*') else { return host == template };
+    // Nobody owns all of a public top-level domain.
+    if domain != wanted || (is_public && !domain.contains('.')) {
+        return false;
+    }
+
+    let (middle, suffix) = pattern.rsplit_once('*').unwrap_or(("", pattern));
+    let rest = label.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
+    rest.and_then(|rest| middle.split('*').try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)))
+        .is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::matches_template;
+
+    #[test]
+    fn a_public_authority_cannot_vouch_for_a_whole_top_level_domain() {
+        assert!(matches_template("example.com", "*.com", false));
+        assert!(!matches_template("example.com", "*.com", true));
+        assert!(matches_template("login.example.com", "*.example.com", true));
+    }
+}
