@@ -23,7 +23,7 @@ table! {
     "ssl.keystore.location", Text, None, PerBroker;
     /// Password of the key store.
     "ssl.keystore.password", Text, None, PerBroker;
-    /// Password of the private key in JKS or PEM.
+    /// Password of the private key, if it is not the store's.
     "ssl.key.password", Text, None, PerBroker;
     /// Private key in PEM, instead of a key store file.
     "ssl.keystore.key", Text, None, PerBroker;
@@ -31,8 +31,8 @@ table! {
     "ssl.keystore.certificate.chain", Text, None, PerBroker;
     /// No effect. The content of a store tells its format.
     "ssl.keystore.type", Text, Some("JKS"), PerBroker;
-    /// File with the trusted certificates, in PEM, PKCS12 or JKS. Reloaded when it changes. Defaults to the
-    /// system's certificate authorities.
+    /// File with the trusted certificates, in PEM, PKCS12 or JKS. Reloaded when it changes. ssl.client.auth
+    /// needs a trust store. Outgoing connections default to the system's certificate authorities.
     "ssl.truststore.location", Text, None, PerBroker;
     /// Password of the trust store.
     "ssl.truststore.password", Text, None, PerBroker;
@@ -58,11 +58,11 @@ table! {
     "ssl.allow.san.changes", Boolean, Some("false"), ReadOnly;
     /// No effect. See ssl.enabled.protocols.
     "ssl.protocol", Text, Some("TLSv1.3"), PerBroker;
-    /// No effect. Plimsoll loads no Java providers.
+    /// Only SunJSSE is accepted.
     "ssl.provider", Text, None, PerBroker;
     /// No effect. Plimsoll loads no Java providers.
     "ssl.keymanager.algorithm", Text, Some("SunX509"), PerBroker;
-    /// No effect. Plimsoll loads no Java providers.
+    /// Only Java's own algorithms are accepted, and all of them mean PKIX.
     "ssl.trustmanager.algorithm", Text, Some("PKIX"), PerBroker;
     /// No effect. Plimsoll loads no Java providers.
     "ssl.secure.random.implementation", Text, None, PerBroker;
@@ -111,6 +111,8 @@ table! {
     "sasl.oauthbearer.clock.skew.seconds", Int(0), Some("30"), ReadOnly;
     /// Claim that holds the user name.
     "sasl.oauthbearer.sub.claim.name", Text, Some("sub"), ReadOnly;
+    /// Claim whose scopes must be neither blank nor repeated. No ACL depends on them.
+    "sasl.oauthbearer.scope.claim.name", Text, Some("scope"), ReadOnly;
     /// URL from which the node gets its own token.
     "sasl.oauthbearer.token.endpoint.url", Text, None, ReadOnly;
     /// Client id for the token endpoint.

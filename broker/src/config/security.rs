@@ -56,6 +56,7 @@ mod tests {
         for (key, value) in [
             ("authorizer.class.name", "com.example.Authorizer"),
             ("listener.name.internal.ssl.engine.factory.class", "com.example.Engine"),
+            ("ssl.provider", "BCJSSE"),
             ("create.topic.policy.class.name", "com.example.Policy"),
         ] {
             assert_eq!(check(key, value).unwrap_err().key, key);

@@ -1,7 +1,7 @@
 //! Classifies a key of `server.properties`, and finds the nearest key for one that is unknown.
 
 use super::broker::BROKER;
-use super::key::items;
+use super::key::{Properties, items};
 use super::legacy::RENAMED;
 use super::listener::split_prefix;
 use super::listener_keys::{LISTENER, listener_key};
@@ -81,6 +81,11 @@ fn implemented() -> impl Iterator<Item = &'static str> {
 fn unimplemented() -> impl Iterator<Item = &'static str> {
     let with_values = UNSUPPORTED.iter().chain(REFUSED).flat_map(|group| group.keys).map(|(key, _)| *key);
     with_values.chain(IRRELEVANT.iter().flat_map(|group| group.keys).copied())
+}
+
+/// The keys that neither broker knows, each with the one that was probably meant.
+pub(crate) fn unknown_keys(properties: &Properties) -> impl Iterator<Item = (&str, Option<String>)> {
+    properties.keys().filter(|key| support(key).is_none()).map(|key| (key.as_str(), nearest(key)))
 }
 
 /// The key that was probably meant: one with nearly the same spelling, or the broker's form of a topic's key.

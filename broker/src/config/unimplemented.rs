@@ -64,7 +64,7 @@ pub static IRRELEVANT: &[KeyGroup<&str>] = &[
     ] },
     KeyGroup { reason: "These select Java's implementations; a store's content tells its format.", keys: &[
         "ssl.keymanager.algorithm", "ssl.keystore.type", "ssl.protocol", "ssl.secure.random.implementation",
-        "ssl.trustmanager.algorithm", "ssl.truststore.type",
+        "ssl.truststore.type",
     ] },
     KeyGroup { reason: "Plimsoll renews its own tickets and tokens.", keys: &[
         "sasl.kerberos.kinit.cmd", "sasl.kerberos.min.time.before.relogin",
@@ -72,9 +72,6 @@ pub static IRRELEVANT: &[KeyGroup<&str>] = &[
         "sasl.login.connect.timeout.ms", "sasl.login.refresh.buffer.seconds",
         "sasl.login.refresh.min.period.seconds", "sasl.login.refresh.window.jitter",
         "sasl.login.retry.backoff.max.ms", "sasl.login.retry.backoff.ms",
-    ] },
-    KeyGroup { reason: "ACLs do not depend on a token's scope.", keys: &[
-        "sasl.oauthbearer.scope.claim.name",
     ] },
     KeyGroup { reason: "Tiered storage is built in, keeps its metadata in the store, and sizes its own threads, \
         caches and retries.", keys: &[
@@ -123,7 +120,6 @@ pub static UNSUPPORTED: &[KeyGroup<(&str, &str)>] = &[
         ("group.streams.assignors", "sticky"),
         ("kafka.metrics.reporters", ""),
         ("metric.reporters", "org.apache.kafka.common.metrics.JmxReporter"),
-        ("ssl.provider", ""),
     ] },
     KeyGroup { reason: "Compaction is not throttled.", keys: &[
         ("log.cleaner.io.max.bytes.per.second", "1.7976931348623157E308"),
@@ -196,6 +192,7 @@ pub static REFUSED: &[KeyGroup<(&str, &str)>] = &[
     ] },
     KeyGroup { reason: "Plimsoll does not implement Java security providers.", keys: &[
         ("security.providers", ""),
+        ("ssl.provider", "SunJSSE"),
     ] },
     KeyGroup { reason: "Plimsoll does not implement custom SSL engines.", keys: &[
         ("ssl.engine.factory.class", "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"),

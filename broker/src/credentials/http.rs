@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
 use hyper::{Method, Request, Uri};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
@@ -49,6 +49,8 @@ async fn send(request: &HttpRequest) -> io::Result<Vec<u8>> {
 fn message(request: &HttpRequest, uri: &Uri) -> hyper::http::Result<Request<Full<Bytes>>> {
     let mut message = Request::get(uri.path_and_query().map_or("/", |path| path.as_str()))
         .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
+        // Some firewalls in front of providers refuse a request without one.
+        .header(USER_AGENT, concat!("plimsoll/", env!("CARGO_PKG_VERSION")))
         .header(ACCEPT, "application/json");
     if let Some(authorization) = &request.authorization {
         message = message.header(AUTHORIZATION, authorization.expose());
@@ -72,4 +74,22 @@ async fn exchange(
     }
     let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
     Ok(body.map_err(io::Error::other)?.to_bytes().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_names_its_user_agent() {
+        let request = HttpRequest {
+            url: "http://127.0.0.1/keys".to_owned(),
+            tls: [].into(),
+            timeout: std::time::Duration::ZERO,
+            authorization: None,
+            form: None,
+        };
+        let message = message(&request, &request.url.parse().unwrap()).unwrap();
+        assert!(message.headers()[USER_AGENT].as_bytes().starts_with(b"plimsoll/"));
+    }
 }

@@ -43,6 +43,8 @@ listener.name.clients.plain.sasl.jaas.config=org.apache.kafka.common.security.pl
 pub(crate) struct Server {
     directory: TempDir,
     process: Option<Child>,
+    /// The value of `KAFKA_OPTS`, for the node and for commands.
+    pub(crate) options: &'static str,
 }
 
 /// Repeats `attempt` until it has a result.
@@ -53,7 +55,7 @@ pub(crate) async fn until<T>(what: &str, attempt: impl AsyncFnMut() -> Option<T>
 impl Server {
     /// Writes the files of a node with `properties` after the common ones, and formats it.
     pub(crate) async fn new(authority: &Authority, properties: &str) -> Self {
-        let server = Self { directory: tempfile::tempdir().unwrap(), process: None };
+        let server = Self { directory: tempfile::tempdir().unwrap(), process: None, options: "" };
         server.write("ca.pem", &authority.pem());
         server.write("node.pem", &authority.issue("node", 2100));
         server.configure(properties);
@@ -83,6 +85,7 @@ impl Server {
     fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_plimsoll"));
         command.args(arguments.split(' ')).current_dir(&self.directory).env_clear().kill_on_drop(true);
+        command.env("KAFKA_OPTS", self.options);
         command
     }
 

@@ -23,6 +23,7 @@ async fn a_setting_that_cannot_be_enforced_stops_start_up_with_its_cause() {
                 .to_owned(),
             "no private key",
         ),
+        ("ssl.truststore.location=".to_owned(), "no trust store is named"),
         ("ssl.client.auth=yes".to_owned(), "none, requested or required"),
         ("ssl.principal.mapping.rules=CN".to_owned(), "does not begin with a rule"),
         ("ssl.engine.factory.class=com.example.Engine".to_owned(), "custom SSL engines"),
@@ -47,6 +48,34 @@ async fn a_setting_that_cannot_be_enforced_stops_start_up_with_its_cause() {
             !output.status.success() && error.contains(message) && !error.contains("-secret"),
             "{properties}: {error}"
         );
+    }
+}
+
+#[tokio::test]
+async fn the_trust_store_and_the_passwords_of_kafka_opts_are_used() {
+    let settings = "listener.security.protocol.map=CLIENTS:SASL_SSL,CONTROLLER:SSL
+        sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN";
+    let mut server = Server::new(&Authority::new("ca"), settings).await;
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+    server.write(
+        "jaas",
+        &format!(r#"KafkaServer {{ {module} username=a password="${{a}}" user_a="${{a}}"; }};"#),
+    );
+    server.options = "-Djava.security.auth.login.config=jaas";
+    let refused = server.run("server server.properties").await;
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("the system property a is not set"),
+        "{refused:?}"
+    );
+
+    server.options = "-Djava.security.auth.login.config=jaas -Da=a-secret -Djavax.net.ssl.trustStore=ca.pem";
+    server.spawn();
+    let command = format!("log-dirs --broker {} --command-config client", server.address("CLIENTS").await);
+    for (password, is_admitted) in [("a-secret", true), ("${a}", false)] {
+        let login = format!(r#"sasl.jaas.config={module} username=a password="{password}";"#);
+        server.write("client", &format!("security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n{login}"));
+        let output = server.run(&command).await;
+        assert_eq!(output.status.success(), is_admitted, "{output:?}");
     }
 }
 

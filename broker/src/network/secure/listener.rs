@@ -52,10 +52,8 @@ impl ListenerSecurity {
         let protocol = SecurityProtocol::parse(name)
             .ok_or_else(|| ConfigError::new(KEY, name, SecurityProtocol::EXPECTED))?;
         let usage = Usage { protocol, ..Usage::default() };
-        let tls = protocol
-            .has_tls()
-            .then(|| Tls::load(Source::read(properties.clone()), &usage, None))
-            .transpose()?;
+        let source = protocol.has_tls().then(|| Source::read(properties)).transpose()?;
+        let tls = source.map(|source| Tls::load(source, &usage, None)).transpose()?;
         let sasl = protocol.has_sasl().then(|| Sasl::for_command(properties)).transpose()?;
         let loaded = RwLock::new(Loaded { tls: tls.map(Arc::new), sasl: sasl.map(Arc::new) });
         Ok(Self { usage, loaded, ..Self::default() })
@@ -75,7 +73,8 @@ impl ListenerSecurity {
         properties: &Properties,
     ) -> Result<(Source, Properties), SecurityError> {
         let own = listener_properties(properties, &self.usage.name, self.usage.protocol);
-        Ok((tokio::task::spawn_blocking(|| Source::read(own)).await?, Sasl::source(properties, &self.usage)))
+        let tls = tokio::task::spawn_blocking(move || Source::read(&own)).await??;
+        Ok((tls, Sasl::source(properties, &self.usage)))
     }
 
     /// Loads the parts whose settings or files have changed, without putting them into use.

@@ -5,12 +5,13 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
 use rustls::{ClientConfig, ServerConfig};
+use security::jvm;
 use security::tls::{ClientAuth, MappingRules, STORE_LOCATIONS, Settings, TlsContext, TlsError};
 
 use super::Usage;
-use crate::config::Properties;
+use crate::config::{ConfigError, Properties, with_jvm_options};
 
-/// The `ssl.*` keys and the state of the files that they name. A change of either calls for a reload.
+/// The `ssl.*` keys, the JVM options and the state of the files that they name. A change of either calls for a reload.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Source {
     settings: Settings,
@@ -20,13 +21,15 @@ pub(super) struct Source {
 
 impl Source {
     /// Blocks on the files.
-    pub(super) fn read(mut settings: Properties) -> Self {
-        settings.retain(|key, _| key.starts_with("ssl."));
+    pub(super) fn read(properties: &Properties) -> Result<Self, ConfigError> {
+        let mut settings = with_jvm_options(properties)?;
+        settings.retain(|key, _| key.starts_with("ssl.") || jvm::is_option(key));
         let stamp = |key: &&str| {
             let file = std::fs::metadata(settings.get(*key)?.trim()).ok()?;
             Some((file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
         };
-        Self { files: STORE_LOCATIONS.iter().map(stamp).collect(), settings }
+        let files = STORE_LOCATIONS.iter().chain([&jvm::TRUST_STORE]).map(stamp).collect();
+        Ok(Self { settings, files })
     }
 }
 
