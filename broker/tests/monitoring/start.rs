@@ -114,6 +114,30 @@ async fn a_container_keeps_its_cluster_and_refuses_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_container_founds_no_open_cluster_in_place_of_the_one_that_was_meant() {
+    let mut node = Process::new();
+    let data = node.data();
+    // The node must stay on its own address even if it wrongly starts.
+    let listeners = format!("PLAINTEXT://{}", node.address());
+    let common = [("KAFKA_LOG_DIRS", data.to_str().unwrap()), ("KAFKA_LISTENERS", &listeners)];
+    for (name, value, expected) in [
+        ("KAFKA_CFG_SASL_ENABLED_MECHANISMS", "PLAIN", "KAFKA_CFG_SASL_ENABLED_MECHANISMS"),
+        ("KAFKA_CLIENT_PASSWORDS", "a-secret", "KAFKA_CLIENT_PASSWORDS"),
+        ("KAFKA_ZOOKEEPER_CONNECT", "127.0.0.1:2181", "ZooKeeper mode"),
+        ("KAFKA_PROCESS_ROLE", "broker", "Did you mean process.roles?"),
+        ("KAFKA_AUTHORISER_CLASS_NAME", "a-secret", "Did you mean authorizer.class.name?"),
+        ("KAFKA_ZOOKEEPER_SERVERS", "127.0.0.1", "zookeeper.servers is not a known key"),
+    ] {
+        node.variables.clear();
+        node.set(&common);
+        node.set(&[(name, value)]);
+        let error = node.refusal(&["container", "--config", "server.properties"]).await;
+        assert!(error.contains(expected) && !error.contains("a-secret"), "{name}: {error}");
+        assert!(!data.exists());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_packaged_configuration_has_all_three_coordinators() {
     let [mut node] = cluster(["broker,controller"], &[]);
     let packaged = include_str!("../../../ci/packages/plimsoll/server.properties");

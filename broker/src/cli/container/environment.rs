@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 
+use super::ignored;
 use crate::cli::single_node;
 use crate::config::Properties;
 
@@ -19,6 +20,10 @@ const KAFKA_DEFAULTS: [&str; 2] = ["/tmp/kraft-combined-logs", "/tmp/kafka-logs"
 /// The beginnings of the names that configure the JVM or Log4j, after `KAFKA_`.
 const NOT_PROPERTIES: [&str; 8] =
     ["VERSION", "OPTS", "HEAP_OPTS", "JMX_", "JVM_", "GC_LOG_OPTS", "LOG4J_", "TOOLS_LOG4J_"];
+
+/// The keys that make a node a member of a cluster.
+const CLUSTER_KEYS: [&str; 4] =
+    ["process.roles", "controller.quorum.voters", "controller.quorum.bootstrap.servers", "zookeeper.connect"];
 
 /// Keys that name a file in the secrets directory, each with the key that gets the file's path.
 const FILES: [(&str, &str); 2] = [
@@ -38,6 +43,8 @@ pub(super) fn properties(
     variables: &Variables,
     secrets: &Path,
 ) -> anyhow::Result<Properties> {
+    ignored::check_variables(variables)?;
+
     let mut properties = mounted;
     for (name, value) in variables {
         if let Some(key) = key(name) {
@@ -56,33 +63,30 @@ pub(super) fn properties(
             properties.insert(to.to_owned(), content.trim_end_matches(['\r', '\n']).to_owned());
         }
     }
-    Ok(with_defaults(properties))
+    with_defaults(properties)
 }
 
-fn with_defaults(mut properties: Properties) -> Properties {
+fn with_defaults(mut properties: Properties) -> anyhow::Result<Properties> {
     if !properties.contains_key("log.dirs") && !properties.contains_key("log.dir") {
         let directory = KAFKA_DEFAULTS.into_iter().find(|path| Path::new(path).is_dir()).unwrap_or(VOLUME);
         properties.insert("log.dirs".to_owned(), directory.to_owned());
     }
     // A node that was meant for a cluster must not found one of its own.
-    let is_alone = !properties.keys().any(|key| {
-        ["process.roles", "controller.quorum.voters", "controller.quorum.bootstrap.servers"]
-            .contains(&key.as_str())
-    });
-    if is_alone {
+    if !CLUSTER_KEYS.iter().any(|key| properties.contains_key(*key)) {
+        ignored::check_alone(&properties)?;
         if !properties.contains_key("listeners") {
             properties
                 .entry("advertised.listeners".to_owned())
                 .or_insert("PLAINTEXT://localhost:9092".to_owned());
         }
-        return single_node::properties("0.0.0.0:9092", properties);
+        return Ok(single_node::properties("0.0.0.0:9092", properties));
     }
     if let Some(listeners) =
         properties.get("advertised.listeners").map(|advertised| on_all_interfaces(advertised))
     {
         properties.entry("listeners".to_owned()).or_insert(listeners);
     }
-    properties
+    Ok(properties)
 }
 
 fn on_all_interfaces(listeners: &str) -> String {
@@ -163,8 +167,11 @@ mod tests {
 
     #[test]
     fn only_a_node_that_names_no_role_and_no_controller_is_its_own_cluster() {
-        assert_eq!(with_defaults(map(&[("node.id", "7")]))["controller.quorum.voters"], "7@127.0.0.1:0");
+        assert_eq!(
+            with_defaults(map(&[("node.id", "7")])).unwrap()["controller.quorum.voters"],
+            "7@127.0.0.1:0"
+        );
         let joining = with_defaults(map(&[("controller.quorum.bootstrap.servers", "other:9093")]));
-        assert!(!joining.contains_key("process.roles"));
+        assert!(!joining.unwrap().contains_key("process.roles"));
     }
 }

@@ -1,6 +1,7 @@
 //! `plimsoll container`
 
 mod environment;
+mod ignored;
 
 use std::fs::File;
 use std::io::Write as _;
@@ -59,9 +60,8 @@ impl Container {
         let mut file = File::from(memfd_create("server.properties", MemfdFlags::CLOEXEC)?);
         file.write_all(environment::to_file(&properties).as_bytes())?;
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
-        let config = BrokerConfig::read(&config::load(Path::new(&path), &[])?)?;
         if self.check_ready {
-            return check_ready(&config).await;
+            return check_ready(&BrokerConfig::read(&config::load(Path::new(&path), &[])?)?).await;
         }
         let given = |name| variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
         if let Some(level) = given("KAFKA_LOG4J_ROOT_LOGLEVEL") {
@@ -69,7 +69,7 @@ impl Container {
             log_levels::change(&[("root", Some(level))], false).context("KAFKA_LOG4J_ROOT_LOGLEVEL")?;
         }
         let properties = load_checked(Path::new(&path), &[])?;
-        if is_new(&config, given("CLUSTER_ID"))? {
+        if is_new(&BrokerConfig::read(&properties)?, given("CLUSTER_ID"))? {
             let cluster_id = format!("--cluster-id={}", given("CLUSTER_ID").unwrap_or(DEFAULT_CLUSTER_ID));
             let arguments = ["plimsoll format".to_owned(), cluster_id, format!("--config={path}")];
             FormatCommand::try_parse_from(arguments.into_iter().chain(self.format_options))?.format.run()?;
