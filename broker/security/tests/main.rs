@@ -9,5 +9,6 @@
 
 mod acl;
 mod jvm;
+mod kafka;
 mod sasl;
 mod tls;
