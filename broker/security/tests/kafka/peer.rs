@@ -98,9 +98,8 @@ impl PssKey {
 }
 
 impl SigningKey for PssKey {
-    /// In TLS 1.2, rustls removes the scheme from those that the server has offered.
-    fn choose_scheme(&self, _offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
-        Some(Box::new(self.clone()))
+    fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
+        offered.contains(&PSS_SCHEME).then(|| Box::new(self.clone()) as _)
     }
 
     fn algorithm(&self) -> SignatureAlgorithm {
