@@ -297,7 +297,13 @@ impl Disk {
     /// When something cannot be removed.
     pub fn clear(&self) -> anyhow::Result<()> {
         const ALL: &str = "* .[!.]*";
-        self.remove(ALL).or_else(|_| self.remove(ALL)).inspect(|()| self.events.set(FILLED, false))
+        // A running node creates files meanwhile, so a directory may not be empty when its turn comes.
+        const PASSES_MAX: usize = 20;
+        let mut removed = self.remove(ALL);
+        for _ in 1..PASSES_MAX {
+            removed = removed.or_else(|_| self.remove(ALL));
+        }
+        removed.inspect(|()| self.events.set(FILLED, false))
     }
 
     /// Does by hand what a shell on the disk understands.

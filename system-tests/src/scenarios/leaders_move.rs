@@ -16,7 +16,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let cluster = context.cluster(&Layout::new(3, 1).directory_bytes(512 * MIB))?;
+    let cluster = context.cluster(&Layout::new(3, 1).directory_bytes(2048 * MIB))?;
     let small = cluster
         .nodes()
         .first()
@@ -30,7 +30,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     orders.go_on(context, 500)?;
 
-    context.step("node 1 gets 512 MiB", || small.resize(512 * MIB))?;
+    context.step("node 1 gets 2 GiB", || small.resize(2048 * MIB))?;
     context.partitions("node 1 is in sync again", &cluster, ORDERS, PartitionView::is_whole)?;
     orders.go_on(context, 200)?;
     orders.verify(context, &cluster)?;

@@ -3,6 +3,7 @@
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
+use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "nodes-die",
@@ -13,7 +14,9 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
     let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::load())?;
+    // Small records, so that no disk fills by itself on a slow machine.
+    let load = Load { record_bytes: 1000, ..Orders::load() };
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
 
     for node in 1..=3 {
         kill(context, &mut cluster, &[node])?;

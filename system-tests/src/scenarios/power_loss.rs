@@ -18,7 +18,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let mut cluster = context.cluster(&layout)?;
     let orders = NewTopic::on_three_nodes("orders").config("flush.messages", 1);
     context.create(&cluster, &orders)?;
-    let orders = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("orders", 3) })?;
+    let load = Load { record_bytes: 4096, records_per_second: Some(200), ..Load::new("orders", 3) };
+    let orders = context.load(&cluster, &load)?;
     context.progress("records are written", &orders, 200)?;
     context.step("node 1 has no space left", || {
         let disk = cluster.disk(1, 0)?;

@@ -4,6 +4,7 @@ use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
 use crate::wait::TIMEOUT;
+use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "rolling-upgrade",
@@ -14,7 +15,9 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
     let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::load())?;
+    // Small records, so that no disk fills by itself on a slow machine.
+    let load = Load { record_bytes: 1000, ..Orders::load() };
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
     context.step("fill node 1", || cluster.disk(1, 0)?.fill())?;
     context.partitions("node 1 leads nothing", &cluster, ORDERS, |partition| {
         partition.is_led() && partition.leader != Some(1)

@@ -108,18 +108,21 @@ fn read(
     timeout: Duration,
     is_exhausted: impl Fn(i32, i64) -> bool,
 ) -> anyhow::Result<Contents> {
-    let started = Instant::now();
+    // The timeout is for a consumer that is stuck. A slow machine must not look like that.
+    let mut progressed = Instant::now();
     let mut contents = Contents { unfinished: ends.keys().copied().collect(), ..Contents::default() };
     let mut next = BTreeMap::new();
     let mut stopped_early = BTreeMap::new();
-    while !contents.unfinished.is_empty() && started.elapsed() < timeout {
+    while !contents.unfinished.is_empty() && progressed.elapsed() < timeout {
         if wait::is_interrupted() {
             return Err(WaitError::Interrupted.into());
         }
         match consumer.poll(POLL) {
             Some(Ok(message)) => {
                 stopped_early.remove(&message.partition());
-                next.insert(message.partition(), message.offset() + 1);
+                if next.insert(message.partition(), message.offset() + 1) <= Some(message.offset()) {
+                    progressed = Instant::now();
+                }
                 contents.read.push(Read {
                     reader: FINAL_READER,
                     assignment: 0,
