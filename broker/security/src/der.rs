@@ -1,4 +1,6 @@
-//! Encodes the few ASN.1 values that are compared or printed as bytes.
+//! Encodes and splits the few ASN.1 values that are compared, counted or printed as bytes.
+
+use x509_parser::asn1_rs::{Any, FromDer as _};
 
 pub(crate) const INTEGER: u8 = 0x02;
 pub(crate) const SEQUENCE: u8 = 0x30;
@@ -15,4 +17,15 @@ pub(crate) fn element(identifier: u8, content: &[u8]) -> Vec<u8> {
     }
     element.extend(content);
     element
+}
+
+/// The content of each element in `bytes`, unless one is malformed.
+pub(crate) fn contents(mut bytes: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut contents = Vec::new();
+    while !bytes.is_empty() {
+        let (rest, element) = Any::from_der(bytes).ok()?;
+        contents.push(element.data);
+        bytes = rest;
+    }
+    Some(contents)
 }

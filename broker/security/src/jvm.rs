@@ -30,12 +30,14 @@ const VARIABLES: [&str; 10] = [
 /// The beginnings of the options that name a file with further options or security properties.
 const INDIRECT: [&str; 3] = ["@", "-XX:VMOptionsFile", "-Djava.security.properties"];
 /// The beginnings of the options that narrow which peers Java's TLS accepts.
-const TLS_RESTRICTIONS: [&str; 8] = [
+const TLS_RESTRICTIONS: [&str; 10] = [
+    "-Dcom.redhat.fips",
     "-Dcom.sun.net.ssl.checkRevocation",
     "-Djdk.certpath.",
     "-Djdk.tls.client.",
     "-Djdk.tls.disabledAlgorithms",
     "-Djdk.tls.maxCertificateChainLength",
+    "-Djdk.tls.maxHandshakeMessageSize",
     "-Djdk.tls.namedGroups",
     "-Djdk.tls.server.",
     "-Docsp.",
@@ -48,6 +50,10 @@ const HARMLESS: [&str; 5] = [
     "enableSessionTicketExtension",
     "enableStatusRequestExtension",
 ];
+
+/// The options that restrict TLS with one value.
+const RESTRICTING_VALUES: [(&str, &str); 2] =
+    [("-Djavax.net.ssl.trustStoreType", "PKCS11"), ("-Djdk.tls.allowLegacyMasterSecret", "false")];
 
 /// A variable whose options cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -72,6 +78,7 @@ pub fn is_option(key: &str) -> bool {
 pub fn settings(variable: impl Fn(&str) -> Option<String>) -> Result<Settings, OptionsError> {
     let mut settings = Settings::new();
     settings.extend(variable("HOME").map(|home| ("-Duser.home".to_owned(), home)));
+    settings.extend(variable("USER").map(|user| ("-Duser.name".to_owned(), user)));
     for name in VARIABLES {
         let text = variable(name).unwrap_or_default();
         for word in split(name, &text).ok_or(OptionsError { variable: name })? {
@@ -120,6 +127,9 @@ pub(crate) fn indirect(settings: &Settings) -> Option<&str> {
 /// An option with which Java might refuse a TLS peer that this crate accepts.
 pub(crate) fn tls_restriction(settings: &Settings) -> Option<&str> {
     let restricts = |(key, value): &(&String, &String)| {
+        if let Some((_, restricting)) = RESTRICTING_VALUES.iter().find(|(option, _)| option == key) {
+            return value.eq_ignore_ascii_case(restricting);
+        }
         TLS_RESTRICTIONS.iter().any(|option| key.starts_with(option))
             && !HARMLESS.iter().any(|ending| key.ends_with(ending))
             && !value.eq_ignore_ascii_case("false")
@@ -150,9 +160,23 @@ pub(crate) fn expand<'a>(settings: &Settings, text: &'a str) -> Result<String, &
         match name {
             _ if is_kept => expanded.extend(["${", name, "}}"]),
             "/" | "file.separator" => expanded.push('/'),
-            _ => expanded.push_str(property(settings, name).ok_or(name)?),
+            _ => {
+                let value = property(settings, name).map(str::to_owned).or_else(|| built_in(name));
+                expanded.push_str(&value.ok_or(name)?);
+            }
         }
         rest = after;
     }
     Ok(expanded + rest)
+}
+
+/// The value that the JVM gives a system property on Linux.
+fn built_in(name: &str) -> Option<String> {
+    match name {
+        "java.io.tmpdir" => Some("/tmp".to_owned()),
+        "line.separator" => Some("\n".to_owned()),
+        "path.separator" => Some(":".to_owned()),
+        "user.dir" => std::env::current_dir().ok()?.into_os_string().into_string().ok(),
+        _ => None,
+    }
 }

@@ -44,7 +44,9 @@ fn an_option_that_restricts_tls_is_refused_by_name() {
         "-Djava.security.properties=strict.security",
         "-Djdk.tls.server.cipherSuites=TLS_AES_256_GCM_SHA384",
         "-Djdk.tls.namedGroups=secp384r1",
-        "-Djavax.net.ssl.trustStore=NONE",
+        "-Djdk.tls.allowLegacyMasterSecret=false",
+        "-Djavax.net.ssl.trustStoreType=PKCS11",
+        "-Dcom.redhat.fips=true",
         "-XX:VMOptionsFile=options",
         "@options",
     ] {

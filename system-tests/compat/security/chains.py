@@ -91,6 +91,12 @@ def leaves(cases: Cases) -> None:
         "critical-policy": [policy(POLICY, True)],
         "policy-qualifiers": [policy(POLICY, False, True)],
         "critical-policy-qualifiers": [policy(POLICY, True, True)],
+        "relative-uri": [names(dns("app"), uri("app"))],
+        "uri-with-space": [names(uri("spiffe://acme.example/my app"))],
+        "urn": [names(uri("urn:uuid:0f6b6a0c-7a52-4b0e-9d3c-1d2f3a4b5c6d"))],
+        "key-usage-with-padding": [extension("2.5.29.15", element(0x03, b"\7\x81"), True)],
+        "empty-policies": [extension("2.5.29.32", sequence())],
+        "repeated-policy": [extension("2.5.29.32", sequence(*[sequence(oid(POLICY))] * 2))],
         "critical-names": [names(uri("spiffe://acme.example/app"), critical=True)],
     }.items():
         cases.accept(f"leaf/{label}", [issue(APP, root, *extensions)])
@@ -108,6 +114,8 @@ def leaves(cases: Cases) -> None:
     cases.accept("leaf/subject-of-root-forged", [issue("CN=root", forger)])
     cases.accept("leaf/subject-of-root-expired", [issue("CN=root", root, validity=EXPIRED)])
     cases.accept("leaf/subject-of-root-critical", [issue("CN=root", root, UNKNOWN_CRITICAL)])
+    explicit = extension("2.5.29.36", sequence(integer(0, 0x80)), True)
+    cases.accept("leaf/subject-of-root-explicit-policy", [issue("CN=root", root, explicit)])
     cases.accept("leaf/requested-and-forged", [issue(APP, forger)], properties={"ssl.client.auth": "requested"})
 
 
@@ -211,6 +219,7 @@ def bridged(cases: Cases, below: list[str]) -> list[Certificate]:
 def constraints(cases: Cases) -> None:
     acme, network = permit(dns("acme.example")), permit(ip("10.0.0.0", "255.0.0.0"))
     mail, host = permit(email("acme.example")), permit(uri(".acme.example"))
+    with_maximum = extension("2.5.29.30", sequence(element(0xA0, sequence(email("acme.example"), integer(1, 0x81)))), True)
     rows: dict[str, tuple[bytes, str | bytes, list[bytes]]] = {
         "dns-inside": (acme, APP, [dns("app.acme.example")]),
         "dns-outside": (acme, APP, [dns("app.other.example")]),
@@ -239,6 +248,17 @@ def constraints(cases: Cases) -> None:
         "directory-printable": (permit(directory("O=acme")), name(APP, PRINTABLE), []),
         "directory-t61": (permit(directory("O=Acme")), name(APP, T61), []),
         "directory-excluded": (exclude(directory("O=Acme")), APP, []),
+        "directory-not-excluded": (exclude(directory("O=Other")), APP, []),
+        "directory-excluded-wide-letter": (exclude(directory("O=Acme")), "O=\uff21cme/CN=app", []),
+        "directory-excluded-other-case": (exclude(directory("O=Köln")), "O=KÖLN/CN=app", []),
+        "directory-excluded-alternative": (exclude(directory("O=Köln")), "CN=app", [directory("O=KÖLN")]),
+        "directory-not-ascii": (exclude(directory("O=Acme")), "O=Köln/CN=app", []),
+        "common-name-beside-relative-uri": (acme, "CN=admin", [dns("app.acme.example"), uri("app")]),
+        "common-name-beside-empty-email": (acme, "CN=admin", [dns("app.acme.example"), email("")]),
+        "common-name-first-of-two": (acme, "CN=admin|CN=app.acme.example", []),
+        "common-name-second-of-two": (acme, "CN=app.acme.example|CN=admin.other.example", []),
+        "email-in-subject-beside-name": (mail, name("CN=app/EMAIL=app@other.example", IA5), [email("a@acme.example")]),
+        "maximum": (with_maximum, APP, []),
     }
     for label, (constraint, subject, alternatives) in rows.items():
         sub = authority("CN=sub", cases.root, constraint)
@@ -332,6 +352,7 @@ def subjects(cases: Cases) -> None:
         "several-values": name("OU=a|CN=b"),
         "no-keyword": name("DC=example/SERIAL=7/EMAIL=a@acme.example", IA5),
         "empty": name(""),
+        "empty-part": sequence(name("CN=admin")[2:], element(0x31), name("CN=app")[2:]),
     }.items():
         cases.accept(f"subject/{label}", [issue(subject, cases.root, names(dns("app")))])
     cases.accept("subject/empty-with-critical-names", [issue("", cases.root, names(dns("app"), critical=True))])

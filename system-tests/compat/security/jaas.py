@@ -30,6 +30,8 @@ def add(cases: Cases) -> None:
         "comment-after-word": server("user_admin=secret// a comment\n"),
         "comment-ends-at-cr": server(f"{admin} // a\r{other}\n"),
         "slash-ends-word": server("user_admin=secret/more\n"),
+        "slash-hides-user": server(f'user_app=x/ {admin};\n'),
+        "slash-hides-module": server(f'user_app=x/y {admin}; {PLAIN}\n'),
         "escapes": server(r'user_admin="\s\145c\162et"'),
         "repeated-option": server(f"{other} {admin}"),
         "repeated-section": server(other) + server(admin),
@@ -62,6 +64,7 @@ def add(cases: Cases) -> None:
     log_in("property-with-symbols", text, "a\\b'c=#${x}", "-Dadmin.password=a\\b'c=#${x}")
     log_in("property-in-part", server('user_admin="${a}c${/}${b}"'), "sec/ret", "-Da=se -Db=ret")
     log_in("property-in-other-section", server(admin) + server('password="${unset}"', "Client"))
+    log_in("property-built-in", server('user_admin="${java.io.tmpdir}${path.separator}"'), "/tmp:")
     log_in("property-in-name", server('"user_${name}"="secret"'), options="-Dname=admin")
     log_in("property-without-end", server('user_admin="a${b"'), "a${b")
     log_in("property-in-double-braces", server('user_admin="${{a}}b"'), "${{a}}b", "-Da=x")

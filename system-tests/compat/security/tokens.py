@@ -101,6 +101,7 @@ def key_encodings(cases: Cases) -> None:
         "operations-are-text": {"key_ops": "encrypt"},
         "certificate": {"x5c": [own]},
         "other-certificate": {"x5c": [other]},
+        "malformed-second-certificate": {"x5c": [own, "AAAA"]},
         "only-certificate": {"x5c": [own], "n": ABSENT, "e": ABSENT},
     }.items():
         present(cases, f"jwks/{label}", token, [jwk(rsa, **members)])
@@ -114,6 +115,7 @@ def key_encodings(cases: Cases) -> None:
     present(cases, "jwks/short-coordinate", sign(short, "ES512"), [jwk(short, x=encode(short.public[2:67]))])
     present(cases, "jwks/long-coordinate", sign(ec), [jwk(ec, x=encode(b"\0" + ec.public[1:33]))])
     present(cases, "jwks/repeated-member", sign(ec), f'{{"keys":[],"keys":[{json.dumps(jwk(ec))}]}}')
+    present(cases, "jwks/number-as-key", sign(ec), f'{{"keys":[1,{json.dumps(jwk(ec))}]}}')
     present(cases, "jwks/url-not-allowed", sign(ec), options=f"{ALLOW}file:/other")
     for kind, algorithm in [
         ("RSA", "RS384"), ("RSA", "RS512"), ("RSA", "PS256"), ("RSA", "PS384"), ("RSA", "PS512"), ("RSA-1024", "RS256"),
@@ -151,6 +153,7 @@ def headers(cases: Cases) -> None:
     key, other = shared_key(), shared_key(purpose="other")
     for label, header in {
         "type": {"typ": "at+jwt"},
+        "type-is-number": {"typ": 1},
         "unknown-member": {"ver": 1},
         "critical": {"crit": ["new"], "new": 1},
         "empty-critical": {"crit": []},
@@ -185,6 +188,8 @@ def claims(cases: Cases) -> None:
         "iat-after-exp": {"iat": FUTURE + 1},
         "past-nbf": {"nbf": PAST},
         "future-nbf": {"nbf": FUTURE - 1},
+        "negative-nbf": {"nbf": -1},
+        "nbf-overflows": {"nbf": -(2**62)},
         "null-nbf": {"nbf": None},
         "nbf-is-text": {"nbf": "soon"},
         "other-issuer": {"iss": "stranger"},
@@ -232,6 +237,7 @@ def messages(cases: Cases) -> None:
     for label, message in {
         "own-authorization-id": "n,a=app,\1auth=Bearer {}\1\1",
         "other-authorization-id": "n,a=admin,\1auth=Bearer {}\1\1",
+        "empty-authorization-id": "n,a=,\1auth=Bearer {}\1\1",
         "channel-binding": "y,,\1auth=Bearer {}\1\1",
         "extension": "n,,\1auth=bearer  {}\1pool=a b\1\1",
         "invalid-extension": "n,,\1auth=Bearer {}\1pool_id=a\1\1",

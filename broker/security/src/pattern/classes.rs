@@ -83,6 +83,13 @@ pub(super) fn add_cases(set: &mut Set, is_unicode: bool) {
     let cased = range('\0', if is_unicode { char::MAX } else { '\x7f' });
     letters.intersect(&cased);
     letters.case_fold_simple();
+    // Java compares the lower case of the upper case, which joins the dotted and the dotless I with `i`.
+    let forms_of_i = Set::new(['I', 'i', '\u{130}', '\u{131}'].map(|it| ClassUnicodeRange::new(it, it)));
+    let mut present = forms_of_i.clone();
+    present.intersect(&letters);
+    if present != Set::empty() {
+        letters.union(&forms_of_i);
+    }
     letters.intersect(&cased);
     set.union(&letters);
 }

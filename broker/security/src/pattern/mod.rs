@@ -26,28 +26,55 @@ pub(crate) struct MatchError;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
+    general: Compiled,
+    /// For text without a line terminator. `$` then needs no look-around, with which the engine would backtrack.
+    one_line: Compiled,
+    /// Whether it matches as in Java only on ASCII text.
+    needs_ascii: bool,
+}
+
+#[derive(Clone, Debug)]
+struct Compiled {
     anywhere: Regex,
     whole: Regex,
+}
+
+impl Compiled {
+    fn new(translated: &str) -> Result<Self, PatternError> {
+        let compile = |text: &str| Regex::new(text).map_err(|error| PatternError::Engine(error.into()));
+        Ok(Self { anywhere: compile(translated)?, whole: compile(&format!(r"\A(?:{translated})\z"))? })
+    }
 }
 
 impl Pattern {
     pub(crate) fn new(java: &str) -> Result<Self, PatternError> {
         let translated = translate::translate(java)?;
-        let compile = |text: &str| Regex::new(text).map_err(|error| PatternError::Engine(error.into()));
-        Ok(Self { anywhere: compile(&translated)?, whole: compile(&format!(r"\A(?:{translated})\z"))? })
+        Ok(Self {
+            general: Compiled::new(&translated.text)?,
+            one_line: Compiled::new(&translated.for_one_line())?,
+            needs_ascii: translated.needs_ascii,
+        })
+    }
+
+    fn for_text(&self, text: &str) -> Result<&Compiled, MatchError> {
+        if self.needs_ascii && !text.is_ascii() {
+            return Err(MatchError);
+        }
+        Ok(if text.contains(translate::LINE_TERMINATORS) { &self.general } else { &self.one_line })
     }
 
     pub(crate) fn group_count(&self) -> usize {
-        self.anywhere.captures_len().saturating_sub(1)
+        self.general.anywhere.captures_len().saturating_sub(1)
     }
 
     /// Java's `matches`.
     pub(crate) fn matches(&self, text: &str) -> Result<bool, MatchError> {
-        self.whole.is_match(text).map_err(|_| MatchError)
+        self.for_text(text)?.whole.is_match(text).map_err(|_| MatchError)
     }
 
     /// Java's `replaceAll`, for the first `limit` matches. It also takes an empty match directly after another.
     pub(crate) fn replace(&self, text: &str, replacement: &str, limit: usize) -> Result<String, MatchError> {
+        let anywhere = &self.for_text(text)?.anywhere;
         let mut result = String::new();
         let mut copied = 0;
         let mut from = 0;
@@ -55,7 +82,7 @@ impl Pattern {
             if from > text.len() {
                 break;
             }
-            let Some(found) = self.anywhere.captures_from_pos(text, from).map_err(|_| MatchError)? else {
+            let Some(found) = anywhere.captures_from_pos(text, from).map_err(|_| MatchError)? else {
                 break;
             };
             let range = found.get(0).ok_or(MatchError)?.range();
@@ -84,7 +111,7 @@ impl Pattern {
             let group = if rest.next_if_eq(&'{').is_some() {
                 let name: String = std::iter::from_fn(|| rest.next_if(char::is_ascii_alphanumeric)).collect();
                 rest.next_if_eq(&'}')?;
-                self.anywhere.capture_names().position(|known| known == Some(name.as_str()))?
+                self.general.anywhere.capture_names().position(|known| known == Some(name.as_str()))?
             } else {
                 let mut group = group_after(0, &rest.next()?)?;
                 while let Some(longer) = rest.peek().and_then(|digit| group_after(group, digit)) {

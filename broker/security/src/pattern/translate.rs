@@ -6,6 +6,7 @@ use super::classes::{self, Set};
 
 /// It bounds the recursion.
 const NESTING_MAX: usize = 50;
+pub(super) const LINE_TERMINATORS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
 const DOT: &str = r"[^\n\r\x85\u2028\u2029]";
 const END: &str = "(?:\\z|(?=\r\n\\z)|(?<!\r)(?=\n\\z)|(?=[\r\u{85}\u{2028}\u{2029}]\\z))";
 const LINE_START: &str = "(?:(?:\\A|(?<=[\n\u{85}\u{2028}\u{2029}])|(?<=\r)(?!\n))(?!\\z))";
@@ -33,13 +34,31 @@ struct Translator<'a> {
     flags: Flags,
     /// The names of the capturing groups that have begun.
     groups: Vec<Option<&'a str>>,
+    needs_ascii: bool,
 }
 
-pub(super) fn translate(java: &str) -> Result<String, PatternError> {
+pub(super) struct Translated {
+    pub(super) text: String,
+    /// Whether a back-reference ignores case. The engine folds other letters than Java, except in ASCII.
+    pub(super) needs_ascii: bool,
+}
+
+impl Translated {
+    /// An equivalent for text that has none of the [`LINE_TERMINATORS`].
+    pub(super) fn for_one_line(&self) -> String {
+        self.text.replace(END, r"\z").replace(LINE_END, r"\z")
+    }
+}
+
+pub(super) fn translate(java: &str) -> Result<Translated, PatternError> {
     let unquoted = remove_quoting(java);
-    let mut translator = Translator { rest: &unquoted, flags: Flags::default(), groups: Vec::new() };
-    let translated = translator.alternatives(0)?;
-    if translator.rest.is_empty() { Ok(translated) } else { Err(Expected("`(` before `)`")) }
+    let mut translator =
+        Translator { rest: &unquoted, flags: Flags::default(), groups: Vec::new(), needs_ascii: false };
+    let text = translator.alternatives(0)?;
+    if !translator.rest.is_empty() {
+        return Err(Expected("`(` before `)`"));
+    }
+    Ok(Translated { text, needs_ascii: translator.needs_ascii })
 }
 
 /// Replaces the text between `\Q` and `\E` with escapes. Java does this before it parses, too.
@@ -74,8 +93,10 @@ impl<'a> Translator<'a> {
             if self.take("|") {
                 result.push('|');
             } else if let Some(atom) = self.atom(depth)? {
+                let quantifier = self.quantifier()?;
+                check_repetition(&atom, &quantifier)?;
                 result.push_str(&atom);
-                result.push_str(&self.quantifier()?);
+                result.push_str(&quantifier);
             }
         }
     }
@@ -188,6 +209,7 @@ impl<'a> Translator<'a> {
             let member = self.escaped_member()?;
             return Ok(classes::text(&self.set(member)));
         };
+        self.needs_ascii |= self.flags.ignores_case;
         Ok(format!(r"(?{}:\{group})", if self.flags.ignores_case { "i" } else { "" }))
     }
 
@@ -350,6 +372,19 @@ impl<'a> Translator<'a> {
         self.rest = rest;
         Ok(text)
     }
+}
+
+/// Java ends `(.*)*` with an empty iteration, which the engine leaves out, so the group would have another text.
+fn check_repetition(atom: &str, quantifier: &str) -> Result<(), PatternError> {
+    let may_capture_nothing = || {
+        regex_syntax::parse(atom).is_ok_and(|parsed| {
+            parsed.properties().explicit_captures_len() > 0 && parsed.properties().minimum_len() == Some(0)
+        })
+    };
+    if quantifier.starts_with(['*', '+', '{']) && may_capture_nothing() {
+        return Err(Unsupported("a repeated capturing group that can be empty".to_owned()));
+    }
+    Ok(())
 }
 
 fn check_depth(depth: usize) -> Result<(), PatternError> {

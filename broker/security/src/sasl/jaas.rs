@@ -108,10 +108,11 @@ impl Parser<'_> {
         // so that Kafka could not have started.
         if let Some(slash) = word.find('/') {
             let (before, comment) = self.rest.split_at(slash);
-            let line = comment.split(LINE_ENDS).next().unwrap_or_default();
+            let after_line = comment.split_once(LINE_ENDS).map_or("", |(_, rest)| rest);
+            let mut next = Parser { text: self.text, rest: after_line };
             if comment.starts_with("/*") || comment.starts_with("//") {
                 (word, rest) = (before, comment);
-            } else if !line.contains(';') {
+            } else if !next.is_at_end() && !next.take('}') {
                 return Err(self.error("a quote around a value with `/`"));
             }
         }

@@ -5,10 +5,11 @@ use std::net::IpAddr;
 
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
+use x509_parser::oid_registry::OID_X509_COMMON_NAME;
 use x509_parser::time::ASN1Time;
 
 use super::error::Fault;
-use super::name::{rfc2253, text};
+use super::name::{is_complete, rfc2253, text};
 
 /// A parsed X.509 certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +57,8 @@ impl Certificate {
 
 /// Parses a certificate in DER.
 pub(super) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
-    x509_parser::parse_x509_certificate(der).ok().map(|(_, parsed)| parsed)
+    let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
+    (is_complete(parsed.subject()) && is_complete(parsed.issuer())).then_some(parsed)
 }
 
 /// As in Java, a malformed extension has no names.
@@ -68,9 +70,11 @@ pub(super) fn alternative_names<'a>(certificate: &'a X509Certificate<'a>) -> &'a
         .map_or(&[], |extension| &extension.value.general_names)
 }
 
-/// The most specific common name.
+/// The most specific common name. Of several in one part of the subject, Java takes the first.
 pub(super) fn common_name(certificate: &X509Certificate<'_>) -> Option<String> {
-    let value = certificate.subject().iter_common_name().last()?.attr_value();
+    let parts = certificate.subject().iter();
+    let names = parts.filter_map(|part| part.iter().find(|it| *it.attr_type() == OID_X509_COMMON_NAME));
+    let value = names.last()?.attr_value();
     text(value.tag(), value.data)
 }
 

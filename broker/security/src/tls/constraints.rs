@@ -1,13 +1,15 @@
-//! The two points in which Java applies name constraints more strictly than AWS-LC: a common name stands in for a
-//! missing DNS name or address, and directory names are compared with their string types.
+//! The points in which Java applies name constraints more strictly than AWS-LC: a common name stands in for a
+//! missing DNS name or address, directory names are compared differently, and a subtree may have no distances.
 
 use std::net::IpAddr;
 
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{GeneralName, GeneralSubtree};
+use x509_parser::oid_registry::OID_X509_EXT_NAME_CONSTRAINTS;
 
 use super::certificate::{alternative_names, common_name};
 use super::name::Canonical;
+use crate::der;
 
 /// Whether the name constraints of `issuer` allow the subject of `certificate`.
 pub(super) fn allow_subject(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
@@ -16,7 +18,39 @@ pub(super) fn allow_subject(issuer: &X509Certificate<'_>, certificate: &X509Cert
         GeneralName::DirectoryName(base) => Some(Canonical::of(subject).is_within(&Canonical::of(base))),
         _ => None,
     };
-    (subject.iter().next().is_none() || allow(issuer, is_within)) && allow_common_name(issuer, certificate)
+    (subject.iter().next().is_none() || allow(issuer, is_within))
+        && allow_common_name(issuer, certificate)
+        && !may_exclude_directory_name(issuer, certificate)
+        && !has_distances(issuer)
+}
+
+fn may_exclude_directory_name(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
+    let canonical = |name: &GeneralName<'_>| match name {
+        GeneralName::DirectoryName(name) => Some(Canonical::of(name)),
+        _ => None,
+    };
+    let Ok(Some(constraints)) = issuer.name_constraints() else { return false };
+    let mut names = Vec::from_iter(alternative_names(certificate).iter().filter_map(canonical));
+    names.push(Canonical::of(certificate.subject()));
+
+    let excluded = constraints.value.excluded_subtrees.iter().flatten();
+    excluded
+        .filter_map(|subtree| canonical(&subtree.base))
+        .any(|base| names.iter().any(|name| name.may_be_within(&base)))
+}
+
+/// Whether a subtree has a minimum or a maximum, which RFC 5280 forbids.
+fn has_distances(issuer: &X509Certificate<'_>) -> bool {
+    let has_only_bases = |value| {
+        for subtrees in der::contents(der::contents(value)?.first()?)? {
+            for subtree in der::contents(subtrees)? {
+                der::contents(subtree).filter(|members| members.len() == 1)?;
+            }
+        }
+        Some(())
+    };
+    let mut constraints = issuer.iter_extensions().filter(|it| it.oid == OID_X509_EXT_NAME_CONSTRAINTS);
+    constraints.any(|extension| has_only_bases(extension.value).is_none())
 }
 
 fn allow_common_name(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {

@@ -20,6 +20,16 @@ const KEYWORDS: &[(&str, &str)] = &[
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
+/// Whether the parser has read all of a name. It stops without an error at an empty or malformed part, and the
+/// remaining parts could be another user's whole name.
+pub(super) fn is_complete(name: &X509Name<'_>) -> bool {
+    let sizes = || {
+        let parts = der::contents(der::contents(name.as_raw())?.first()?)?;
+        parts.into_iter().map(|part| Some(der::contents(part)?.len())).collect::<Option<Vec<_>>>()
+    };
+    sizes().is_some_and(|sizes| name.iter().map(|part| part.iter().count()).eq(sizes))
+}
+
 pub(super) fn rfc2253(name: &X509Name<'_>) -> String {
     let parts = name.iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+"));
     let mut parts: Vec<String> = parts.collect();
@@ -111,5 +121,16 @@ impl Canonical {
 
     pub(super) fn is_within(&self, base: &Self) -> bool {
         self.0.starts_with(&base.0)
+    }
+
+    /// Whether Java may take it to be within `base`. Java also normalizes Unicode, so a part with other than
+    /// printable ASCII may equal any that has the same attribute types.
+    pub(super) fn may_be_within(&self, base: &Self) -> bool {
+        let may_equal = |(own, other): (&BTreeSet<CanonicalAttribute>, &BTreeSet<CanonicalAttribute>)| {
+            let mut bytes = own.iter().chain(other).flat_map(|attribute| &attribute.value);
+            let has_same_types = own.iter().map(|it| &it.oid).eq(other.iter().map(|it| &it.oid));
+            own == other || has_same_types && bytes.any(|byte| !(b' '..=b'~').contains(byte))
+        };
+        self.0.len() >= base.0.len() && self.0.iter().zip(&base.0).all(may_equal)
     }
 }

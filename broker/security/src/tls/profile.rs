@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use rustls::{CertificateError, Error};
 use x509_parser::asn1_rs::{Oid, oid};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::ParsedExtension;
+use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::oid_registry as oids;
 use x509_parser::signature_algorithm::RsaSsaPssParams;
 
+use super::certificate::alternative_names;
 use super::constraints;
 use super::error::invalid_chain;
 use super::name::{Canonical, rfc2253};
@@ -164,11 +165,41 @@ fn check_names(
         return Err("has neither a subject nor critical alternative names");
     }
 
+    // Java ignores all alternative names if it cannot parse one, and then judges the common name.
+    if !alternative_names(certificate).iter().all(is_well_formed) {
+        return Err("has a malformed alternative name");
+    }
+
     let is_exempt = !is_leaf && subject.as_raw() == certificate.issuer().as_raw();
     if !is_exempt && !issuers.iter().all(|issuer| constraints::allow_subject(issuer, certificate)) {
         return Err("has a subject outside the name constraints of an issuer");
     }
     Ok(())
+}
+
+fn is_well_formed(name: &GeneralName<'_>) -> bool {
+    match name {
+        GeneralName::URI(uri) => is_absolute_uri(uri),
+        GeneralName::RFC822Name(address) => !address.is_empty() && !address.ends_with(['@', '.']),
+        GeneralName::IPAddress(address) => [4, 16].contains(&address.len()),
+        GeneralName::Invalid(..) => false,
+        _ => true,
+    }
+}
+
+fn is_absolute_uri(uri: &str) -> bool {
+    let consists_of = |text: &str, symbols: &str| {
+        !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || symbols.contains(it))
+    };
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    let Some((scheme, rest)) = uri.split_once(':') else { return false };
+    scheme.starts_with(|first: char| first.is_ascii_alphabetic())
+        && consists_of(scheme, "+-.")
+        && consists_of(rest, "-._~:/?#@!$&'()*+,;=%")
+        && rest != "//"
+        && !rest.starts_with('#')
+        && rest.matches('#').count() <= 1
+        && rest.split('%').skip(1).all(is_escape)
 }
 
 /// As in Java, the extended key usages of issuers do not count.

@@ -161,11 +161,12 @@ fn path<'a>(
 ) -> Result<Vec<&'a X509>, Error> {
     match x509::validate(leaf, issuers, anchor, now_s) {
         // A leaf that was given the subject of its authority looks self-signed to AWS-LC. It is then validated alone,
-        // which would leave out the authority's name constraints.
+        // which would leave out the authority's name constraints and its own policy constraints.
         Err(PathError(sys::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT))
             if leaf.names_issuer(anchor)
                 && leaf.is_signed_by(anchor)
-                && parse(&anchor.der).is_some_and(|anchor| matches!(anchor.name_constraints(), Ok(None))) =>
+                && parse(&anchor.der).is_some_and(|anchor| matches!(anchor.name_constraints(), Ok(None)))
+                && parse(&leaf.der).is_some_and(|leaf| matches!(leaf.policy_constraints(), Ok(None))) =>
         {
             x509::validate(leaf, &[], leaf, now_s).map(|_| vec![leaf, anchor])
         }

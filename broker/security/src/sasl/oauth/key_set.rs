@@ -92,9 +92,13 @@ impl Key {
 
         let [sha1, sha256] = THUMBPRINTS.map(member);
         let mut thumbprints = [sha1?, sha256?];
-        if let Some(certificate) = encoding::texts(jwk, "x5c").ok()?.unwrap_or_default().first() {
+        let chain = encoding::texts(jwk, "x5c").ok()?.unwrap_or_default();
+        for (index, certificate) in chain.iter().enumerate() {
             let certificate = encoding::base64(certificate)?;
             let (_, parsed) = x509_parser::parse_x509_certificate(&certificate).ok()?;
+            if index > 0 {
+                continue;
+            }
             if public.as_deref() != Some(&*parsed.public_key().subject_public_key.data) {
                 return None;
             }

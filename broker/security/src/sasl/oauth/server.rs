@@ -59,6 +59,9 @@ impl ServerState for Server {
 fn parse(message: &str) -> Option<(Header<'_>, &str)> {
     let (header, rest) =
         split_header(message).filter(|(header, _)| header.text.starts_with('n') && header.text.is_ascii())?;
+    if header.text.ends_with(",a=,") {
+        return None;
+    }
     let pairs = rest.strip_prefix(SEPARATOR)?.strip_suffix(SEPARATOR)?.strip_suffix(SEPARATOR)?;
     let pairs: Vec<_> = pairs.split(SEPARATOR).map(pair).collect::<Option<_>>()?;
 

@@ -107,6 +107,11 @@ pub(super) fn trusted(settings: &Settings) -> Result<Trusted, TlsError> {
                 return Err(Fault::new("the key is set, but no trust store is named", remedy).at(key));
             }
             let Some(path) = settings.get(jvm::TRUST_STORE) else { return Ok(system_bundle()) };
+            // These name no file. A listener without client authentication needs none.
+            if ["", "NONE"].contains(&path.as_str()) {
+                let origin = format!("{}={path}", jvm::TRUST_STORE);
+                return Ok(Trusted { origin, is_default: true, certificates: Vec::new() });
+            }
             from_file(jvm::TRUST_STORE, path, jvm::TRUST_STORE_PASSWORD)
         }
     };
