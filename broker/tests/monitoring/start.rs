@@ -135,6 +135,12 @@ async fn a_container_founds_no_open_cluster_in_place_of_the_one_that_was_meant()
         assert!(error.contains(expected) && !error.contains("a-secret"), "{name}: {error}");
         assert!(!data.exists());
     }
+
+    node.variables.clear();
+    node.set(&common);
+    std::os::unix::fs::symlink("unmounted/server.properties", node.home.path().join("linked")).unwrap();
+    assert!(node.refusal(&["container", "--config", "linked"]).await.contains("linked"));
+    assert!(!data.exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]

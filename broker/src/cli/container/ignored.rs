@@ -55,7 +55,9 @@ const CONSEQUENCE: &str = "so this node would found an open cluster of its own";
 /// Refuses the variables of Bitnami's image, whose scripts and defaults differ from those of the apache/kafka image.
 pub(super) fn check_variables(variables: &Variables) -> anyhow::Result<()> {
     let is_bitnami = |name: &&str| {
-        BITNAMI_VARIABLES.iter().chain([&BITNAMI_PREFIX]).any(|prefix| name.starts_with(prefix))
+        name.starts_with(BITNAMI_PREFIX)
+            || BITNAMI_VARIABLES.iter().any(|prefix| name.starts_with(prefix))
+                && !is_service_link(&name.to_lowercase().replace('_', "."))
     };
     let names = Vec::from_iter(variables.keys().map(String::as_str).filter(is_bitnami));
     if !names.is_empty() {
@@ -137,5 +139,9 @@ mod tests {
     fn the_variables_of_kubernetes_services_and_harmless_mistakes_are_let_through() {
         let links = "port=a\nzookeeper.port.2181.tcp=a\ncontroller.service.host=a\ntls.service.port.main=1";
         assert_eq!(check(&format!("{links}\nnum.partition=3")), Ok(()));
+
+        let check_variable = |name: &str| check_variables(&[(name.to_owned(), String::new())].into());
+        check_variable("KAFKA_CLIENT_USERS_SERVICE_HOST").unwrap();
+        check_variable("KAFKA_CLIENT_USERS").unwrap_err();
     }
 }

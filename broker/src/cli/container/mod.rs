@@ -4,7 +4,7 @@ mod environment;
 mod ignored;
 
 use std::fs::File;
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,6 +26,7 @@ use environment::Variables;
 
 /// The id that the apache/kafka image uses without `CLUSTER_ID`. Nodes that have none must agree on one.
 const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
+const MOUNTED_CONFIG: &str = "/mnt/shared/config/server.properties";
 const SECRETS: &str = "/etc/kafka/secrets";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -33,7 +34,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Args)]
 pub(super) struct Container {
     /// Properties that the variables override, if the file exists.
-    #[arg(long, default_value = "/mnt/shared/config/server.properties", value_name = "FILE")]
+    #[arg(long, default_value = MOUNTED_CONFIG, value_name = "FILE")]
     config: PathBuf,
     /// Instead of running a node, exit with 0 if this container's node is ready.
     #[arg(long)]
@@ -52,9 +53,13 @@ struct FormatCommand {
 impl Container {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let variables = variables()?;
-        let is_mounted =
-            self.config.try_exists().with_context(|| format!("cannot read {}", self.config.display()))?;
-        let mounted = if is_mounted { config::load(&self.config, &[])? } else { Properties::new() };
+        // A dangling link was meant for a file, without which the node would found an open cluster.
+        let is_absent =
+            self.config.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
+        if is_absent && !self.check_ready && self.config != Path::new(MOUNTED_CONFIG) {
+            tracing::warn!(path = %self.config.display(), "the file does not exist, so only the variables apply");
+        }
+        let mounted = if is_absent { Properties::new() } else { config::load(&self.config, &[])? };
         let properties = environment::properties(mounted, &variables, Path::new(SECRETS))?;
         // The file is only in memory: it holds passwords, and the root filesystem may be read-only.
         let mut file = File::from(memfd_create("server.properties", MemfdFlags::CLOEXEC)?);
