@@ -8,6 +8,7 @@ use std::process::Command;
 use crate::cluster::{Cluster, fetch, until};
 use broker::api::broker::log_dirs::{Damaged, DropDamagedRequest, Dropped, LogDirsReportRequest};
 use kafka_protocol::ResponseError;
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use serde_json::{Value, json};
 
 const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
@@ -166,4 +167,110 @@ async fn check_names_a_damaged_quorum_file() {
     std::fs::write(&file, "").unwrap();
     let (code, report) = run(&["check"], &directory);
     assert_eq!((code, &report[0]["damage"][0]["file"]), (Some(1), &json!(file)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_leader_stays_if_its_successors_disk_has_failed() {
+    let disks = [(); 2].map(|()| quotafs::QuotaDir::builder().build().unwrap());
+    let mut cluster = Cluster::start(1).await;
+    let cluster_id =
+        storage::MetaProperties::read(cluster.member(1).disk.path()).unwrap().unwrap().cluster_id;
+    for disk in &disks {
+        let directory_id = Some(wire::ids::DirectoryId::random());
+        let identity = storage::MetaProperties {
+            cluster_id: cluster_id.clone(),
+            node_id: wire::ids::BrokerId(2),
+            directory_id,
+        };
+        identity.write(disk.path()).unwrap();
+    }
+    let log_dirs = format!("{},{}", disks[0].path().display(), disks[1].path().display());
+    let metadata_dir = disks[1].path().display().to_string();
+    let cordoned = ("cordoned.log.dirs", metadata_dir.clone());
+    cluster
+        .add_member(
+            2,
+            &cluster_id,
+            vec![("log.dirs", log_dirs), ("metadata.log.dir", metadata_dir), cordoned],
+        )
+        .await;
+    cluster.create_topic_on("t", &[1, 2]).await;
+    cluster.configure((2, "t"), "min.insync.replicas", "2").await;
+    for key in KEYS {
+        cluster.produce_until_accepted("t", key, VALUE_BYTES).await;
+    }
+
+    // The write is never committed, so the follower stays eligible.
+    let failure = Rule::new("dead", Effect::Errno(ErrorNumber(rustix::io::Errno::IO)));
+    disks[0].faults().replace(vec![failure.on([Operation::Write])]).unwrap();
+    tokio::select! {
+        _ = cluster.produce("t", "g", VALUE_BYTES) => {}
+        () = cluster.until_partition("the follower is out of sync", "t", |it| it.isr_nodes.len() == 1) => {}
+    }
+    damage(&cluster, 1, &[0]);
+    let client = cluster.client(1).await;
+    until("the damage is met", async || fetch(&client, "t", 0).await.error_code != 0).await;
+
+    // A replica that gives up its role does so before the metadata changes again.
+    cluster.create_topic_on("later", &[1]).await;
+    cluster.produce_until_accepted("later", "a", 1).await;
+    assert_eq!(cluster.partition("t", 1).await.unwrap().leader_id.0, 1);
+    assert!(!fetch(&client, "t", 3).await.records.unwrap().is_empty());
+    cluster.stop().await;
+}
+
+/// Zeroes a block of the second record while a broker is stopped, and takes away the evidence of any sync.
+async fn lose_block(cluster: &mut Cluster, id: i32) {
+    cluster.stop_member(id).await;
+    let directory = cluster.member(id).disk.path().to_owned();
+    fs::remove_file(directory.join(".kafka_cleanshutdown")).unwrap();
+    fs::write(directory.join("recovery-point-offset-checkpoint"), "0\n1\nt 0 0\n").unwrap();
+    fs::File::options()
+        .write(true)
+        .open(segment(cluster, id))
+        .unwrap()
+        .write_all_at(&[0; 512], 1536)
+        .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_power_loss_a_single_replica_ends_at_its_first_hole_and_keeps_the_rest_aside() {
+    let mut cluster = filled(2, &[2]).await;
+    lose_block(&mut cluster, 2).await;
+    let before = fs::read(segment(&cluster, 2)).unwrap();
+    cluster.start_member(2).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "g", VALUE_BYTES).await.unwrap(), 1);
+    assert_eq!(cluster.read_all("t").await, ["a", "g"]);
+    let aside = segment(&cluster, 2).with_file_name("00000000000000000001.log.aside1");
+    assert_eq!(fs::read(aside).unwrap(), before[before.len() / KEYS.len()..]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hole_among_records_that_were_promised_to_be_synced_is_damage() {
+    let mut cluster = filled(2, &[2]).await;
+    cluster.configure((2, "t"), "flush.messages", "1").await;
+    lose_block(&mut cluster, 2).await;
+    cluster.start_member(2).await;
+    until_corrupt(&cluster, 2, 1).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "g", VALUE_BYTES).await.unwrap(), 6);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_that_a_power_loss_took_from_every_replica_are_given_up_without_an_operator() {
+    let mut cluster = filled(3, &[2, 3]).await;
+    for id in [2, 3] {
+        lose_block(&mut cluster, id).await;
+    }
+    for id in [2, 3] {
+        cluster.start_member(id).await;
+    }
+    for id in [2, 3] {
+        until("no damage is left", async || damaged(&cluster, id).await.is_empty()).await;
+    }
+    cluster.until_partition("both are in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    assert_eq!(cluster.read_all("t").await, ["a", "c", "d", "e", "f"]);
+    assert_eq!(fs::read(segment(&cluster, 2)).unwrap(), fs::read(segment(&cluster, 3)).unwrap());
+    cluster.stop().await;
 }

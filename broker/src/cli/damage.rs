@@ -17,7 +17,7 @@ pub(super) async fn drop_damaged(
     if json {
         println!("{}", serde_json::to_string_pretty(&result)?);
     } else if result.dropped_offsets.is_empty() && result.error.is_none() {
-        println!("{partition}: repaired from other replicas, nothing was dropped");
+        println!("{partition}: repaired from other copies, nothing was dropped");
     } else {
         for (first, last) in &result.dropped_offsets {
             println!("{partition}: dropped offsets {first} to {last}");

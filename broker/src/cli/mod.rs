@@ -64,7 +64,7 @@ enum Command {
     LogDirs(log_dirs::LogDirs),
     /// Pause or resume the cluster's automatic operations, or list the pauses.
     Hold(hold::Hold),
-    /// Register topics again from the stray logs on all brokers, after the cluster metadata was lost.
+    /// Register topics again from stray logs and remote storage, after the metadata or the brokers' disks were lost.
     RebuildTopics(rebuild::RebuildTopics),
     /// Move a cluster from Apache Kafka to Plimsoll, or back.
     Migrate(migrate::Migrate),

@@ -32,11 +32,11 @@ fn describe(removal: &Removal) {
         bytes(*released_bytes)
     );
     let outcome = if removal.is_damaged {
-        "They are copied again from another replica; if none has them, --drop-damaged gives them up"
+        "They are copied again from another replica or remote storage; if none has them, --drop-damaged gives them up"
     } else {
         "Consumers skip them"
     };
     for (first, last) in &removal.lost_offsets {
-        println!("  offsets {first} to {last} followed remaining records. {outcome}");
+        println!("  offsets {first} to {last} are missing within the log. {outcome}");
     }
 }

@@ -8,7 +8,7 @@ use wire::client::{CallError, Client};
 
 use super::connection::Connection;
 use super::log_dirs::{bytes, quote};
-use super::rebuild::{self, Options};
+use super::rebuild::{self, Options, Selection};
 use crate::api::broker::strays::{StrayCommand, StrayLog};
 
 #[derive(Debug, Args)]
@@ -39,9 +39,14 @@ impl StrayOptions {
             }
         }
         let Some(path) = self.adopt_stray else { return Ok(()) };
-        let only = StrayCommand::Inspect { path }.send(client).await?.pop();
-        let options =
-            Options { only, new_name: self.new_name, allow_missing: self.allow_missing, dry_run: false };
+        let stray = StrayCommand::Inspect { path }.send(client).await?.pop();
+        let only = stray.map(|stray| Selection::Like(Box::new(stray)));
+        let options = Options {
+            only,
+            new_name: self.new_name,
+            allow_missing: self.allow_missing,
+            ..Options::default()
+        };
         rebuild::run(client, &options).await
     }
 }

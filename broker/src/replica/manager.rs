@@ -6,6 +6,7 @@ mod local_log;
 pub(super) mod log_report;
 mod log_start;
 mod reconcile;
+mod repair;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -116,7 +117,7 @@ impl ReplicaManager {
             placed,
             remote: Arc::default(),
             ready,
-            repairs: tokio::sync::Semaphore::new(damage::REPAIRS_MAX),
+            repairs: tokio::sync::Semaphore::new(repair::REPAIRS_MAX),
             tasks,
             stop: CancellationToken::new(),
         });
@@ -184,6 +185,11 @@ impl ReplicaManager {
     fn get(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {
         let partitions = self.partitions.read();
         partitions.get(topic)?.get(&partition).cloned()
+    }
+
+    /// The broker's remote storage, if it has any.
+    pub(crate) fn tier(&self) -> Option<&tiered::Tier> {
+        self.remote.get().map(|storage| &*storage.tier)
     }
 
     /// Lets the replicas use remote storage. Only the first call counts.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use parking_lot::Mutex;
-use storage::{AbortedTransaction, PartitionError, StoredRecords, TimedOffset};
+use storage::{AbortedTransaction, PartitionError, TimedOffset};
 use tiered::{RemoteError, RemoteLog, RemoteRecords, Tier};
 use tokio::time::Instant;
 use wire::ids::Offset;
@@ -168,10 +168,11 @@ impl Partition {
             }
         };
         let read = async {
-            let batches = log.read(from, bytes_max, upto, true).await?.into_bytes();
-            let stored = StoredRecords::Read(vec![batches.clone()]);
-            let aborted =
-                if with_aborted { log.aborted_among(&stored, from, upto).await? } else { Vec::new() };
+            let (batches, aborted) = match with_aborted {
+                true => log.read_decided(from, bytes_max, upto).await?,
+                false => (log.read(from, bytes_max, upto, true).await?, Vec::new()),
+            };
+            let batches = batches.into_bytes();
             Ok::<_, PartitionError>(CommittedRecords { batches, aborted })
         };
         Some(read.await)

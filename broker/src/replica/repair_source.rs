@@ -1,13 +1,15 @@
-//! Reads from another replica, leader or not, with the Fetch request that Kafka provides for verifying
-//! replicas.
+//! The other copies of a partition, as a repair reads them: its replicas, leaders or not, with the Fetch request
+//! that Kafka provides for verifying replicas, and remote storage.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use storage::{ProducerSnapshot, Sources, Supply};
+use tiered::RemoteLog;
 use wire::client::Client;
 use wire::ids::{BrokerId, Offset, TopicIdPartition};
 
@@ -19,75 +21,87 @@ pub(crate) const DEBUGGING_REPLICA: i32 = -2;
 const VERSION: i16 = 13;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Batches of another replica, and its high watermark.
-pub(super) struct Fetched {
-    pub(super) batches: Bytes,
-    pub(super) committed: Offset,
+/// The sources of one attempt at a repair. Remote storage follows the replicas.
+pub(super) struct Copies {
+    pub(super) partition: TopicIdPartition,
+    pub(super) connector: Connector,
+    pub(super) replicas: Vec<OtherReplica>,
+    pub(super) remote: Option<Arc<RemoteLog>>,
+    pub(super) is_remote_listed: bool,
 }
 
-/// Another replica, for the duration of one attempt at a repair.
-pub(super) struct RepairSource {
+pub(super) struct OtherReplica {
     broker: BrokerId,
-    partition: TopicIdPartition,
-    /// `None` once a request has failed.
+    /// `None` for a broker that is not registered.
     address: Option<(String, u16)>,
-    connector: Connector,
     client: Option<Client>,
 }
 
-impl RepairSource {
-    pub(super) const fn new(
-        broker: BrokerId,
-        partition: TopicIdPartition,
-        address: Option<(String, u16)>,
-        connector: Connector,
-    ) -> Self {
-        Self { broker, partition, address, connector, client: None }
+impl Sources for Copies {
+    fn count(&self) -> usize {
+        self.replicas.len() + usize::from(self.remote.is_some())
     }
 
-    /// The broker, if it could not say which records it has.
-    pub(super) fn unreachable(&self) -> Option<BrokerId> {
-        self.address.is_none().then_some(self.broker)
-    }
-
-    /// `None` if the replica lacks the offset or is [unreachable](Self::unreachable).
-    pub(super) async fn fetch(&mut self, from: Offset, max_bytes: i32) -> Option<Fetched> {
-        let address = self.address.clone()?;
-        let result = tokio::time::timeout(TIMEOUT, self.try_fetch(address, from, max_bytes)).await;
-        result.unwrap_or_else(|elapsed| Err(elapsed.into())).unwrap_or_else(|error| {
-            let (partition, broker) = (&self.partition.topic_partition, self.broker);
-            tracing::debug!(%partition, %broker, %error, "cannot fetch records for a repair");
-            self.address = None;
-            None
+    async fn fetch(&mut self, source: usize, from: Offset, max_bytes: usize) -> Supply {
+        let Some(replica) = self.replicas.get_mut(source) else {
+            return match self.listed_remote().await {
+                Some(remote) => remote.supply(from, max_bytes).await,
+                None => Supply::Unreachable,
+            };
+        };
+        let fetch = replica.fetch(&self.connector, &self.partition, from, max_bytes);
+        let result = tokio::time::timeout(TIMEOUT, fetch).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        result.unwrap_or_else(|error| {
+            let partition = &self.partition.topic_partition;
+            tracing::debug!(%partition, broker = %replica.broker, %error, "cannot fetch records for a repair");
+            Supply::Unreachable
         })
     }
 
-    async fn try_fetch(
+    async fn producers_at(&mut self, offset: Offset) -> Option<ProducerSnapshot> {
+        self.listed_remote().await?.producers_at(offset).await
+    }
+}
+
+impl Copies {
+    async fn listed_remote(&mut self) -> Option<&RemoteLog> {
+        let remote = self.remote.as_deref()?;
+        // The store reports its own failures.
+        self.is_remote_listed = self.is_remote_listed || remote.refresh().await.is_ok();
+        self.is_remote_listed.then_some(remote)
+    }
+}
+
+impl OtherReplica {
+    pub(super) const fn new(broker: BrokerId, address: Option<(String, u16)>) -> Self {
+        Self { broker, address, client: None }
+    }
+
+    async fn fetch(
         &mut self,
-        address: (String, u16),
+        connector: &Connector,
+        id: &TopicIdPartition,
         from: Offset,
-        max_bytes: i32,
-    ) -> anyhow::Result<Option<Fetched>> {
+        max_bytes: usize,
+    ) -> anyhow::Result<Supply> {
+        let address = self.address.clone().context("the broker is not registered")?;
         let client = match &self.client {
             Some(client) => client,
-            None => self.client.insert(self.connector.connect_to(address, "replica-repair").await?),
+            None => self.client.insert(connector.connect_to(address, "replica-repair").await?),
         };
         let partition = FetchPartition::default()
-            .with_partition(self.partition.topic_partition.partition)
+            .with_partition(id.topic_partition.partition)
             .with_fetch_offset(from.0)
-            .with_partition_max_bytes(max_bytes);
-        let topic =
-            FetchTopic::default().with_topic_id(self.partition.topic_id.0).with_partitions(vec![partition]);
+            .with_partition_max_bytes(max_bytes.try_into()?);
+        let topic = FetchTopic::default().with_topic_id(id.topic_id.0).with_partitions(vec![partition]);
         let request =
             FetchRequest::default().with_replica_id(DEBUGGING_REPLICA.into()).with_topics(vec![topic]);
         let mut response = client.call_at(request, VERSION).await?;
         let data = response.responses.pop().and_then(|mut topic| topic.partitions.pop());
         let data = data.context("the response has no partition")?;
         match ResponseError::try_from_code(data.error_code) {
-            None => {
-                Ok(data.records.map(|batches| Fetched { batches, committed: Offset(data.high_watermark) }))
-            }
-            Some(ResponseError::CorruptMessage | ResponseError::OffsetOutOfRange) => Ok(None),
+            None => Ok(Supply::Batches(data.records.unwrap_or_default(), Offset(data.high_watermark))),
+            Some(ResponseError::CorruptMessage | ResponseError::OffsetOutOfRange) => Ok(Supply::Lacking),
             Some(error) => Err(error.into()),
         }
     }

@@ -15,7 +15,9 @@ use wire::ids::DirectoryId;
 
 pub(crate) use report::RemoteStorageReport;
 
-use crate::config::{BrokerConfig, ConfigError, Properties, TieringConfig, store_config, store_error};
+use crate::config::{
+    BrokerConfig, ConfigError, Properties, TieringConfig, metadata_dir, store_config, store_error,
+};
 use crate::lifecycle::Metadata;
 use crate::replica::{RemoteStorage, ReplicaManager, Throttle};
 
@@ -51,6 +53,7 @@ impl Tiering {
         let Some(store) = store_config(config, file)? else { return Ok(None) };
         let reads_max = config.tiering.pending_reads_max.unsigned_abs() as usize;
         let tier = Tier::open(&store, cluster_id, reads_max).map_err(|error| store_error(&store, &error))?;
+        tier.save_identity_in(metadata_dir(config));
         let tiering = Self {
             storage: Arc::new(RemoteStorage::new(tier)),
             file: file.clone(),

@@ -77,6 +77,8 @@ impl Tiering {
             if !Arc::ptr_eq(&image, &policies.image) {
                 policies = self.policies(image, me);
             }
+            self.tier().expect_records(partitions.iter().any(|partition| has_remote_records(partition)));
+
             // The rounds of replicas that are gone are cancelled with this map.
             let mut earlier = std::mem::take(&mut rounds);
             for partition in partitions {
@@ -119,8 +121,8 @@ impl Tiering {
         me: BrokerId,
     ) -> Option<(Arc<RemoteLog>, Policy, Situation)> {
         let (topic_id, log) = (partition.id().topic_id, partition.log());
-        let has_remote_records = || (log.start_offset() < log.local_start_offset()).then(Policy::default);
-        let policy = policies.by_topic.get(&topic_id).copied().or_else(has_remote_records)?;
+        let without_tiering = || has_remote_records(partition).then(Policy::default);
+        let policy = policies.by_topic.get(&topic_id).copied().or_else(without_tiering)?;
         let assigned = policies.image.partition(topic_id, partition.name().partition)?;
         let situation = Situation {
             leader_epoch: assigned.leader_epoch,
@@ -159,6 +161,11 @@ impl Tiering {
         }
         self.copy_quota.pass(bytes, Instant::now());
     }
+}
+
+fn has_remote_records(partition: &Partition) -> bool {
+    let log = partition.log();
+    log.start_offset() < log.local_start_offset()
 }
 
 /// The number of replicas that copy before this one: the leader, and those listed earlier.

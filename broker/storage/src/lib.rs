@@ -19,7 +19,7 @@ pub use directory::{
 pub use file::FileError;
 pub use log::{
     AbortedTransaction, AppendError, Appended, Damage, History, Incoming, LocalSegment, LogConfig, Origin,
-    Producer, Restored, SendError, Slice, TimedOffset,
+    Producer, Restored, SendError, Slice, TimedOffset, Truncated,
 };
 pub use manager::{
     CreateError, LogIdentity, LogManager, LogUsage, OldestSegment, Pace, Placement, Released, RelocateError,
@@ -27,5 +27,6 @@ pub use manager::{
     spare_files,
 };
 pub use partition::{
-    PartitionError, PartitionLog, Piece, ProducerSnapshot, Queued, Records, Repair, StoredRecords, Transfer,
+    PartitionError, PartitionLog, Piece, Prepared, ProducerSnapshot, Queued, Records, Repair, RepairError,
+    Repairer, Sources, StoredRecords, Supply, Transfer, Unsupplied,
 };

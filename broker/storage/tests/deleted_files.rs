@@ -148,6 +148,8 @@ async fn everything_but_records_mends_itself() {
     let mut files = list(folder.path());
     files.extend(list(&folder_of(folder.path(), &log)));
     files.retain(|file| file.extension().is_none_or(|kind| kind != "snapshot" && kind != "tmp"));
+    // Its name changes with each roll.
+    files.retain(|file| !file.to_str().unwrap().contains("plimsoll.rolled."));
     assert!(files.len() > 10, "{files:?}");
     files.iter().for_each(|file| std::fs::remove_file(file).unwrap());
     write(&log, 10..20).await;

@@ -171,3 +171,32 @@ async fn staging_files_of_interrupted_writes_are_deleted() {
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..12));
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unfinished_upload_is_deleted_only_once_it_has_stopped_growing() {
+    let store = Store::new();
+    let mut cluster = store.start(1).await;
+    write_offloaded(&cluster, "t", &[1], 3).await;
+    store.until_segments(2).await;
+    cluster.stop_member(1).await;
+
+    // Another replica copies the first segment too.
+    let manifest = store.objects("/segments/").remove(0);
+    let partition = manifest.ancestors().nth(2).unwrap();
+    let upload = format!("0_{:032x}", 7);
+    let data = partition.join("data").join(&upload);
+    std::fs::create_dir(&data).unwrap();
+    std::fs::write(partition.join(format!("uploads/{:020}_{:020}_{upload}", 4, 0)), "").unwrap();
+    cluster.start_member(1).await;
+    for part in 0..3 {
+        std::fs::write(data.join(format!("{part:06}.log")), "part").unwrap();
+        // The round that has copied a segment looks for abandoned uploads.
+        append(&cluster, "t", 12 + 4 * part..16 + 4 * part).await;
+        until_offset(&cluster, 1, "t", EARLIEST_LOCAL, 12 + 4 * part as i64).await;
+    }
+    assert_eq!(store.objects(&upload).len(), 4);
+
+    until("the upload is deleted", async || store.objects(&upload).is_empty()).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..24));
+    cluster.stop().await;
+}

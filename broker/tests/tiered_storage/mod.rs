@@ -3,6 +3,7 @@
 mod configuration;
 mod copies;
 mod reads;
+mod recovery;
 mod replicas;
 mod retention;
 mod tiered;

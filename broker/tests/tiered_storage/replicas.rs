@@ -110,6 +110,16 @@ async fn an_empty_store_is_not_taken_for_deleted_records_and_gets_no_segment() {
 
     std::fs::create_dir(store.path()).unwrap();
     append(&cluster, "t", 12..20).await;
+    until_problem(&cluster, Some("is not the directory that held the store")).await;
+
+    // An operator accepts the new directory, as the message says.
+    let id =
+        aside.read_dir().unwrap().flat_map(|cluster| cluster.unwrap().path().join("v1").read_dir().unwrap());
+    let id =
+        id.map(|entry| entry.unwrap()).find(|entry| entry.file_name().to_str().unwrap().starts_with("id."));
+    let accepted = store.path().join(id.unwrap().path().strip_prefix(&aside).unwrap());
+    std::fs::create_dir_all(accepted.parent().unwrap()).unwrap();
+    std::fs::write(accepted, "").unwrap();
     until_problem(&cluster, Some("has no object of this partition")).await;
     let is_retriable = async || {
         fetch(&cluster.client(1).await, "t", 0).await.error_code == ResponseError::KafkaStorageError.code()

@@ -7,6 +7,7 @@ use wire::ids::{LeaderEpoch, Offset, TopicId, uuid_to_string};
 /// The directory of this format, below the cluster's.
 pub(crate) const VERSION: &str = "v1";
 pub(crate) const TOPICS: &str = "topics";
+pub(crate) const PROBES: &str = "probes";
 
 /// One attempt to copy a range of a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

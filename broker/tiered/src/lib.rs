@@ -7,6 +7,7 @@ mod cache;
 mod catalog;
 mod clock;
 mod error;
+mod inventory;
 mod layout;
 mod log;
 mod manifest;
@@ -16,6 +17,7 @@ mod store;
 mod tier;
 
 pub use error::RemoteError;
+pub use inventory::StoredPartition;
 pub use log::{Pace, RemoteLog, RemoteRecords, RemoteStatus, Restart};
 pub use policy::{Mode, Policy, Situation};
 pub use store::{Operation, OperationCounts, StoreConfig, StoreConfigError};

@@ -1,5 +1,6 @@
 //! A broker's connection to remote storage, and the limits that all its partitions share.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -12,7 +13,7 @@ use tokio::sync::Semaphore;
 use wire::ids::{BrokerId, TopicId, uuid_from_str};
 
 use crate::cache::BlockCache;
-use crate::layout::{TOPICS, UploadId, VERSION, topic_path};
+use crate::layout::{PROBES, TOPICS, UploadId, VERSION, topic_path};
 use crate::manifest::Manifest;
 use crate::store::Store;
 use crate::{Operation, OperationCounts, RemoteError, RemoteLog, StoreConfig, StoreConfigError};
@@ -87,13 +88,25 @@ impl Tier {
         Arc::new(RemoteLog::new(Arc::clone(self), log))
     }
 
+    /// Keeps the identity of a store that is a directory in a file in the local `directory`, so that an empty
+    /// mount point is refused after a restart too. It must be called before the first request.
+    pub fn save_identity_in(&self, directory: PathBuf) {
+        self.store.save_identity_in(directory);
+    }
+
+    /// Says whether a local log has records that are only in the store. A directory without any is then not taken
+    /// for a new store.
+    pub fn expect_records(&self, are_expected: bool) {
+        self.store.expect_records(are_expected);
+    }
+
     /// The store's URL.
     #[must_use]
     pub fn url(&self) -> &str {
         &self.store.url
     }
 
-    /// The cause, if the latest request of some kind failed.
+    /// The cause, if the latest request of some kind failed, or an upload that is still due.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.store.health.failure()
@@ -110,7 +123,7 @@ impl Tier {
     /// # Errors
     /// When the store fails.
     pub async fn probe(&self, broker: BrokerId) -> Result<(), RemoteError> {
-        let path = format!("probes/{broker}");
+        let path = format!("{PROBES}/{broker}");
         self.store.put_verified(&path, vec![Bytes::from_static(b"probe\n")]).await?;
         self.store.delete(&path).await?;
         if !self.is_probe_clean.load(Ordering::Relaxed) {

@@ -1,5 +1,7 @@
 //! A private API that lists, relabels and deletes a broker's stray logs. Its bodies are JSON.
 
+mod stored;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,7 +10,7 @@ use kafka_protocol::protocol::Request;
 use serde::{Deserialize, Serialize};
 use storage::{Stray, StrayError};
 use wire::client::Client;
-use wire::ids::{LeaderEpoch, ParseUuidError};
+use wire::ids::{LeaderEpoch, ParseUuidError, TopicPartition};
 
 use crate::api::broker::Broker;
 use crate::network::{RequestContext, opaque_message};
@@ -45,6 +47,20 @@ pub(crate) enum StrayCommand {
     Delete {
         path: PathBuf,
     },
+    /// Makes the log start at its first local record.
+    ForgetRemote {
+        path: PathBuf,
+    },
+    /// Lists the partitions that remote storage has and the metadata lacks, of all topics or of one.
+    ListStored {
+        topic_id: Option<String>,
+    },
+    /// Creates a stray named `topic` whose records are those of a partition in remote storage.
+    CreateFromStored {
+        topic_id: String,
+        topic: String,
+        partition: i32,
+    },
 }
 
 /// The description of a stray log.
@@ -59,6 +75,21 @@ pub(crate) struct StrayLog {
     /// The latest leader epoch and the end offset. The greatest pair marks the most complete replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) end: Option<(i32, i64)>,
+    /// Whether its topic id is needed to find records in remote storage. Known once it is inspected.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_remote_records: bool,
+    /// Set for a partition in remote storage, which has no path.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stored: Option<Stored>,
+}
+
+/// The content of remote storage for one partition.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    /// The first and the last offset of each range that has segments.
+    pub(crate) offsets: Vec<(i64, i64)>,
+    /// The highest leader epoch of any record or upload.
+    pub(crate) last_epoch: i32,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -73,6 +104,10 @@ enum CommandError {
     TopicId(#[from] ParseUuidError),
     #[error(transparent)]
     Storage(#[from] StrayError),
+    #[error("remote storage: {0}")]
+    Remote(#[from] tiered::RemoteError),
+    #[error("cannot create a log of {0}: {1}")]
+    Create(TopicPartition, String),
 }
 
 impl StraysRequest {
@@ -110,6 +145,7 @@ async fn execute(broker: &Broker, request: &[u8]) -> Result<Vec<StrayLog>, Comma
             let (epoch, offset) = logs.stray_end(&stray).await?;
             StrayLog {
                 end: Some((epoch.unwrap_or(LeaderEpoch::NONE).0, offset.0)),
+                has_remote_records: logs.stray_has_remote_records(&stray).await?,
                 ..describe(broker, &stray)
             }
         }
@@ -123,6 +159,18 @@ async fn execute(broker: &Broker, request: &[u8]) -> Result<Vec<StrayLog>, Comma
             logs.delete_stray(&stray).await?;
             tracing::warn!(path = %stray.path.display(), "deleted a stray log on an operator's request");
             describe(broker, &stray)
+        }
+        StrayCommand::ForgetRemote { path } => {
+            let stray = find(broker, &path)?;
+            logs.forget_stray_remote_records(&stray).await?;
+            describe(broker, &stray)
+        }
+        StrayCommand::ListStored { topic_id } => {
+            return stored::list(broker, topic_id.map(|id| id.parse()).transpose()?).await;
+        }
+        StrayCommand::CreateFromStored { topic_id, topic, partition } => {
+            let name = TopicPartition::new(topic, partition);
+            describe(broker, &stored::create_stray(broker, topic_id.parse()?, name).await?)
         }
     };
     Ok(vec![described])
@@ -144,6 +192,6 @@ fn describe(broker: &Broker, stray: &Stray) -> StrayLog {
         partition: stray.partition.partition,
         topic_id: stray.topic_id.map(|id| id.to_string()),
         size_bytes: stray.size_bytes,
-        end: None,
+        ..StrayLog::default()
     }
 }

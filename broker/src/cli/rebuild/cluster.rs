@@ -46,6 +46,47 @@ impl Brokers {
         Ok(strays)
     }
 
+    pub(super) fn ids(&self) -> Vec<i32> {
+        self.0.keys().copied().collect()
+    }
+
+    /// The partitions that are in remote storage but not in the metadata. All brokers share the store, but some may
+    /// lack its settings, or be of a release without this command.
+    pub(super) async fn stored(&self, topic_id: Option<&str>) -> anyhow::Result<Vec<StrayLog>> {
+        let mut result = Ok(Vec::new());
+        for broker in self.0.keys() {
+            match self.send(*broker, StrayCommand::ListStored { topic_id: topic_id.map(str::to_owned) }).await
+            {
+                Ok(stored) if !stored.is_empty() => return Ok(stored),
+                Err(error) if !format!("{error:#}").contains("unknown variant") => result = Err(error),
+                _ => {}
+            }
+        }
+        result
+    }
+
+    /// Creates a stray named `topic` for each planned one. Returns all with their paths.
+    pub(super) async fn create_planned(
+        &self,
+        topic: &str,
+        strays: Vec<StrayLog>,
+    ) -> anyhow::Result<Vec<StrayLog>> {
+        let mut all = Vec::new();
+        for stray in strays {
+            let (Some(_), Some(topic_id)) = (&stray.stored, stray.topic_id.clone()) else {
+                all.push(stray);
+                continue;
+            };
+            let command = StrayCommand::CreateFromStored {
+                topic_id,
+                topic: topic.to_owned(),
+                partition: stray.partition,
+            };
+            all.extend(self.send(stray.broker, command).await?);
+        }
+        Ok(all)
+    }
+
     /// Returns the strays with their ends.
     pub(super) async fn inspect(&self, strays: Vec<StrayLog>) -> anyhow::Result<Vec<StrayLog>> {
         let mut inspected = Vec::new();
@@ -53,6 +94,13 @@ impl Brokers {
             inspected.extend(self.send(broker, StrayCommand::Inspect { path }).await?);
         }
         Ok(inspected)
+    }
+
+    pub(super) async fn forget_remote_records(&self, strays: &[StrayLog]) -> anyhow::Result<()> {
+        for stray in strays.iter().filter(|stray| stray.has_remote_records) {
+            self.send(stray.broker, StrayCommand::ForgetRemote { path: stray.path.clone() }).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn set_topic_id(&self, strays: &[StrayLog], topic_id: TopicId) -> anyhow::Result<()> {

@@ -3,9 +3,9 @@
 mod cluster;
 mod plan;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -17,11 +17,14 @@ use wire::ids::{LeaderEpoch, TopicId};
 
 use self::cluster::Brokers;
 use super::connection::{CommandConfig, Connection};
-use crate::api::broker::strays::StrayLog;
+use crate::api::broker::strays::{Stored, StrayLog};
 use crate::api::broker::topic_creation::property;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 
-/// Registers topics again from the stray logs on all brokers. Start every broker first.
+/// The replicas of a partition that comes from remote storage, unless the operator says otherwise.
+const REPLICAS: u16 = 3;
+
+/// Registers topics again from the stray logs on all brokers and from remote storage. Start every broker first.
 #[derive(Debug, Args)]
 pub(super) struct RebuildTopics {
     /// Any broker of the cluster.
@@ -32,53 +35,102 @@ pub(super) struct RebuildTopics {
     /// Print the plan and register nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Continue although a broker is unreachable or a partition has no log; such a partition starts empty.
+    /// Continue although a broker or remote storage is unreachable, or a partition has no log; such a partition
+    /// starts empty.
     #[arg(long)]
     allow_missing: bool,
+    /// The replicas of each partition that comes from remote storage, if there are so many brokers.
+    #[arg(long, default_value_t = REPLICAS, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    replication_factor: u16,
+    /// Rebuild only the topic with this id.
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    topic_id: Option<TopicId>,
+    /// Give that topic another name.
+    #[arg(long = "as", value_name = "TOPIC", requires = "topic_id")]
+    new_name: Option<String>,
 }
 
 pub(super) struct Options {
-    /// Limits the rebuild to this stray's topic.
-    pub(super) only: Option<StrayLog>,
+    pub(super) only: Option<Selection>,
     pub(super) new_name: Option<String>,
     pub(super) allow_missing: bool,
     pub(super) dry_run: bool,
+    pub(super) replication_factor: u16,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            only: None,
+            new_name: None,
+            allow_missing: false,
+            dry_run: false,
+            replication_factor: REPLICAS,
+        }
+    }
+}
+
+/// The one topic that is rebuilt.
+pub(super) enum Selection {
+    /// That of this stray.
+    Like(Box<StrayLog>),
+    Id(String),
+}
+
+impl Selection {
+    fn topic_id(&self) -> Option<&str> {
+        match self {
+            Self::Like(stray) => stray.topic_id.as_deref(),
+            Self::Id(id) => Some(id),
+        }
+    }
+
+    fn includes(&self, stray: &StrayLog) -> bool {
+        let has_id = stray.topic_id.as_deref() == self.topic_id();
+        match self {
+            Self::Like(only) => only.topic == stray.topic && (stray.topic_id.is_none() || has_id),
+            Self::Id(_) => has_id,
+        }
+    }
+}
+
+/// What is left of one topic.
+#[derive(Default)]
+struct Found {
+    strays: Vec<StrayLog>,
+    stored: Vec<StrayLog>,
 }
 
 impl RebuildTopics {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let Self { broker, config, dry_run, allow_missing } = self;
+        let Self { broker, config, dry_run, allow_missing, replication_factor, topic_id, new_name } = self;
         let client = config.connect(&broker, "plimsoll-rebuild-topics").await?;
-        run(&client, &Options { only: None, new_name: None, allow_missing, dry_run }).await
+        let only = topic_id.map(|id| Selection::Id(id.to_string()));
+        run(&client, &Options { only, new_name, allow_missing, dry_run, replication_factor }).await
     }
 }
 
 pub(super) async fn run(client: &Connection, options: &Options) -> anyhow::Result<()> {
     let brokers = Brokers::connect(client, options.allow_missing).await?;
-    let is_selected = |stray: &StrayLog| {
-        let is_same = |only: &StrayLog| {
-            only.topic == stray.topic && (stray.topic_id.is_none() || stray.topic_id == only.topic_id)
-        };
-        options.only.as_ref().is_none_or(is_same)
-    };
-    // Internal topics come last, because a coordinator drops the offsets of topics that do not exist.
-    let mut topics: BTreeMap<(bool, String), Vec<StrayLog>> = BTreeMap::new();
-    for stray in brokers.strays().await?.into_iter().filter(is_selected) {
-        topics.entry((is_internal(&stray.topic), stray.topic.clone())).or_default().push(stray);
-    }
-    let (total, mut failed) = (topics.len(), 0);
-    for ((internal, name), strays) in topics {
-        if internal && failed > 0 {
+    let topics = find(&brokers, options).await?;
+    let total = topics.len();
+    let mut failed = 0;
+    let mut has_strays_left = false;
+    for ((internal, name, _), found) in topics {
+        let has_strays = !found.strays.is_empty();
+        if internal && has_strays_left {
             eprintln!("{name}: skipped until the topics above are adopted");
             failed += 1;
-        } else if let Err(error) = adopt(client, &brokers, &name, strays, options).await {
+        } else if let Err(error) = adopt(client, &brokers, &name, found, options).await {
             eprintln!("{name}: {error:#}");
             failed += 1;
+            has_strays_left |= has_strays;
         }
     }
     ensure!(failed == 0, "{failed} of {total} topics were not adopted; their logs are kept");
     match total {
-        0 => println!("there are no stray logs"),
+        0 if options.only.is_some() => bail!("neither a stray log nor remote storage has that topic"),
+        0 => println!("there are no stray logs, and remote storage has no other topic of this cluster id"),
         _ if options.dry_run => println!("dry run: nothing was registered"),
         _ => println!(
             "done. Rebuilt topics have unlimited retention: set their configs again, and restart their clients"
@@ -87,46 +139,126 @@ pub(super) async fn run(client: &Connection, options: &Options) -> anyhow::Resul
     Ok(())
 }
 
+/// The topics in the order of their adoption. Internal ones come last, because a coordinator drops the offsets of
+/// topics that do not exist. Of several with one name, the one with strays comes first.
+async fn find(brokers: &Brokers, options: &Options) -> anyhow::Result<BTreeMap<(bool, String, bool), Found>> {
+    let only = options.only.as_ref();
+    let mut topics = BTreeMap::<_, Found>::new();
+    for stray in brokers.strays().await? {
+        if only.is_none_or(|only| only.includes(&stray)) {
+            topics
+                .entry((is_internal(&stray.topic), stray.topic.clone(), false))
+                .or_default()
+                .strays
+                .push(stray);
+        }
+    }
+    if only.is_some_and(|only| only.topic_id().is_none()) {
+        return Ok(topics);
+    }
+
+    let stored = match brokers.stored(only.and_then(Selection::topic_id)).await {
+        Err(error) if options.allow_missing => {
+            eprintln!("skipping remote storage: {error:#}");
+            Vec::new()
+        }
+        stored => {
+            stored.context("remote storage may have more records; repair it, or pass --allow-missing")?
+        }
+    };
+    // A topic that was renamed has manifests with either name.
+    let mut keys = BTreeMap::new();
+    for (key, found) in &topics {
+        keys.extend(found.strays.iter().map(|stray| (stray.topic_id.clone(), key.clone())));
+    }
+    for partition in stored {
+        let key =
+            keys.entry(partition.topic_id.clone()).or_insert_with(|| (false, partition.topic.clone(), true));
+        topics.entry(key.clone()).or_default().stored.push(partition);
+    }
+    Ok(topics)
+}
+
 async fn adopt(
     client: &Client,
     brokers: &Brokers,
     name: &str,
-    strays: Vec<StrayLog>,
+    found: Found,
     options: &Options,
 ) -> anyhow::Result<()> {
-    let strays = brokers.inspect(strays).await?;
+    let Found { strays, mut stored } = found;
+    let mut strays = brokers.inspect(strays).await?;
     let name = options.new_name.as_deref().unwrap_or(name);
     let existing = describe(client, name).await?;
+
+    // Remote records are found by the topic id, so they stay with a topic that has it.
+    let heir = if options.new_name.is_some() { topic_with_id_of(client, &strays).await? } else { None };
+    if let Some(heir) = &heir {
+        println!("{name} gets the local records of these logs; their remote records stay with {heir}");
+        stored.clear();
+    }
+    let all = [strays.as_slice(), &stored].concat();
+    let is_tiered = heir.is_none() && all.iter().any(|log| log.has_remote_records);
     let topic_id = match options.new_name {
-        Some(_) => TopicId::random(),
-        None => stored_id(&strays)?
+        Some(_) if !is_tiered => TopicId::random(),
+        _ => stored_id(&all)?
             .or(existing.as_ref().map(|topic| TopicId(topic.topic_id)))
             .unwrap_or_else(TopicId::random),
     };
-    let first = existing.map_or(Ok(0), |topic| check_existing(&topic, topic_id, &strays))?;
+    let first = existing.map_or(Ok(0), |topic| check_existing(&topic, topic_id, &all))?;
+
+    let replicas = options.replication_factor.into();
+    let planned = plan::from_store(&strays, &stored, &brokers.ids(), replicas, options.allow_missing)?;
+    strays.extend(planned);
     let assignments = plan::assignments(&strays, first, options.allow_missing)?;
-    assignments.iter().for_each(|(index, replicas)| println!("{name}-{index}: replicas {replicas:?}"));
-    let latest = strays.iter().filter_map(|stray| stray.end).max().map_or(-1, |(epoch, _)| epoch);
+    for (index, replicas) in &assignments {
+        let remote = strays.iter().filter(|it| it.partition == *index).find_map(|it| it.stored.as_ref());
+        println!("{name}-{index}: replicas {replicas:?}{}", remote.map(describe_stored).unwrap_or_default());
+    }
+    if let Some(last) = assignments.keys().last().filter(|_| !stored.is_empty()) {
+        println!(
+            "{name}: remote storage has no trace of a partition that uploaded nothing. If there were any after \
+             partition {last}, add them before producers start"
+        );
+    }
+
+    let epochs = all
+        .iter()
+        .flat_map(|log| [log.end.map(|(epoch, _)| epoch), log.stored.as_ref().map(|it| it.last_epoch)]);
+    let latest = epochs.flatten().max().unwrap_or(-1);
     let adoption = Adoption { topic_id, leader_epoch: LeaderEpoch(latest.saturating_add(1)) };
-    let topic = adoption.attach(definition(name, assignments));
+    let topic = adoption.attach(definition(name, assignments, is_tiered));
     create(client, &topic, topic_id, true).await?;
     if options.dry_run {
         return Ok(());
+    }
+    let strays = brokers.create_planned(name, strays).await?;
+    if heir.is_some() {
+        brokers.forget_remote_records(&strays).await?;
     }
     brokers.set_topic_id(&strays, topic_id).await?;
     create(client, &topic, topic_id, false).await?;
     brokers.wait_for_adoption(&strays).await
 }
 
+fn describe_stored(stored: &Stored) -> String {
+    let ranges: Vec<_> = stored.offsets.iter().map(|(first, last)| format!("{first} to {last}")).collect();
+    match ranges.as_slice() {
+        [] => ", no records left in remote storage".to_owned(),
+        [only] => format!(", offsets {only} from remote storage"),
+        _ => format!(", offsets {} from remote storage, which has lost those between", ranges.join(" and ")),
+    }
+}
+
 /// The topic id that the strays of one name agree on.
 fn stored_id(strays: &[StrayLog]) -> anyhow::Result<Option<TopicId>> {
-    let mut ids = strays.iter().filter_map(|stray| stray.topic_id.as_deref());
-    let Some(first) = ids.next() else { return Ok(None) };
+    let ids: BTreeSet<_> = strays.iter().filter_map(|stray| stray.topic_id.as_deref()).collect();
     ensure!(
-        ids.all(|id| id == first),
-        "several topics had this name: choose one with `plimsoll log-dirs --adopt-stray DIRECTORY`"
+        ids.len() <= 1,
+        "several topics had this name, with the ids {}: choose one with `plimsoll rebuild-topics --topic-id ID`",
+        Vec::from_iter(ids).join(" and ")
     );
-    Ok(Some(first.parse()?))
+    Ok(ids.first().map(|id| id.parse()).transpose()?)
 }
 
 /// Checks that the strays replace no log of an existing topic, and returns its number of partitions.
@@ -142,8 +274,11 @@ fn check_existing(
     };
     ensure!(
         topic.topic_id == topic_id.0 && strays.iter().all(is_vacant),
-        "the topic exists with other logs. Adopt the strays under an unused name: `plimsoll log-dirs \
-         --adopt-stray DIRECTORY --as TOPIC`"
+        "the topic exists with other logs. Adopt these under an unused name: {}",
+        match strays.iter().all(|stray| stray.stored.is_some()) {
+            true => format!("`plimsoll rebuild-topics --topic-id {topic_id} --as TOPIC`"),
+            false => "`plimsoll log-dirs --adopt-stray DIRECTORY --as TOPIC`".to_owned(),
+        }
     );
     Ok(topic.partitions.len().try_into()?)
 }
@@ -155,24 +290,39 @@ async fn describe(client: &Client, name: &str) -> anyhow::Result<Option<Metadata
     Ok(client.call(request).await?.topics.pop().filter(|topic| !topic.topic_id.is_nil()))
 }
 
+/// The name of the existing topic that has the id of those `strays` with remote records.
+async fn topic_with_id_of(client: &Client, strays: &[StrayLog]) -> anyhow::Result<Option<String>> {
+    if !strays.iter().any(|stray| stray.has_remote_records) {
+        return Ok(None);
+    }
+    let Some(topic_id) = stored_id(strays)? else { return Ok(None) };
+    let topic = MetadataRequestTopic::default().with_topic_id(topic_id.0).with_name(None);
+    let request =
+        MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
+    let found = client.call(request).await?.topics.pop().filter(|topic| topic.error_code == 0);
+    Ok(found.and_then(|topic| Some(topic.name?.0.to_string())))
+}
+
 /// The topic's own configs are lost, so no broker default may delete or compact its records.
-fn definition(name: &str, assignments: BTreeMap<i32, Vec<i32>>) -> CreatableTopic {
+fn definition(name: &str, assignments: BTreeMap<i32, Vec<i32>>, is_tiered: bool) -> CreatableTopic {
     let policy = if [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name) { "compact" } else { "delete" };
     let assignments = assignments.into_iter().map(|(index, replicas)| {
         CreatableReplicaAssignment::default()
             .with_partition_index(index)
             .with_broker_ids(replicas.into_iter().map(Into::into).collect())
     });
+    let mut configs = vec![
+        property("cleanup.policy", policy),
+        property("retention.ms", "-1"),
+        property("retention.bytes", "-1"),
+    ];
+    configs.extend(is_tiered.then(|| property("remote.storage.enable", "true")));
     CreatableTopic::default()
         .with_name(TopicName(name.to_owned().into()))
         .with_num_partitions(-1)
         .with_replication_factor(-1)
         .with_assignments(assignments.collect())
-        .with_configs(vec![
-            property("cleanup.policy", policy),
-            property("retention.ms", "-1"),
-            property("retention.bytes", "-1"),
-        ])
+        .with_configs(configs)
 }
 
 async fn create(

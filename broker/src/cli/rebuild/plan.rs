@@ -11,14 +11,46 @@ const MISSING_MAX: usize = 1000;
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PlanError {
     #[error(
-        "no broker has a log of partition {0}. Start the broker that has it, or pass --allow-missing to \
-         create the partition empty"
+        "neither a broker nor remote storage has partition {0}. Start the broker that has it. If it is lost, or had \
+         uploaded nothing, pass --allow-missing to create it empty"
     )]
     Missing(i32),
     #[error("more than {MISSING_MAX} partitions below partition {0} have no log")]
     TooManyMissing(i32),
     #[error("broker {broker} has two stray logs of partition {partition}: move one out of its log directory")]
     Duplicate { broker: i32, partition: i32 },
+    #[error(
+        "remote storage has later records of partition {0} than its stray logs, and every broker has one. Move one out \
+         of its log directory, or pass --allow-missing to go on without those records"
+    )]
+    NoBrokerFree(i32),
+}
+
+/// The strays to create from the partitions that are `stored` remotely, where no existing stray is as complete.
+/// They bring such a partition to `replicas` replicas, and there is at least one.
+pub(super) fn from_store(
+    strays: &[StrayLog],
+    stored: &[StrayLog],
+    brokers: &[i32],
+    replicas: usize,
+    allow_missing: bool,
+) -> Result<Vec<StrayLog>, PlanError> {
+    let mut planned = Vec::new();
+    for remote in stored {
+        let existing: Vec<_> = strays.iter().filter(|stray| stray.partition == remote.partition).collect();
+        if existing.iter().any(|stray| stray.end >= remote.end) {
+            continue;
+        }
+        let turn = remote.partition.unsigned_abs() as usize % brokers.len().max(1);
+        let rotated = brokers.iter().cycle().skip(turn).take(brokers.len());
+        let free = rotated.filter(|broker| existing.iter().all(|stray| stray.broker != **broker));
+        let chosen: Vec<_> = free.take(replicas.saturating_sub(existing.len()).max(1)).collect();
+        if chosen.is_empty() && !allow_missing {
+            return Err(PlanError::NoBrokerFree(remote.partition));
+        }
+        planned.extend(chosen.into_iter().map(|broker| StrayLog { broker: *broker, ..remote.clone() }));
+    }
+    Ok(planned)
 }
 
 /// Assigns the partitions from `first` on to the brokers that have their logs, the most complete log first.
@@ -63,6 +95,15 @@ mod tests {
     fn the_latest_epoch_leads_and_then_the_longest_log() {
         let strays = [stray(0, 1, 4, 900), stray(0, 2, 5, 70), stray(0, 3, 5, 80)];
         assert_eq!(assignments(&strays, 0, false), Ok([(0, vec![3, 2, 1])].into()));
+    }
+
+    #[test]
+    fn the_store_adds_replicas_only_where_it_is_ahead() {
+        let strays = [stray(0, 1, 2, 50), stray(1, 2, 2, 10)];
+        let stored = [stray(0, 0, 2, 40), stray(1, 0, 2, 40), stray(2, 0, 2, 40)];
+        let planned = from_store(&strays, &stored, &[1, 2, 3], 2, false).unwrap();
+        assert_eq!(planned, [stray(1, 3, 2, 40), stray(2, 3, 2, 40), stray(2, 1, 2, 40)]);
+        assert_eq!(from_store(&strays, &stored[1..2], &[2], 1, false), Err(PlanError::NoBrokerFree(1)));
     }
 
     #[test]

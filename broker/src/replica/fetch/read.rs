@@ -266,12 +266,10 @@ impl Fetch {
             Some(Source::Remote(_)) => return Ok(Some(Default::default())),
         };
         let read = async {
-            let records = log.find(from, bytes_max, upto, at_least_one).await?;
-            let aborted = match self.reader {
-                Reader::Committed => log.aborted_among(&records, from, upto).await?,
-                _ => Vec::new(),
-            };
-            Ok::<_, PartitionError>((records, aborted))
+            match self.reader {
+                Reader::Committed => log.find_decided(from, bytes_max, upto, at_least_one).await,
+                _ => Ok((log.find(from, bytes_max, upto, at_least_one).await?, Vec::new())),
+            }
         };
         let read = log.unless_reads_blocked(read).await.filter(|_| !partition.is_offloaded(from));
         read.transpose().map_err(|error| match error {

@@ -1,22 +1,17 @@
-//! The role of a replica with a damaged log, and the task that repairs it.
+//! The role of a replica with a damaged log.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::{MetadataImage, PartitionImage};
 use storage::{Damage, PartitionError, PartitionLog};
-use wire::ids::{BrokerId, DirectoryId, Offset, TopicIdPartition};
+use wire::ids::{BrokerId, DirectoryId, TopicIdPartition};
 
 use super::ReplicaManager;
-use crate::network::Backoff;
 use crate::replica::partition::Partition;
-use crate::replica::repair::{RepairError, Repairer, Unavailable};
-use crate::replica::repair_source::RepairSource;
 
-/// Each running repair holds a second copy of a segment on disk.
-pub(super) const REPAIRS_MAX: usize = 2;
-const BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// The time for which a replica that has lost power waits for remote storage before it takes a role.
+const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The roles that a replica's log is fit for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +34,13 @@ impl ReplicaManager {
     ) -> Fitness {
         let (me, log) = (self.config.node_id, partition.log());
         let is_idle = partition.following().is_none() && partition.leading(|_| ()).is_none();
+        if is_idle
+            && wanted.replicas == [me]
+            && log.has_holes()
+            && let Err(error) = self.truncate_unsynced(partition, wanted).await
+        {
+            tracing::warn!(partition = %partition.name(), %error, "cannot truncate the log after a power loss");
+        }
         let is_tail = |damage: &Damage| is_idle && damage.offsets.end == log.end_offset();
         if log.damage().last().is_some_and(is_tail)
             && wanted.leader.is_some()
@@ -55,16 +57,37 @@ impl ReplicaManager {
         let Some(damage) = log.damage().into_iter().rfind(|damage| !damage.is_unrepairable) else {
             return Fitness::Any;
         };
-        let is_successor = |broker: BrokerId| {
-            broker != me
-                && wanted.directory_of(broker) != Some(DirectoryId::LOST)
-                && (is_tail(&damage) || image.broker(broker).is_some_and(|broker| !broker.fenced))
+        let is_successor = |id: BrokerId| {
+            let Some((broker, directory)) = image.broker(id).zip(wanted.directory_of(id)) else {
+                return false;
+            };
+            // A lost end is worth waiting for a broker that is down, but not for a disk that has failed.
+            let is_available =
+                is_tail(&damage) && broker.fenced || broker.is_active() && broker.has_directory(directory);
+            id != me && directory != DirectoryId::LOST && is_available
         };
         match (electable(wanted).any(is_successor), is_tail(&damage)) {
             (false, _) => Fitness::Any,
             (true, false) => Fitness::Follower,
             (true, true) => Fitness::None,
         }
+    }
+
+    /// Ends the log of a sole replica at the first hole that a power loss has left, unless remote storage may have
+    /// the records. Those are repaired instead.
+    async fn truncate_unsynced(
+        &self,
+        partition: &Partition,
+        wanted: &PartitionImage,
+    ) -> Result<(), PartitionError> {
+        let Some(hole) = partition.log().first_unsynced_hole().await? else { return Ok(()) };
+        if let Some(remote) = self.remote_copies(partition) {
+            let copied_end = tokio::time::timeout(STORE_TIMEOUT, remote.confirmed_end()).await;
+            if !matches!(copied_end, Ok(Ok(end)) if end <= hole) {
+                return Ok(());
+            }
+        }
+        partition.log().truncate_unsynced(wanted.leader_epoch).await.map(drop)
     }
 
     /// Has the controller move the leadership away from a replica whose log cannot be opened.
@@ -83,114 +106,10 @@ impl ReplicaManager {
             tracing::error!(partition = %log.topic_partition(), %error, "cannot record the loss of a partition's directory");
         }
     }
-
-    fn assignment_of(&self, partition: &Partition) -> Option<PartitionImage> {
-        let metadata = self.metadata.borrow();
-        let found = metadata.image.partition(partition.id().topic_id, partition.name().partition);
-        found.filter(|found| found.replicas.contains(&self.config.node_id)).cloned()
-    }
-
-    /// A failed repair is retried for as long as there are other replicas.
-    fn needs_repair(&self, partition: &Partition) -> bool {
-        partition.log().damage().iter().any(|damage| {
-            self.assignment_of(partition).is_some_and(|it| it.replicas.len() > 1 || !damage.is_unrepairable)
-        })
-    }
-
-    fn start_repair(self: &Arc<Self>, partition: &Arc<Partition>) {
-        let Ok(running) = Arc::clone(&partition.repairing).try_lock_owned() else { return };
-        let (manager, partition) = (Arc::clone(self), Arc::clone(partition));
-        self.spawn(async move {
-            let mut backoff = Backoff::up_to(BACKOFF_MAX);
-            while manager.needs_repair(&partition) {
-                let result = manager.repair(&partition).await;
-                backoff.wait().await;
-                match result {
-                    Ok(()) => {}
-                    Err(PartitionError::Closed) => break,
-                    Err(error) => {
-                        tracing::warn!(partition = %partition.name(), %error, "cannot repair the log now")
-                    }
-                }
-            }
-            drop(running);
-            manager.reconcile(partition.name().clone());
-        });
-    }
-
-    /// Tries each damaged range once.
-    async fn repair(self: &Arc<Self>, partition: &Partition) -> Result<(), PartitionError> {
-        let _permit = self.repairs.acquire().await;
-        let (name, mut repairer) = (partition.name(), self.repairer(partition, Unavailable::Keep));
-        for Damage { offsets, .. } in partition.log().damage() {
-            let (first_offset, last_offset) = (offsets.start.0, offsets.end.0 - 1);
-            match repairer.repair(&offsets).await {
-                Ok(()) => {
-                    tracing::info!(partition = %name, first_offset, last_offset, "repaired damaged records")
-                }
-                Err(RepairError::Log(error)) => return Err(error),
-                Err(RepairError::NoCopy(unreachable)) => {
-                    let assignment = self.assignment_of(partition);
-                    let is_pending =
-                        assignment.is_some_and(|it| electable(&it).any(|id| unreachable.contains(&id)));
-                    if !is_pending && partition.log().mark_unrepairable(&offsets) {
-                        tracing::error!(
-                            partition = %name, first_offset, last_offset, ?unreachable,
-                            "no reachable replica has these damaged records: reading them fails, the rest is served. \
-                             `plimsoll log-dirs` lists the options"
-                        );
-                        self.reconcile(name.clone());
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Repairs what the other replicas can supply and drops the rest. Returns the dropped ranges, also on
-    /// failure.
-    pub(crate) async fn drop_damaged(
-        &self,
-        partition: &Partition,
-        unavailable: Unavailable,
-    ) -> (Vec<Range<Offset>>, Result<(), RepairError>) {
-        let (mut repairer, mut result) = (self.repairer(partition, unavailable), Ok(()));
-        for damage in partition.log().damage() {
-            result = result.and(repairer.repair(&damage.offsets).await);
-        }
-        for dropped in &repairer.dropped {
-            let (partition, first_offset, last_offset) =
-                (partition.name(), dropped.start.0, dropped.end.0 - 1);
-            tracing::warn!(%partition, first_offset, last_offset, "dropped damaged records at an operator's request");
-        }
-        (repairer.dropped, result)
-    }
-
-    fn repairer<'a>(&self, partition: &'a Partition, unavailable: Unavailable) -> Repairer<'a> {
-        let replicas = self.assignment_of(partition).map(|mut it| {
-            it.replicas.sort_by_key(|replica| !it.isr.contains(replica));
-            it.replicas
-        });
-        let others = replicas.into_iter().flatten().filter(|replica| *replica != self.config.node_id);
-        let source = |id| {
-            RepairSource::new(
-                id,
-                partition.id().clone(),
-                self.endpoint(id, &self.config.fetcher.listener),
-                self.connector().clone(),
-            )
-        };
-        Repairer {
-            log: partition.log(),
-            sources: others.map(source).collect(),
-            unavailable,
-            dropped: Vec::new(),
-        }
-    }
 }
 
 /// The replicas that the controller may elect because it takes them to have every committed record.
-fn electable(partition: &PartitionImage) -> impl Iterator<Item = BrokerId> {
+pub(super) fn electable(partition: &PartitionImage) -> impl Iterator<Item = BrokerId> {
     let last_known = partition.last_eligible.iter().filter(|_| partition.leader.is_none());
     partition.isr.iter().chain(&partition.eligible).chain(last_known).copied()
 }

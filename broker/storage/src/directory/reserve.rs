@@ -21,8 +21,10 @@ const INODES_MIN: u64 = 8;
 pub(crate) enum ReserveUse {
     /// Producers' records that a follower needs to be in sync.
     CatchUp,
-    /// Transaction markers, and the records and logs of the internal topics.
+    /// The records and logs of the internal topics.
     Coordination,
+    /// Transaction markers. An open transaction keeps compaction from freeing space.
+    Marker,
 }
 
 /// The free space at which each use stops.
@@ -44,7 +46,8 @@ impl Levels {
     const fn floor_bytes(self, purpose: ReserveUse) -> u64 {
         match purpose {
             ReserveUse::CatchUp => 5 * self.share_bytes,
-            ReserveUse::Coordination => 3 * self.share_bytes,
+            ReserveUse::Coordination => 3 * self.share_bytes + self.share_bytes / 4,
+            ReserveUse::Marker => 3 * self.share_bytes,
         }
     }
 
@@ -94,18 +97,18 @@ impl LogDirectory {
             .map_or_else(|| Levels::of(self.ballast.size_bytes()), Levels::within)
     }
 
-    /// A filesystem that cannot be asked, or has no inodes left, has no space to offer.
-    fn free_bytes(&self) -> u64 {
+    /// A filesystem that cannot be asked, or has fewer than `inodes_min` left, has no space to offer.
+    fn free_bytes(&self, inodes_min: u64) -> u64 {
         let space = self.stall.activity.track(|| Space::of(&self.path));
         space
             .ok()
-            .filter(|space| space.free_inodes.is_none_or(|free| free >= INODES_MIN))
+            .filter(|space| space.free_inodes.is_none_or(|free| free >= inodes_min))
             .map_or(0, |space| space.usable_bytes)
     }
 
-    fn reserve_bytes(&self) -> u64 {
+    fn reserve_bytes(&self, inodes_min: u64) -> u64 {
         let used_bytes = self.reserve.used_bytes.load(Ordering::Relaxed);
-        (self.free_bytes() + self.ballast.substitute_bytes())
+        (self.free_bytes(inodes_min) + self.ballast.substitute_bytes())
             .min(self.ballast.size_bytes().saturating_sub(used_bytes))
     }
 
@@ -114,19 +117,22 @@ impl LogDirectory {
         if self.state() != State::Saturated {
             return Ok(());
         }
-        let is_set_aside = purpose == ReserveUse::Coordination && self.ballast.substitute_bytes() > bytes;
-        if is_set_aside || self.reserve_bytes() >= self.levels().floor_bytes(purpose) + bytes {
+        let is_set_aside = purpose != ReserveUse::CatchUp && self.ballast.substitute_bytes() > bytes;
+        // A coordinator's append needs an inode only if it begins a segment.
+        let inodes_min = if purpose == ReserveUse::CatchUp { INODES_MIN } else { 0 };
+        if is_set_aside || self.reserve_bytes(inodes_min) >= self.levels().floor_bytes(purpose) + bytes {
             self.reserve.used_bytes.fetch_add(bytes, Ordering::Relaxed);
             if bytes > 0 && self.ballast.limited_reserve_bytes().is_some() {
                 // Without the room, the append reports the error.
-                let _ = self.stall.activity.track(|| self.ballast.make_room(bytes, self.free_bytes()));
+                let _ =
+                    self.stall.activity.track(|| self.ballast.make_room(bytes, self.free_bytes(inodes_min)));
             }
             return Ok(());
         }
         if purpose == ReserveUse::Coordination && !self.reserve.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 path = %self.path.display(),
-                "the reserve of a saturated log directory is used up: offset commits and transaction markers fail \
+                "the reserve of a saturated log directory is used up: offset commits and transactions fail \
                  until space is freed"
             );
         }
@@ -142,13 +148,13 @@ impl LogDirectory {
     /// Whether coordinators are within two shares of being refused, so that even small gains are worth a
     /// compaction.
     pub(crate) fn is_reserve_low(&self) -> bool {
-        self.reserve_bytes() < self.levels().floor_bytes(ReserveUse::CatchUp)
+        self.reserve_bytes(INODES_MIN) < self.levels().floor_bytes(ReserveUse::CatchUp)
     }
 
     /// The space that one step of a compaction or a split may take now.
     pub(crate) fn step_bytes(&self) -> u64 {
         let levels = self.levels();
-        let free_bytes = self.free_bytes();
+        let free_bytes = self.free_bytes(INODES_MIN);
         let step_bytes = levels.step_bytes(free_bytes);
         debug_assert!(
             step_bytes == 0 || step_bytes + levels.share_bytes <= free_bytes,
@@ -166,8 +172,9 @@ mod tests {
     fn appends_and_a_step_together_leave_deletion_its_share() {
         for ballast_bytes in [0, 1 << 20, 40 << 20, 1 << 30] {
             let levels = Levels::of(ballast_bytes);
-            let after_appends = levels.floor_bytes(ReserveUse::Coordination);
-            assert!(levels.floor_bytes(ReserveUse::CatchUp) > after_appends);
+            let after_appends = levels.floor_bytes(ReserveUse::Marker);
+            assert!(levels.floor_bytes(ReserveUse::Coordination) > after_appends);
+            assert!(levels.floor_bytes(ReserveUse::CatchUp) > levels.floor_bytes(ReserveUse::Coordination));
             assert!(after_appends - levels.step_bytes(u64::MAX) >= levels.share_bytes);
             assert!(levels.step_bytes(after_appends) > 0, "compaction can refill a used reserve");
             assert_eq!(levels.step_bytes(levels.share_bytes), 0);

@@ -4,22 +4,25 @@
 
 use std::collections::BTreeMap;
 use std::io::{Error, ErrorKind};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use wire::ids::Offset;
 
+use super::damage::Damage;
+use super::outcome::{self, Aborts, Outcome};
 use super::replay::State;
 use super::segment_view::{SegmentView, Verified};
 use super::transaction_index::AbortedTransaction;
 use super::view::Shared;
 use crate::FileError;
 
-/// The aborted transactions that have records from `from` up to `upto`.
+/// The aborted transactions that have records from `from` up to `upto`. If a transaction there may have its marker
+/// in a hole, the result is that damage, extended back to the transaction's first record.
 pub(super) fn between(
     shared: &Shared,
     from: Offset,
     upto: Offset,
-) -> Result<Vec<AbortedTransaction>, FileError> {
+) -> Result<Result<Vec<AbortedTransaction>, Damage>, FileError> {
     let (mut aborted, mut state) = (Vec::new(), None);
     let segments = shared.read().segments_from(from);
     for mut segment in segments {
@@ -34,11 +37,24 @@ pub(super) fn between(
                 return Err(FileError::of("read", &segment.log.path())(changed));
             }
         }
+        if let Some(undecided) = segment.transactions.undecided_among(&(from..upto))
+            && let Some(damage) = shared.read().damage.find(&(undecided.end..undecided.end.plus(1)))
+        {
+            return Ok(Err(Damage { offsets: undecided.start..damage.offsets.end, ..damage.clone() }));
+        }
         if segment.transactions.collect(from, upto, &mut aborted) {
             break;
         }
     }
-    Ok(aborted)
+    Ok(Ok(aborted))
+}
+
+/// The aborts that are known for a segment.
+pub(super) fn recorded(shared: &Shared, view: &SegmentView) -> Result<Aborts, FileError> {
+    if !view.segment.transactions.is_known_from(Offset(0)) {
+        derive(shared, view, None, |_| ControlFlow::Continue(()))?;
+    }
+    Ok(view.segment.transactions.aborts())
 }
 
 /// Reads a whole segment and caches its aborted transactions. Takes the state at its start if the caller has
@@ -52,25 +68,72 @@ pub(super) fn derive(
     let segment = &view.segment;
     let snapshot = State::load(segment.log.folder(), segment.base_offset)?;
     let mut state = snapshot.or(state).map_or_else(|| state_at(shared, segment.base_offset), Ok)?;
-    let (mut aborted, mut is_damaged) = (Vec::new(), false);
+    let mut derived = Vec::new();
+    let mut holes = Vec::new();
+    let mut next_offset = segment.base_offset;
     let stopped = view.visit(shared, segment.base_offset, |verified| {
         match &verified {
-            Ok((_, batch)) => aborted.extend(state.add(batch)),
-            Err(_) => is_damaged = true,
+            Ok((_, batch)) => {
+                derived.extend(state.add(batch));
+                next_offset = batch.header.next_offset();
+            }
+            Err(damage) => {
+                let offsets =
+                    next_offset.max(damage.offsets.start)..damage.offsets.end.min(view.bounds.offsets.end);
+                holes.push((offsets, state.producers.in_transactions()));
+            }
         }
         Ok::<_, FileError>(observer(&verified))
     })?;
     if stopped.is_some() {
         return Ok(None);
     }
-    if is_damaged {
-        aborted = merge(aborted, segment.transactions.read_file()?);
+
+    let unread = holes.first().zip(holes.last()).map(|((first, _), (last, _))| first.start..last.end);
+    let aborts = match unread {
+        Some(unread) => complete(shared, view, derived, &unread)?,
+        None => Aborts { entries: derived, is_complete: true },
+    };
+    let mut undecided = Vec::new();
+    for (offsets, producers) in holes.iter().filter(|_| !aborts.is_complete) {
+        let mut open = outcome::interrupted(shared, view, offsets, producers, &aborts)?;
+        open.retain(|it| !matches!(it.outcome, Outcome::Continues | Outcome::Aborted(_)));
+        undecided.extend(open.first().map(|oldest| oldest.first_offset..offsets.start));
     }
+
     let end = view.bounds.offsets.end;
     let open = state.producers.iter().filter_map(|(_, producer)| producer.transaction_start);
     let stable = open.min().unwrap_or(end);
-    segment.transactions.learn(aborted, end, stable, || !view.is_truncated(&shared.read()));
+    segment.transactions.learn(aborts, undecided, end, stable, || !view.is_truncated(&shared.read()));
     Ok(Some(state))
+}
+
+/// Adds the aborts in a segment's holes, which lie within `unread`, to those `derived` from its intact batches.
+fn complete(
+    shared: &Shared,
+    view: &SegmentView,
+    derived: Vec<AbortedTransaction>,
+    unread: &Range<Offset>,
+) -> Result<Aborts, FileError> {
+    let is_tainted = shared.read().damage.taints(unread);
+    if let Some(mut seen) = view.segment.transactions.complete_from(unread.start).filter(|_| !is_tainted) {
+        // This process has read or written the batches while they were intact.
+        seen.retain(|entry| entry.last_offset >= unread.start);
+        return Ok(Aborts { entries: merge(derived, seen), is_complete: true });
+    }
+
+    // The file may have been lost, cut short or begun again. Then it lacks an entry on one side of the holes.
+    let stored = view.segment.transactions.read_file()?;
+    let has = |entry: &AbortedTransaction| {
+        stored.binary_search_by_key(&entry.last_offset, |it| it.last_offset).is_ok()
+    };
+    let is_complete = !is_tainted
+        && stored.is_sorted_by_key(|entry| entry.last_offset)
+        && stored.iter().all(|entry| view.bounds.offsets.contains(&entry.last_offset))
+        && derived.iter().all(has)
+        && stored.first().is_some_and(|first| first.last_offset < unread.start)
+        && stored.last().is_some_and(|last| last.last_offset >= unread.end);
+    Ok(Aborts { entries: merge(derived, stored), is_complete })
 }
 
 /// Completes the entries of a damaged segment from its index file, the only witness of markers in the damage.
@@ -78,9 +141,18 @@ pub(super) fn merge(
     derived: Vec<AbortedTransaction>,
     stored: Vec<AbortedTransaction>,
 ) -> Vec<AbortedTransaction> {
-    let all: BTreeMap<_, _> =
-        derived.into_iter().chain(stored).map(|entry| (entry.last_offset, entry)).collect();
-    all.into_values().collect()
+    let mut all: BTreeMap<_, Vec<AbortedTransaction>> = BTreeMap::new();
+    for entry in stored.into_iter().chain(derived) {
+        let same_marker = all.entry(entry.last_offset).or_default();
+        // A marker in place of dropped records splits a transaction. Consumers need an entry for the rest.
+        if same_marker.iter().all(|known| known.first_offset < entry.first_offset) {
+            for known in &mut *same_marker {
+                known.last_stable_offset = known.last_stable_offset.min(entry.first_offset);
+            }
+            same_marker.push(entry);
+        }
+    }
+    all.into_values().flatten().collect()
 }
 
 /// The state before `offset`, from the nearest snapshot at the start of a segment.

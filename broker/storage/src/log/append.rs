@@ -5,9 +5,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
-use wire::batch::{
-    Batch, BatchError, BatchHeader, Batches, HEADER_BYTES, Marker, NO_TIMESTAMP, TimestampType,
-};
+use wire::batch::{Batch, BatchError, Batches, HEADER_BYTES, Marker, NO_TIMESTAMP, TimestampType};
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::incoming::Incoming;
@@ -16,7 +14,7 @@ use super::roll::is_countable;
 use super::tail_cache::Append;
 use super::transaction_index::AbortedTransaction;
 use super::transactions::Transactions;
-use super::{Log, validate};
+use super::{Log, filler, validate};
 use crate::FileError;
 
 /// The source of an append, which decides how much is validated.
@@ -196,7 +194,7 @@ impl Log {
     /// log, nor of those that come after it.
     pub fn append_follower(
         &mut self,
-        batches: Bytes,
+        mut batches: Bytes,
         epoch: LeaderEpoch,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
@@ -205,14 +203,26 @@ impl Log {
             let view = self.shared.read();
             (view.start_offset, view.end_offset, view.older.is_empty() && view.active.size_bytes() == 0)
         };
-        if is_empty
-            && let Ok(first) = BatchHeader::parse(&batches)
-            && (first.base_offset..first.next_offset()).contains(&end_offset)
-            && first.base_offset != end_offset
+        if let Ok(first) = Batch::split_from(&mut batches.clone())
+            && (first.header.base_offset.plus(1)..first.header.next_offset()).contains(&end_offset)
+            && first.header.leader_epoch <= epoch
         {
-            // The leader's log starts inside of a batch, after its records were deleted up to there.
-            self.truncate_fully_and_start_at(first.base_offset, now_ms)?;
-            end_offset = first.base_offset;
+            // The log ends inside the leader's batch: it began at the leader's start, or one of them has dropped
+            // damaged records.
+            first.verify_crc()?;
+            let base_offset = first.header.base_offset;
+            if first.header.record_count == 0 {
+                let rest = batches.slice(first.bytes.len()..);
+                batches = [filler::rest_of(&first.header, end_offset), rest].concat().into();
+            } else if is_empty {
+                self.truncate_fully_and_start_at(base_offset, now_ms)?;
+                end_offset = base_offset;
+            } else {
+                end_offset = self.truncate_to(base_offset, now_ms)?;
+                if end_offset < base_offset {
+                    batches.clear();
+                }
+            }
         }
         let mut whole = Vec::new();
         let mut next_offset = end_offset;

@@ -13,6 +13,8 @@ use super::{Log, io};
 use crate::FileError;
 
 const VERSION: &str = "0";
+/// Begins the reason of damage that a power loss explains, which is thereby saved with it.
+const UNSYNCED: &str = "not synced before an unclean stop: ";
 
 /// A range of offsets whose records are unreadable or missing in this replica.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -54,6 +56,14 @@ impl Damage {
         Self { taints_producers: true, ..self }
     }
 
+    pub(super) fn unsynced(self) -> Self {
+        Self { reason: format!("{UNSYNCED}{}", self.reason), ..self }
+    }
+
+    pub(super) fn was_unsynced(&self) -> bool {
+        self.reason.starts_with(UNSYNCED)
+    }
+
     pub(super) fn log(&self) {
         tracing::error!(
             path = %self.path.display(), position = self.position, first_offset = %self.offsets.start,
@@ -87,6 +97,18 @@ pub(super) struct DamageList(pub(super) Vec<Damage>);
 impl DamageList {
     pub(super) fn find(&self, offsets: &Range<Offset>) -> Option<&Damage> {
         self.0.iter().find(|damage| overlap(&damage.offsets, offsets))
+    }
+
+    /// The first offset from `offset` on that is not damaged.
+    pub(super) fn end_of_run(&self, offset: Offset) -> Offset {
+        self.0
+            .iter()
+            .fold(offset, |end, damage| if damage.offsets.contains(&end) { damage.offsets.end } else { end })
+    }
+
+    /// Whether producer state was computed without some records among `offsets`.
+    pub(super) fn taints(&self, offsets: &Range<Offset>) -> bool {
+        self.0.iter().any(|damage| damage.taints_producers && overlap(&damage.offsets, offsets))
     }
 
     /// Merges `damage` with the ranges that it overlaps. True if it adds offsets.
@@ -167,6 +189,17 @@ impl Log {
                 Ok(()) => self.saved_damage = damage,
                 result => io::unless_full(result)?,
             }
+        }
+        Ok(())
+    }
+
+    /// Writes that list, or fails, if it has holes from a power loss. Once the recovery point has passed them, only
+    /// the list tells them from other damage.
+    pub(super) fn save_unsynced_damage(&mut self) -> Result<(), FileError> {
+        let damage = self.shared.read().current_damage();
+        if damage != self.saved_damage && damage.0.iter().any(Damage::was_unsynced) {
+            damage.save(&self.folder)?;
+            self.saved_damage = damage;
         }
         Ok(())
     }

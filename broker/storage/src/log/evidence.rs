@@ -55,9 +55,9 @@ impl EndEvidence {
     }
 }
 
-/// The offset after the batch at the start of a final `hole`, if that batch was written completely: it is
+/// The offset after the batch at the start of `hole`, if that batch fills it and was written completely: it is
 /// then damaged, not torn.
-fn complete_batch_end(file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
+pub(super) fn complete_batch_end(file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
     let mut window = Window::new(file, hole.bytes.end);
     let stored = window.get(hole.bytes.start, HEADER_BYTES)?;
     let Some(mut bytes) = stored.first_chunk::<HEADER_BYTES>().copied() else { return Ok(None) };

@@ -1,18 +1,53 @@
-//! The batches that stand in for dropped records.
+//! The batches that stand in for records which a repair leaves out.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use wire::batch::{Attributes, BatchBuilder, BatchHeader, Marker, NO_SEQUENCE, NO_TIMESTAMP};
+use wire::batch::{Attributes, BatchBuilder, BatchHeader, Batches, Marker, NO_SEQUENCE, NO_TIMESTAMP};
 use wire::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-use super::AbortedTransaction;
-use super::producers::Producers;
+use super::outcome::{Interrupted, Outcome};
 
-/// A batch without records that covers `offsets` offsets.
-pub(super) fn empty(offsets: i32) -> Bytes {
-    let header = BatchHeader {
+/// A batch without records that covers `offsets` offsets. One that stands for compacted records has a
+/// timestamp, and one for dropped records has none.
+pub(super) fn empty(offsets: i32, timestamp_ms: i64) -> Bytes {
+    BatchBuilder::like(&header(offsets, timestamp_ms)).build()
+}
+
+/// A batch in place of one that compaction would have removed.
+pub(super) fn compacted(old: &BatchHeader) -> Bytes {
+    let new = header(old.last_offset_delta.saturating_add(1), old.max_timestamp_ms.max(0));
+    BatchBuilder::like(&BatchHeader { base_offset: old.base_offset, leader_epoch: old.leader_epoch, ..new })
+        .build()
+}
+
+/// The part of a batch without records from `offset` on.
+pub(super) fn rest_of(empty: &BatchHeader, offset: Offset) -> Bytes {
+    let new = header((empty.next_offset().0 - offset.0) as i32, empty.max_timestamp_ms);
+    BatchBuilder::like(&BatchHeader { base_offset: offset, leader_epoch: empty.leader_epoch, ..new }).build()
+}
+
+/// Whether the batch stands for dropped records. It is no evidence that compaction has removed any.
+pub(super) fn is_dropped(header: &BatchHeader) -> bool {
+    header.record_count == 0 && !header.has_producer() && header.max_timestamp_ms == NO_TIMESTAMP
+}
+
+/// The batches before the first one that stands for dropped records. With `takes_first`, a leading one counts too.
+pub(crate) fn without_dropped(mut batches: Bytes, takes_first: bool) -> Bytes {
+    let headers = Batches::new(batches.clone()).map_while(Result::ok).map(|batch| batch.header);
+    let kept =
+        headers.enumerate().take_while(|(index, header)| !is_dropped(header) || takes_first && *index == 0);
+    batches.split_to(kept.map(|(_, header)| header.size_bytes()).sum())
+}
+
+/// Whether compaction has removed records from the batch.
+pub(super) fn is_compacted(header: &BatchHeader) -> bool {
+    header.record_count <= header.last_offset_delta && !is_dropped(header)
+}
+
+fn header(offsets: i32, timestamp_ms: i64) -> BatchHeader {
+    BatchHeader {
         base_offset: Offset(0),
         length_bytes: 0,
         leader_epoch: LeaderEpoch::NONE,
@@ -20,42 +55,58 @@ pub(super) fn empty(offsets: i32) -> Bytes {
         attributes: Attributes::default(),
         last_offset_delta: offsets - 1,
         base_timestamp_ms: NO_TIMESTAMP,
-        max_timestamp_ms: NO_TIMESTAMP,
+        max_timestamp_ms: timestamp_ms,
         producer_id: ProducerId::NONE,
         producer_epoch: ProducerEpoch(-1),
         base_sequence: NO_SEQUENCE,
         record_count: 0,
-    };
-    BatchBuilder::like(&header).build()
+    }
 }
 
-/// The known outcomes of the transactions that reach into a dropped range.
-pub(super) struct Outcomes<'a> {
-    pub(super) aborted: Vec<AbortedTransaction>,
-    /// The first offsets of the transactions that are still open.
-    pub(super) open: &'a [Offset],
-    /// Without the transaction index, the absence of an abort does not prove a commit.
-    pub(super) is_index_present: bool,
+impl Interrupted {
+    pub(super) fn marker(&self, committed: bool) -> Bytes {
+        let Self { id, producer, .. } = self;
+        let marker = Marker { committed, coordinator_epoch: producer.coordinator_epoch.max(0) };
+        BatchBuilder::marker(*id, producer.epoch, marker, producer.last_timestamp_ms)
+    }
 }
 
-impl Outcomes<'_> {
-    /// Markers, by offset, for the transactions that `producers` have open before `dropped`. Without them the
-    /// surviving records would share the outcome of their producer's next transaction.
-    pub(super) fn markers(&self, producers: &Producers, dropped: &Range<Offset>) -> BTreeMap<Offset, Bytes> {
-        let is_free = |offset: &Offset| self.aborted.iter().all(|aborted| aborted.last_offset != *offset);
-        let mut free = (dropped.start.0..dropped.end.0).map(Offset).filter(is_free);
-        let markers = producers.iter().filter_map(|(id, producer)| {
-            let start = producer.transaction_start?;
-            let aborted = self.aborted.iter().find(|it| it.producer_id == id && it.first_offset <= start);
-            let offset = match aborted {
-                Some(aborted) => Some(aborted.last_offset).filter(|offset| dropped.contains(offset))?,
-                None if self.open.contains(&start) => return None,
-                None => free.next()?,
-            };
-            let committed = aborted.is_none() && self.is_index_present;
-            let marker = Marker { committed, coordinator_epoch: producer.coordinator_epoch.max(0) };
-            Some((offset, BatchBuilder::marker(id, producer.epoch, marker, producer.last_timestamp_ms)))
+/// The markers that end transactions within dropped offsets. Without them, the remaining records would share the
+/// outcome of their producer's next transaction.
+#[derive(Debug, Default)]
+pub(super) struct Markers {
+    /// Each transaction and whether it commits, by the offset of its marker.
+    pub(super) by_offset: BTreeMap<Offset, (Interrupted, bool)>,
+    /// The transactions of unknown outcome for which no offset is left.
+    pub(super) without_room: Vec<Interrupted>,
+}
+
+impl Markers {
+    /// A transaction of unknown outcome is aborted. New markers take the last offsets, so that a follower whose
+    /// log ends among the dropped ones gets them too. `open` has the first offsets of the transactions that
+    /// no later marker ends.
+    pub(super) fn plan(mut transactions: Vec<Interrupted>, open: &[Offset], dropped: &Range<Offset>) -> Self {
+        // The last ones may get no offset. Without a marker, those show no record wrongly for now, or ever.
+        transactions.sort_by_key(|it| match it.outcome {
+            Outcome::Unknown if open.contains(&it.first_offset) => 2,
+            Outcome::Unknown => 1,
+            Outcome::Committed => 3,
+            _ => 0,
         });
-        markers.collect()
+        let mut free = (dropped.start.0..dropped.end.0).rev().map(Offset);
+        let mut markers = Self::default();
+        for transaction in transactions {
+            let offset = match transaction.outcome {
+                Outcome::Continues | Outcome::AbortedLater => continue,
+                Outcome::Aborted(offset) => Some(offset),
+                Outcome::Committed | Outcome::Unknown => free.find(|it| !markers.by_offset.contains_key(it)),
+            };
+            let commits = transaction.outcome == Outcome::Committed;
+            match offset {
+                Some(offset) => drop(markers.by_offset.insert(offset, (transaction, commits))),
+                None => markers.without_room.extend((!commits).then_some(transaction)),
+            }
+        }
+        markers
     }
 }

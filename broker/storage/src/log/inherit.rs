@@ -36,6 +36,10 @@ impl Log {
     /// Takes over the state of `source`, of which this log is a complete copy. A snapshot has only each
     /// producer's last batch, and those before it may be sent again.
     pub(crate) fn inherit_producers(&mut self, source: &Self) {
+        // The source lacks the state of records that were damaged after they were copied.
+        if source.shared.read().current_damage().0.iter().any(|damage| damage.taints_producers) {
+            return;
+        }
         self.producers = source.producers.clone();
         let transactions = source.shared.read().transactions.clone();
         self.shared.write().transactions = transactions;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use wire::ids::Offset;
 
 use super::compaction::finish_interrupted;
+use super::gaps::parse_rolled;
 use super::io::{self, DiskFile};
 use super::names::{self, DELETED, Kind, PARTIAL, SWAP};
 use super::offload::parse_local_start;
@@ -62,6 +63,11 @@ impl Listing {
     /// The local start offset of a log whose oldest records are in remote storage.
     pub(super) fn local_start(&self) -> Option<Offset> {
         self.others.iter().filter_map(|name| parse_local_start(name)).min()
+    }
+
+    /// The base offset of the last segment that this broker has rolled.
+    pub(super) fn rolled(&self) -> Option<Offset> {
+        self.others.iter().filter_map(|name| parse_rolled(name)).max()
     }
 
     pub(super) fn has_swap(&self) -> bool {

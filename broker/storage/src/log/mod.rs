@@ -17,6 +17,7 @@ mod epochs;
 mod evidence;
 mod filler;
 mod fresh;
+mod gaps;
 mod history;
 mod incoming;
 mod index;
@@ -30,6 +31,7 @@ mod names;
 pub mod offline;
 mod offload;
 mod open;
+mod outcome;
 pub(crate) mod partition_metadata;
 pub(crate) mod presence;
 mod producers;
@@ -53,6 +55,7 @@ mod time_search;
 mod transaction_index;
 mod transactions;
 mod truncate;
+mod unsynced;
 mod untimed;
 mod validate;
 mod verified;
@@ -65,6 +68,7 @@ pub use compaction::{Compacted, Compaction, CompactionError};
 pub(crate) use compaction::{Relief, ReliefPolicy, Split, Step, TombstoneHold};
 pub use config::{ConfigError, LogConfig};
 pub use damage::Damage;
+pub(crate) use filler::without_dropped;
 pub use history::{History, LocalSegment};
 pub use incoming::{Incoming, RejectedRecords};
 pub(crate) use names::{is_log_file, with_unique_suffix};
@@ -73,19 +77,22 @@ pub use open::{LastStop, OpenError};
 pub(crate) use producers::Producers;
 pub use producers::{Producer, ProducerError};
 pub use read::{LogReader, ReadError};
-pub(crate) use repair::Patch;
+pub(crate) use repair::{Patch, Remaining, Superseded};
 pub use restore::Restored;
 pub(crate) use restore::put_aside;
 pub use retention::Reclaimed;
 pub use slice::{SendError, Slice};
 pub use time_search::TimedOffset;
 pub use transaction_index::AbortedTransaction;
+pub use unsynced::Truncated;
 pub use validate::RejectedRecord;
 pub use view::Offsets;
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use wire::batch::BatchHeader;
 use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId};
 
 use crate::FileError;
@@ -126,6 +133,10 @@ pub struct Log {
     is_truncation_noted: bool,
     /// Whether a `plimsoll.local-start.N` may exist.
     may_have_local_start: bool,
+    /// The offset in the name of `plimsoll.rolled.N`.
+    rolled: Option<Offset>,
+    /// From the recovery point to the end of the log, as they were when it was opened.
+    recovered: Range<Offset>,
     /// The errno of the write that could not be undone.
     poisoned: Option<i32>,
 }
@@ -135,6 +146,11 @@ impl Incoming {
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         self.batches.len()
+    }
+
+    /// Whether the first batch is a control batch.
+    pub(crate) fn is_control(&self) -> bool {
+        BatchHeader::parse(&self.batches).is_ok_and(|header| header.attributes.is_control())
     }
 }
 
@@ -275,6 +291,7 @@ impl Log {
         if end_offset > recovery_point {
             // The epochs first: recovery finds only those again that lie behind the recovery point.
             self.save_epochs()?;
+            self.save_unsynced_damage()?;
             if self.is_new {
                 partition_metadata::sync(&self.folder).inspect_err(|error| self.poison_after(error))?;
                 self.is_new = false;

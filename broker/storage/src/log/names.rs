@@ -23,6 +23,8 @@ pub(super) const TRUNCATED: &str = "plimsoll.truncated";
 pub(super) const LACKING: &str = "plimsoll.lacking";
 /// Holds the offset up to which gaps between segments are intended, as after compaction.
 pub(super) const HOLES: &str = "plimsoll.holes";
+/// Precedes, in the name of an empty file, the base offset of the last segment that this broker has rolled.
+pub(super) const ROLLED: &str = "plimsoll.rolled.";
 /// Precedes the local start offset in the name of an empty file, while older records are in remote storage.
 pub(super) const LOCAL_START: &str = "plimsoll.local-start.";
 /// Begins the end of a name that a file gets which belongs to no log.

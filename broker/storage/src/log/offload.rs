@@ -59,6 +59,12 @@ fn write_local_start(folder: &Path, offset: Option<Offset>) -> Result<(), FileEr
 }
 
 impl Log {
+    /// Moves the log's start to its first local record.
+    pub(crate) fn forget_remote_records(&mut self) -> Result<(), FileError> {
+        let local_start = self.shared.read().start_offset;
+        self.save_start_offset(local_start).map(drop)
+    }
+
     /// Makes the local start file agree with the log.
     pub(super) fn save_local_start(&mut self) -> Result<(), FileError> {
         let wanted = self.shared.read().offloaded_end();
@@ -80,8 +86,39 @@ impl Log {
         }
         // The epochs of these records cannot be rebuilt from the log afterwards.
         self.save_or_remove_epochs()?;
+        // Nor can the state of their producers.
+        let first_kept = self.shared.read().segment_at(offset).0.base_offset;
+        self.ensure_snapshot(first_kept)?;
         io::unless_full(self.flush().map(drop))?;
         self.move_local_start(offset)
+    }
+
+    /// Syncs the producer snapshot that follows the remote records, if there are any.
+    pub(super) fn sync_local_start(&self) -> Result<(), FileError> {
+        let Some(offset) = self.shared.read().offloaded_end() else { return Ok(()) };
+        self.sync_snapshot(offset)?;
+        io::sync_folder(&self.folder)
+    }
+
+    /// Replaces the snapshot at `offset`, the local start, with the one that remote storage has. A repair of the
+    /// first local records starts from it.
+    pub(crate) fn restore_snapshot(&self, offset: Offset, producers: &Producers) -> Result<(), FileError> {
+        self.check_writable()?;
+        if self.shared.read().offloaded_end() != Some(offset) {
+            return Ok(());
+        }
+        producers.save(&self.folder, offset)?;
+        self.sync_local_start()
+    }
+
+    /// Moves a log without local records back to its start if it has lost the snapshot that follows its remote
+    /// ones. A follower then gets that state again.
+    pub(crate) fn restart_without_snapshot(&mut self, now_ms: i64) -> Result<(), FileError> {
+        let History { start, local_start, end, .. } = self.reader().history();
+        if start < local_start && local_start == end && Producers::load(&self.folder, end)?.is_none() {
+            self.truncate_fully_and_start_at(start, now_ms)?;
+        }
+        Ok(())
     }
 
     /// Moves the local start up to `offset`, and leaves the log's start where it is.
@@ -106,7 +143,10 @@ impl Log {
     ) -> Result<(), FileError> {
         // A crash before the last rename leaves an empty log at the start, which is restored again.
         self.truncate_fully_and_start_at(history.start, now_ms)?;
+        // The records that this state follows from are not local, so the log must not go on without it.
+        producers.save(&self.folder, history.end)?;
         let mut restore = || {
+            self.sync_snapshot(history.end)?;
             {
                 let mut view = self.shared.write();
                 view.epochs = Epochs::from_starts(&history.epochs);
@@ -116,11 +156,11 @@ impl Log {
             self.may_have_local_start = true;
             write_local_start(&self.folder, Some(history.end))?;
             self.shared.write().remote_start = Some(history.start);
-            self.drop_segments(history.end, now_ms)?;
+            self.drop_segments_keeping(Some(history.end), history.end, now_ms)?;
+            self.snapshot = Some(history.end);
             self.shared.write().set_remote_start(history.start);
             self.producers = producers.clone();
             self.shared.write().transactions = State::of(producers.clone(), history.end).transactions;
-            io::unless_full(self.save_producers(history.end).and_then(|()| self.sync_snapshot(history.end)))?;
             io::sync_folder(&self.folder)
         };
         let restored = restore();

@@ -19,7 +19,7 @@ use super::restore::read_offset;
 use super::segment::Segment;
 use super::tail_cache::TailCache;
 use super::view::{Offsets, Shared, View};
-use super::{Log, LogConfig, epoch_rebuild, indexer, offload, partition_metadata};
+use super::{Log, LogConfig, epoch_rebuild, gaps, indexer, offload, partition_metadata};
 use crate::FileError;
 
 /// A log's state at the last shutdown.
@@ -60,6 +60,8 @@ impl OpenError {
 pub(super) enum Purpose {
     /// It may be the only copy of its records: no intact batch is discarded.
     Replica,
+    /// A replica of the running process, which no power loss can have touched.
+    Reopened,
     /// Its source still exists: it ends at the first hole after the recovery point, as in Kafka.
     Copy,
 }
@@ -148,6 +150,8 @@ impl Log {
             remote_start: None,
         };
         opening.prepare()?;
+        let has_foreign_gaps = opening.accept_foreign_gaps()?;
+        let rolled = opening.listing.rolled();
         let start_offset = opening.remote_start.unwrap_or(opening.last_stop.offsets.start);
         let may_have_local_start = opening.listing.local_start().is_some();
         let (is_truncation_noted, is_lacking) =
@@ -155,6 +159,7 @@ impl Log {
         let (segments, mut found) = opening.recover(now_ms)?;
         let end_offset = found.end_offset.max(opening.damage.end_offset());
         let view = opening.into_view(segments, &mut found)?;
+        let recovered = view.recovery_point..end_offset;
         let epochs_changed = Some(&view.epochs) != saved_epochs.as_ref();
         let mut log = Self {
             folder,
@@ -172,8 +177,11 @@ impl Log {
             saved_damage,
             is_truncation_noted,
             may_have_local_start,
+            rolled,
+            recovered,
             poisoned: None,
         };
+        log.adopt_segments(has_foreign_gaps)?;
         log.go_on_at(end_offset, now_ms)?;
         // New records must not get offsets that the file calls offloaded.
         log.save_local_start()?;
@@ -209,10 +217,11 @@ impl Log {
         let last_stop = LastStop { clean: false, offsets: self.shared.read().offsets() };
         self.save_damage()?;
         self.save_local_start()?;
-        let opened = Self::open_replica(&self.folder, self.config.clone(), last_stop, now_ms)?;
+        let opened = Self::open_for(Purpose::Reopened, &self.folder, self.config.clone(), last_stop, now_ms)?;
         let (shared, checkpointed) = (self.shared.clone(), self.checkpointed);
         shared.replace(&opened.shared);
-        *self = Self { shared, checkpointed, is_new: self.is_new, ..opened };
+        *self =
+            Self { shared, checkpointed, is_new: self.is_new, recovered: self.recovered.clone(), ..opened };
         Ok(())
     }
 }
@@ -239,13 +248,13 @@ impl Opening<'_> {
         {
             (self.remote_start, self.last_stop.offsets.start) = (Some(remote.start), remote.end);
         }
-        if self.purpose == Purpose::Replica || self.last_stop.clean {
+        if self.purpose != Purpose::Copy || self.last_stop.clean {
             self.find_lost_segments()?;
         }
         self.listing.remove_leftovers(self.folder)?;
         let Some(&first) = self.listing.segments.first() else { return Ok(()) };
         self.last_stop.offsets.start = match self.purpose {
-            Purpose::Replica if self.remote_start.is_none() => {
+            Purpose::Replica | Purpose::Reopened if self.remote_start.is_none() => {
                 evidence::confirmed_start(self.folder, self.last_stop, &self.epochs, first)
             }
             _ => self.last_stop.offsets.start.max(first),
@@ -255,6 +264,14 @@ impl Opening<'_> {
             upgrade(self.folder, self.listing.segments.iter().copied(), self.config)?;
         }
         Ok(())
+    }
+
+    /// Returns whether there are any that are not recorded yet.
+    fn accept_foreign_gaps(&mut self) -> Result<bool, FileError> {
+        let known = self.gaps_until.max(self.last_stop.offsets.first_dirty);
+        let found = gaps::last_foreign(self.folder, &self.listing, self.last_stop, &self.damage, known)?;
+        self.gaps_until = found.unwrap_or(self.gaps_until);
+        Ok(found.is_some())
     }
 
     fn find_lost_segments(&mut self) -> Result<(), FileError> {
@@ -283,8 +300,18 @@ impl Opening<'_> {
         let evidence = EndEvidence::read(folder, last_stop, snapshots, self.damage.end_offset())?;
         self.last_stop.offsets.recovery_point = evidence.synced;
         let (gaps_until, damage) = (self.gaps_until.max(last_stop.offsets.first_dirty), &mut self.damage);
-        let mut recovery =
-            Recovery { folder, config, snapshots, purpose, evidence, gaps_until, damage, now_ms };
+        let may_have_lost_power = purpose == Purpose::Replica && !last_stop.clean;
+        let mut recovery = Recovery {
+            folder,
+            config,
+            snapshots,
+            purpose,
+            may_have_lost_power,
+            evidence,
+            gaps_until,
+            damage,
+            now_ms,
+        };
         let lacking = read_offset(folder, LACKING)?;
         let resumed = if last_stop.clean && lacking.is_none() { recovery.resume(&segments)? } else { None };
         let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));

@@ -359,13 +359,14 @@ impl LogReader {
     /// The aborted transactions that have records from `from` up to `upto`.
     ///
     /// # Errors
-    /// When an index cannot be read.
+    /// When an index cannot be read, or a transaction there may have its marker in a damaged range. That damage
+    /// is then reported from the transaction's first record on.
     pub fn aborted_transactions(
         &self,
         from: Offset,
         upto: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        Ok(aborted::between(&self.0, from, upto)?)
+        Ok(aborted::between(&self.0, from, upto)??)
     }
 }
 

@@ -18,6 +18,7 @@ use super::open::{OpenError, Purpose};
 use super::replay::{State, replay};
 use super::roll::Tail;
 use super::segment::Segment;
+use super::unsynced::is_lost_write;
 use super::walk::{Bounds, Entry, Fault, Hole, Walk};
 use super::{LogConfig, aborted};
 use crate::FileError;
@@ -40,6 +41,7 @@ pub(super) struct Recovery<'a> {
     pub(super) config: &'a LogConfig,
     pub(super) snapshots: &'a BTreeSet<Offset>,
     pub(super) purpose: Purpose,
+    pub(super) may_have_lost_power: bool,
     pub(super) evidence: EndEvidence,
     /// Compaction explains gaps between segments up to this offset.
     pub(super) gaps_until: Offset,
@@ -135,11 +137,16 @@ impl Recovery<'_> {
             }
         }
         indexer.write(segment)?;
-        if self.damage.find(&bounds.offsets).is_some() {
+        let is_damaged = self.damage.find(&bounds.offsets).is_some();
+        if is_damaged {
             aborted = aborted::merge(aborted, segment.transactions.read_file()?);
             aborted.retain(|entry| entry.last_offset < found.end_offset.max(self.damage.end_offset()));
         }
         segment.transactions.rewrite(aborted)?;
+        if is_damaged {
+            // The entries may lack markers, so readers must look at the holes first.
+            segment.transactions.invalidate();
+        }
         segment.set_latest_time(indexer.tail.latest);
         found.tail = indexer.tail;
         Ok(!is_torn)
@@ -162,10 +169,11 @@ impl Recovery<'_> {
                 // one.
                 let is_next_file = hole.bytes.is_empty() && self.snapshots.contains(&hole.offsets.start);
                 let damage = if is_next_file {
-                    Damage::missing(self.folder, hole.offsets)
+                    Damage::missing(self.folder, hole.offsets.clone())
                 } else {
                     Damage::new(segment.log.path(), &hole)
                 };
+                let damage = if self.is_power_loss(file, &hole)? { damage.unsynced() } else { damage };
                 self.damage.add(damage.tainting());
                 Ok(false)
             }
@@ -182,6 +190,13 @@ impl Recovery<'_> {
         }
     }
 
+    /// Compaction syncs the log, whatever the checkpoint says.
+    fn is_power_loss(&self, file: &DiskFile, hole: &Hole) -> Result<bool, FileError> {
+        let was_unsynced = hole.offsets.start >= self.evidence.synced.max(self.gaps_until)
+            && self.damage.find(&hole.offsets).is_none_or(Damage::was_unsynced);
+        Ok(self.may_have_lost_power && was_unsynced && is_lost_write(file, hole)?)
+    }
+
     fn diagnose(
         &self,
         segment: &Segment,
@@ -191,8 +206,10 @@ impl Recovery<'_> {
         let ends_file = hole.bytes.end == segment.size_bytes();
         if ends_file && later.is_empty() {
             let end = match self.purpose {
-                Purpose::Replica => self.evidence.damaged_end(segment.log.get()?, hole)?,
-                _ => self.evidence.lost_end(hole.offsets.start, !hole.bytes.is_empty()),
+                Purpose::Replica | Purpose::Reopened => {
+                    self.evidence.damaged_end(segment.log.get()?, hole)?
+                }
+                Purpose::Copy => self.evidence.lost_end(hole.offsets.start, !hole.bytes.is_empty()),
             };
             return Ok(end.map_or(Diagnosis::Torn, Diagnosis::Damaged));
         }

@@ -1,28 +1,39 @@
 //! Replaces one hole of a log. The segment is rewritten beside the old one and renamed over it once it is
 //! synced, so no intact batch is ever at risk.
 
+mod prune;
+mod superseded;
+
+pub(crate) use prune::Remaining;
+pub(crate) use superseded::Superseded;
+
 use std::io::IoSlice;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use wire::batch::{Batch, BatchHeader, Batches};
+use wire::batch::{Batch, BatchBuilder, BatchHeader, Batches, NO_TIMESTAMP, Record};
 use wire::ids::{LeaderEpoch, Offset};
 
+use super::compaction::INFLATED_BYTES_MAX;
 use super::damage::overlap;
 use super::epoch_rebuild::EpochRuns;
+use super::filler::Markers;
 use super::indexer::Indexer;
 use super::io::{self, DiskFile};
 use super::names::Kind;
 use super::roll::is_countable;
 use super::segment::Segment;
 use super::segment_view::SegmentView;
-use super::view::Shared;
+use super::view::{Shared, View};
 use super::walk::{Bounds, Entry, Hole, Walk};
-use super::{Log, LogConfig, aborted, filler};
+use super::{AbortedTransaction, Damage, Log, LogConfig, aborted, filler, outcome};
 use crate::FileError;
 
 const COPY_BYTES: usize = 1 << 20;
+/// A patch of a compacted log ends early after so many records, which bounds the memory for their keys.
+const RECORDS_MAX: u64 = 4 << 20;
 
 /// The replacement of one hole, while it is being written.
 #[derive(Debug)]
@@ -33,12 +44,22 @@ pub(crate) struct Patch {
     hole: Hole,
     /// The new segment's: the old one's, or the hole's first offset where whole segments are missing.
     base_offset: Offset,
+    /// The first intact batch behind the hole. Its epoch does not hold for a gap that compaction has left before it.
+    gap_end: Offset,
     file: DiskFile,
     position: u64,
     next_offset: Offset,
     runs: EpochRuns,
-    /// The first offsets of the transactions that are open at the end of the log.
-    open_transactions: Vec<Offset>,
+    records: u64,
+    /// The transactions that new markers abort.
+    aborted: Vec<AbortedTransaction>,
+    /// Whether the source lacks offsets between its batches.
+    has_gap: bool,
+    /// Whether compaction has removed records from one of the source's batches.
+    has_compacted_batch: bool,
+    is_source_confirmed: bool,
+    /// False if it only rewrites a segment, whose damage stays.
+    repairs: bool,
     /// Set once the file is complete and synced.
     indexer: Option<Indexer>,
 }
@@ -63,22 +84,32 @@ impl Log {
         else {
             return self.clear_damage(offsets.clone()).map(|()| None);
         };
+        self.new_patch(old, hole).map(Some)
+    }
+
+    fn new_patch(&self, old: SegmentView, hole: Hole) -> Result<Patch, FileError> {
         let is_new_segment = hole.bytes.is_empty();
         let base_offset = if is_new_segment { hole.offsets.start } else { old.segment.base_offset };
-        let suffix = format!(".{:08x}.tmp", rand::random::<u32>());
-        Ok(Some(Patch {
-            file: DiskFile::create(Kind::Log.path_with(&self.folder, base_offset, &suffix))?,
+        let behind = self.shared.read().damage.end_of_run(hole.offsets.end);
+        Ok(Patch {
+            gap_end: first_batch(&self.shared, behind)?.unwrap_or(behind),
+            file: temporary_file(&self.folder, base_offset)?,
             shared: self.shared.clone(),
             config: self.config.clone(),
             position: if is_new_segment { 0 } else { hole.bytes.start },
             next_offset: hole.offsets.start,
             runs: EpochRuns::default(),
-            open_transactions: self.producers.iter().filter_map(|(_, it)| it.transaction_start).collect(),
+            records: 0,
+            aborted: Vec::new(),
+            has_gap: false,
+            has_compacted_batch: false,
+            is_source_confirmed: false,
+            repairs: true,
             indexer: None,
             base_offset,
             old,
             hole,
-        }))
+        })
     }
 
     /// Puts a finished patch into the log. False if the log changed meanwhile, and nothing was done.
@@ -91,7 +122,9 @@ impl Log {
         };
         let Some(indexer) = patch.indexer.take().filter(|_| is_current) else { return Ok(false) };
         self.swap_in(patch, indexer)?;
-        self.clear_damage(patch.hole.offsets.start..patch.next_offset)?;
+        if patch.repairs {
+            self.clear_damage(patch.hole.offsets.start..patch.next_offset)?;
+        }
         self.assert_invariants();
         Ok(true)
     }
@@ -126,6 +159,7 @@ impl Log {
             new.transactions.append(&moved)?;
             old.transactions.truncate(base_offset)?;
         }
+        new.transactions.insert_into_file(&patch.aborted)?;
         new.sync_indexes()?;
         // This also syncs the directory.
         self.save_epochs()
@@ -140,7 +174,15 @@ impl Log {
         if cleared.0.iter().any(|damage| damage.taints_producers) {
             let transactions = self.reload_producers(offsets.start, end_offset)?;
             self.shared.write().transactions = transactions;
-            segments.iter().for_each(|segment| segment.transactions.invalidate());
+            for segment in &segments {
+                segment.transactions.invalidate();
+                self.ensure_snapshot(segment.base_offset)?;
+            }
+        }
+        // A hole at the end of a segment gets a segment of its own.
+        let before = self.shared.read().segment_at(offsets.start.plus(-1)).0;
+        for segment in segments.iter().chain([&before]).filter(|it| !it.transactions.aborts().is_complete) {
+            segment.transactions.invalidate();
         }
         let mut view = self.shared.write();
         let later = view.damage.within(offsets.end..end_offset);
@@ -150,6 +192,31 @@ impl Log {
         self.shared.note_damage_change();
         self.save_damage()
     }
+}
+
+fn temporary_file(folder: &Path, base_offset: Offset) -> Result<DiskFile, FileError> {
+    DiskFile::create(Kind::Log.path_with(folder, base_offset, &format!(".{:08x}.tmp", rand::random::<u32>())))
+}
+
+/// The batch with only the records that it `keeps`; `None` if those are all, or it cannot be decoded.
+fn retain(batch: &Batch, keeps: impl Fn(&Record) -> bool) -> Option<Bytes> {
+    let records = batch.records(INFLATED_BYTES_MAX).ok().filter(|records| !records.iter().all(&keeps))?;
+    let mut builder = BatchBuilder::like(&batch.header);
+    records.iter().filter(|record| keeps(record)).for_each(|record| builder.append_record(record));
+    Some(builder.build())
+}
+
+/// The base offset of the first batch from `from` on, unless a hole comes first.
+fn first_batch(shared: &Shared, from: Offset) -> Result<Option<Offset>, FileError> {
+    for view in shared.views_from(from) {
+        let found = view.visit(shared, from, |verified| {
+            Ok::<_, FileError>(ControlFlow::Break(verified.ok().map(|(_, batch)| batch.header.base_offset)))
+        })?;
+        if let Some(found) = found {
+            return Ok(found);
+        }
+    }
+    Ok(None)
 }
 
 fn first_hole(shared: &Shared, offsets: &Range<Offset>) -> Result<Option<(SegmentView, Hole)>, FileError> {
@@ -171,7 +238,8 @@ impl Patch {
     /// The offsets that are still needed. A hole at the end of a file is patched one segment at a time.
     pub(crate) fn wanted(&self) -> Range<Offset> {
         let from = self.next_offset.max(self.shared.read().start_offset);
-        let is_full = self.position >= self.config.segment_bytes && self.is_installable();
+        let has_many_keys = self.old.may_be_compacted && self.records >= RECORDS_MAX;
+        let is_full = (self.position >= self.config.segment_bytes || has_many_keys) && self.is_installable();
         from..if is_full { from } else { self.hole.offsets.end }
     }
 
@@ -186,13 +254,22 @@ impl Patch {
     pub(crate) fn add(&mut self, batches: Bytes, committed: Offset) -> Result<(), FileError> {
         for batch in Batches::new(batches).map_while(Result::ok) {
             let (header, wanted) = (&batch.header, self.wanted());
-            let skips = header.base_offset > wanted.start && !self.old.may_be_compacted;
+            let skips = header.base_offset > wanted.start && !self.accepts_gaps();
             if wanted.is_empty() || skips || batch.verify_crc().is_err() || !self.is_ours(header, committed) {
                 break;
             }
+            self.has_gap |= header.base_offset > wanted.start;
             if header.base_offset >= wanted.end {
                 // The other replica has compacted the rest away.
-                return self.fill(wanted.end);
+                return self.fill(wanted.end, header.max_timestamp_ms.max(0));
+            }
+            self.has_compacted_batch |= filler::is_compacted(header);
+            if header.record_count == 0
+                && (header.base_offset < self.next_offset || header.next_offset() > wanted.end)
+            {
+                // The other replica has dropped more than is damaged here.
+                self.fill(header.next_offset().min(wanted.end), header.max_timestamp_ms)?;
+                continue;
             }
             if header.base_offset < self.next_offset
                 || !wanted.contains(&header.last_offset())
@@ -203,6 +280,14 @@ impl Patch {
             self.write(&batch)?;
         }
         Ok(())
+    }
+
+    /// Whether a gap at the source counts as compaction. The topic may have been compacted earlier, and after a
+    /// power loss a follower of Kafka would fetch that gap too.
+    fn accepts_gaps(&self) -> bool {
+        let was_unsynced =
+            || self.shared.read().damage.find(&self.hole.offsets).is_some_and(Damage::was_unsynced);
+        self.old.may_be_compacted || self.is_source_confirmed && was_unsynced()
     }
 
     /// The base offset of the first of `batches`, if it is intact and of this log's history.
@@ -217,51 +302,137 @@ impl Patch {
         if self.hole.bytes.is_empty() { 0 } else { self.old.bounds.size_bytes }
     }
 
+    /// The first intact offset behind the hole, and its epoch. A log that has both has the same records before them.
+    pub(crate) fn anchor(&self) -> Option<(Offset, LeaderEpoch)> {
+        let view = self.shared.read();
+        let offset = self.next_intact(&view);
+        Some((offset, view.epochs.epoch_at(offset)?)).filter(|_| offset < view.end_offset)
+    }
+
+    fn next_intact(&self, view: &View) -> Offset {
+        view.damage.end_of_run(self.hole.offsets.end).max(self.gap_end).min(view.end_offset)
+    }
+
+    /// Says whether the next batches come from a log that has the [anchor](Self::anchor).
+    pub(crate) const fn confirm_source(&mut self, is_confirmed: bool) {
+        self.is_source_confirmed = is_confirmed;
+    }
+
     /// Whether a batch is of this log's history: its leader wrote that offset or the record after the hole, or
     /// it is committed and follows committed records. After a power loss, the epochs within the hole and the
     /// high watermark may be unknown here.
     fn is_ours(&self, header: &BatchHeader, committed: Offset) -> bool {
         let view = self.shared.read();
         let epoch_at = |offset| view.epochs.epoch_at(offset);
-        let (epoch, end) = (Some(header.leader_epoch), self.hole.offsets.end);
+        let epoch = Some(header.leader_epoch);
+        let end = self.next_intact(&view);
         let is_in_order = epoch >= epoch_at(self.hole.offsets.start.plus(-1))
             && (end == view.end_offset || epoch <= epoch_at(end));
         let has_same_leader = epoch_at(header.last_offset()) == epoch
             || is_in_order && end < view.end_offset && epoch_at(end) == epoch;
         let is_committed =
             header.next_offset() <= committed && self.hole.offsets.start <= view.high_watermark;
-        has_same_leader || is_in_order && is_committed
+        has_same_leader || is_in_order && (is_committed || self.is_source_confirmed)
     }
 
-    /// Gives up the records before `offset`. Transactions that ended among them get a new marker.
-    pub(crate) fn drop_until(&mut self, offset: Offset) -> Result<(), FileError> {
+    /// The markers for the transactions that may have ended among the wanted records before `offset`.
+    fn plan_markers(&self, offset: Offset) -> Result<Markers, FileError> {
         let dropped = self.next_offset..offset.min(self.hole.offsets.end);
         let mut state = aborted::state_at(&self.shared, self.hole.offsets.start)?;
-        let bounds = Bounds::new(self.base_offset, None, self.position);
-        let mut walk = Walk::new(&self.file, &bounds);
-        walk.jump(self.prefix_bytes(), self.hole.offsets.start);
-        while let Ok((_, batch)) = walk.take_intact()? {
-            state.add(&batch);
+        self.for_each_batch(|batch| {
+            state.add(batch);
+            Ok(())
+        })?;
+        let mut aborts = aborted::recorded(&self.shared, &self.old)?;
+        // Whole segments that are missing had indexes of their own.
+        aborts.is_complete &= !self.hole.bytes.is_empty();
+        let open = outcome::interrupted(&self.shared, &self.old, &dropped, &state.producers, &aborts)?;
+        Ok(Markers::plan(open, &self.open_at_end(), &dropped))
+    }
+
+    /// The first offsets of the transactions that are open at the end of the log.
+    fn open_at_end(&self) -> Vec<Offset> {
+        self.shared.read().transactions.open().collect()
+    }
+
+    /// The number of transactions of unknown outcome that [`drop_until`](Self::drop_until) could not abort. With
+    /// `may_stay_open`, those that no later marker ends do not count.
+    pub(crate) fn undecidable(&self, offset: Offset, may_stay_open: bool) -> Result<usize, FileError> {
+        let open = if may_stay_open { self.open_at_end() } else { Vec::new() };
+        Ok(self
+            .plan_markers(offset)?
+            .without_room
+            .iter()
+            .filter(|it| !open.contains(&it.first_offset))
+            .count())
+    }
+
+    /// Gives up the records before `offset`. Transactions that may have ended among them get a new marker.
+    pub(crate) fn drop_until(&mut self, offset: Offset) -> Result<(), FileError> {
+        for (last_offset, (transaction, commits)) in self.plan_markers(offset)?.by_offset {
+            self.fill(last_offset, NO_TIMESTAMP)?;
+            self.write_stamped(transaction.marker(commits))?;
+            let (producer_id, first_offset) = (transaction.id, transaction.first_offset);
+            if transaction.outcome == outcome::Outcome::Unknown {
+                let directory = self.old.segment.log.folder().display();
+                tracing::warn!(%directory, %producer_id, %first_offset, "aborting a transaction whose outcome is lost");
+            }
+            if !commits {
+                // Other transactions may be open here. A reader of the index stops too early at a higher offset.
+                let last_stable_offset = Offset(0);
+                self.aborted.push(AbortedTransaction {
+                    producer_id,
+                    first_offset,
+                    last_offset,
+                    last_stable_offset,
+                });
+            }
         }
-        let outcomes = filler::Outcomes {
-            aborted: aborted::between(&self.shared, dropped.start, dropped.end)?,
-            open: &self.open_transactions,
-            is_index_present: !self.hole.bytes.is_empty() || self.old.segment.is_indexed(&self.hole)?,
-        };
-        for (offset, marker) in outcomes.markers(&state.producers, &dropped) {
-            self.fill(offset)?;
-            self.write_stamped(marker)?;
+        self.fill(offset.min(self.hole.offsets.end), NO_TIMESTAMP)
+    }
+
+    /// Whether the patch has the size of the hole. Compaction only removes records, so it then has the same ones.
+    pub(crate) fn is_exact(&self) -> bool {
+        !self.hole.bytes.is_empty()
+            && self.position == self.hole.bytes.end
+            && self.next_offset == self.hole.offsets.end
+    }
+
+    /// The offset after the batches so far.
+    pub(crate) const fn end_offset(&self) -> Offset {
+        self.next_offset
+    }
+
+    fn for_each_batch(&self, work: impl FnMut(&Batch) -> Result<(), FileError>) -> Result<(), FileError> {
+        for_each_batch(&self.file, self.prefix_bytes()..self.position, self.hole.offsets.start, work)
+    }
+
+    /// Writes the batches so far again, each as `change` has it or, for `None`, as it is.
+    fn rewrite(&mut self, change: impl Fn(&Self, &Batch) -> Option<Bytes>) -> Result<(), FileError> {
+        let new = temporary_file(self.old.segment.log.folder(), self.base_offset)?;
+        let old = std::mem::replace(&mut self.file, new);
+        io::remove(old.path())?;
+        let bytes = self.prefix_bytes()..self.position;
+        self.position = bytes.start;
+        self.next_offset = self.hole.offsets.start;
+        self.runs = EpochRuns::default();
+        for_each_batch(&old, bytes, self.next_offset, |batch| self.write_instead(batch, change(self, batch)))
+    }
+
+    fn write_instead(&mut self, batch: &Batch, changed: Option<Bytes>) -> Result<(), FileError> {
+        match changed {
+            Some(bytes) => self.write(&Batch { bytes, ..batch.clone() }),
+            None => self.write(batch),
         }
-        self.fill(dropped.end)
     }
 
     /// Covers the offsets before `end` with empty batches, as compaction does, so that readers move past
     /// them.
-    fn fill(&mut self, end: Offset) -> Result<(), FileError> {
+    fn fill(&mut self, end: Offset, timestamp_ms: i64) -> Result<(), FileError> {
         while self.next_offset < end {
             let next_epoch = self.old.bounds.epochs.starts().find(|start| *start > self.next_offset);
             let count = next_epoch.map_or(end, |start| start.min(end)).0 - self.next_offset.0;
-            self.write_stamped(filler::empty(i32::try_from(count).unwrap_or(i32::MAX)))?;
+            self.write_stamped(filler::empty(i32::try_from(count).unwrap_or(i32::MAX), timestamp_ms))?;
         }
         Ok(())
     }
@@ -280,6 +451,7 @@ impl Patch {
         self.file.write_at(&mut [IoSlice::new(&batch.bytes)], self.position)?;
         self.position += batch.bytes.len() as u64;
         self.next_offset = batch.header.next_offset();
+        self.records += u64::from(batch.header.record_count.unsigned_abs());
         self.runs.add(&batch.header);
         Ok(())
     }
@@ -311,6 +483,22 @@ impl Patch {
         }
         Ok(())
     }
+}
+
+/// Visits the batches that a patch has written to `bytes` of its file, which begin at `offset` or later.
+fn for_each_batch(
+    file: &DiskFile,
+    bytes: Range<u64>,
+    offset: Offset,
+    mut work: impl FnMut(&Batch) -> Result<(), FileError>,
+) -> Result<(), FileError> {
+    let bounds = Bounds::new(offset, None, bytes.end);
+    let mut walk = Walk::new(file, &bounds);
+    walk.jump(bytes.start, offset);
+    while let Ok((_, batch)) = walk.take_intact()? {
+        work(&batch)?;
+    }
+    Ok(())
 }
 
 impl Drop for Patch {

@@ -100,6 +100,17 @@ fn latest_snapshot(folder: &Path, snapshots: &BTreeSet<Offset>, end: Offset) -> 
 }
 
 impl Log {
+    /// Writes the snapshot at the start of a segment if it is missing or damaged, and there is room.
+    pub(super) fn ensure_snapshot(&self, base_offset: Offset) -> Result<(), FileError> {
+        if base_offset == Offset(0) || Producers::load(&self.folder, base_offset)?.is_some() {
+            return Ok(());
+        }
+        let producers = super::aborted::state_at(&self.shared, base_offset)?.producers;
+        io::unless_full(
+            producers.save(&self.folder, base_offset).and_then(|()| self.sync_snapshot(base_offset)),
+        )
+    }
+
     /// Removes the snapshots after `valid_until` and recomputes the producers. Returns the open transactions.
     pub(super) fn reload_producers(
         &mut self,

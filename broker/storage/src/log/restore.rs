@@ -16,7 +16,7 @@ use wire::ids::{LeaderEpoch, Offset};
 
 use super::damage::Damage;
 use super::io::DiskFile;
-use super::names::{ASIDE, HOLES, Kind, PARTIAL};
+use super::names::{ASIDE, Kind, PARTIAL};
 use super::open::OpenError;
 use super::presence::Identity;
 use super::segment::Segment;
@@ -112,15 +112,6 @@ impl Log {
         }
         self.go_on_at(end_offset, now_ms)?;
         Ok(restored)
-    }
-
-    /// Records that gaps between segments are intended up to `offset`, whatever the topic's settings become.
-    pub(super) fn allow_gaps_until(&self, offset: Offset) -> Result<(), FileError> {
-        if offset > self.shared.read().gaps_until {
-            io::unless_full(io::replace(&self.folder.join(HOLES), offset.to_string().as_bytes()))?;
-            self.shared.write().gaps_until = offset;
-        }
-        Ok(())
     }
 
     /// Continues with the file that has the segment's name now, so that the space of the old one is free.
@@ -240,7 +231,7 @@ pub(crate) fn put_aside(path: &Path) -> Result<PathBuf, FileError> {
     Ok(aside)
 }
 
-fn free_name(path: &Path) -> Result<PathBuf, FileError> {
+pub(super) fn free_name(path: &Path) -> Result<PathBuf, FileError> {
     let mut number = 1;
     loop {
         let mut name = path.as_os_str().to_owned();

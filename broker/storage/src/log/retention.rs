@@ -92,7 +92,8 @@ impl Log {
                 self.drop_segments(end_offset, now_ms)?;
                 self.shared.write().trim_epochs();
                 self.epochs_changed = true;
-                if let Err(error) = self.save_producers(end_offset).and_then(|()| self.save_epochs()) {
+                let saved = self.save_producers(end_offset).and_then(|()| self.sync_local_start());
+                if let Err(error) = saved.and_then(|()| self.save_epochs()) {
                     // It is tried again at the next roll. Only a crash before it costs producers their
                     // sequences.
                     tracing::warn!(%error, "cannot write the producer snapshot or the leader epoch checkpoint");
@@ -100,6 +101,7 @@ impl Log {
                 return Ok(reclaimed);
             }
             self.roll(now_ms)?;
+            io::unless_full(self.sync_local_start())?;
         }
         for _ in 0..deletable_segments {
             self.drop_oldest(now_ms)?;

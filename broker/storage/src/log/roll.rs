@@ -139,6 +139,7 @@ impl Log {
             // Release the space that the previous segment reserved but did not use.
             active.log.get()?.truncate(active.size_bytes())?;
         }
+        self.note_roll(base_offset)?;
         let segment = Arc::new(Segment::create(&self.folder, base_offset, &self.config)?);
         let mut view = self.shared.write();
         view.push(segment);

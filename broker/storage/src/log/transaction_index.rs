@@ -1,6 +1,7 @@
 //! The aborted transactions of a segment, in `.txnindex`: readers of committed records leave them out.
 
 use std::io::IoSlice;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,8 +10,10 @@ use bytes::{Buf as _, BufMut as _};
 use parking_lot::{Mutex, MutexGuard};
 use wire::ids::{Offset, ProducerId};
 
+use super::damage::overlap;
 use super::io::{self, DiskFile};
 use super::names::Kind;
+use super::outcome::Aborts;
 use super::segment_file::SegmentFile;
 use crate::FileError;
 
@@ -47,10 +50,20 @@ struct Known {
     from: Offset,
     /// No transaction that began before this offset ends in a later segment.
     stable: Offset,
+    /// False if markers in the segment's holes may lack their entry.
+    is_complete: bool,
+    /// From the first record of each transaction whose marker may be in a hole, up to that hole.
+    undecided: Vec<Range<Offset>>,
 }
 
 impl Known {
-    const NOTHING: Self = Self { entries: Vec::new(), from: Offset(i64::MAX), stable: Offset(0) };
+    const NOTHING: Self = Self {
+        entries: Vec::new(),
+        from: Offset(i64::MAX),
+        stable: Offset(0),
+        is_complete: true,
+        undecided: Vec::new(),
+    };
 }
 
 impl TransactionIndex {
@@ -81,25 +94,46 @@ impl TransactionIndex {
         self.known().from <= offset
     }
 
-    /// Has the entries derived again on their next use.
-    pub(super) fn invalidate(&self) {
-        self.known().from = Known::NOTHING.from;
+    /// The entries, if none from `offset` on is missing.
+    pub(super) fn complete_from(&self, offset: Offset) -> Option<Vec<AbortedTransaction>> {
+        let known = self.known();
+        (known.from <= offset && known.is_complete).then(|| known.entries.clone())
     }
 
-    /// Caches the entries `derived` from all batches before `end`, if those batches `are_current`.
+    /// The cached entries.
+    pub(super) fn aborts(&self) -> Aborts {
+        let known = self.known();
+        Aborts { entries: known.entries.clone(), is_complete: known.is_complete && known.from == Offset(0) }
+    }
+
+    /// Has the entries derived again on their next use.
+    pub(super) fn invalidate(&self) {
+        let mut known = self.known();
+        *known = Known { entries: std::mem::take(&mut known.entries), ..Known::NOTHING };
+    }
+
+    /// Caches what was `derived` from all batches before `end`, if those batches `are_current`.
     pub(super) fn learn(
         &self,
-        mut derived: Vec<AbortedTransaction>,
+        derived: Aborts,
+        undecided: Vec<Range<Offset>>,
         end: Offset,
         stable: Offset,
         are_current: impl FnOnce() -> bool,
     ) {
         let mut known = self.known();
         if are_current() {
-            derived.retain(|entry| entry.last_offset < end);
-            derived.extend(known.entries.iter().filter(|entry| entry.last_offset >= end));
-            *known = Known { entries: derived, from: Offset(0), stable };
+            let Aborts { mut entries, is_complete } = derived;
+            entries.retain(|entry| entry.last_offset < end);
+            entries.extend(known.entries.iter().filter(|entry| entry.last_offset >= end));
+            *known = Known { entries, from: Offset(0), stable, is_complete, undecided };
         }
+    }
+
+    /// The earliest range of undecided records that overlaps `offsets`. A hole follows it.
+    pub(super) fn undecided_among(&self, offsets: &Range<Offset>) -> Option<Range<Offset>> {
+        let known = self.known();
+        known.undecided.iter().filter(|it| overlap(it, offsets)).min_by_key(|it| it.start).cloned()
     }
 
     /// Adds the transactions with records from `from` up to `upto`. True if no later segment can have any.
@@ -156,7 +190,7 @@ impl TransactionIndex {
 
     /// Replaces all entries by those derived from the whole segment.
     pub(super) fn rewrite(&self, entries: Vec<AbortedTransaction>) -> Result<(), FileError> {
-        *self.known() = Known { entries, from: Offset(0), stable: Offset(0) };
+        *self.known() = Known { entries, from: Offset(0), ..Known::NOTHING };
         self.rebuild_file().map(drop)
     }
 
@@ -168,6 +202,16 @@ impl TransactionIndex {
         }
         self.keep(0)?;
         self.write(&known.entries).map(|()| true)
+    }
+
+    /// Adds the entries of markers that a repair has written to the file, for Kafka and for later damage.
+    pub(super) fn insert_into_file(&self, added: &[AbortedTransaction]) -> Result<(), FileError> {
+        if added.is_empty() {
+            return Ok(());
+        }
+        let entries = super::aborted::merge(added.to_vec(), self.read_file()?);
+        self.keep(0)?;
+        self.write(&entries)
     }
 
     /// Takes over from the index of the same segment whose file was deleted.
@@ -187,6 +231,7 @@ impl TransactionIndex {
         {
             let mut known = self.known();
             known.entries.retain(|entry| entry.last_offset < end_offset);
+            known.undecided.retain(|undecided| undecided.end < end_offset);
             (known.from, known.stable) = (known.from.min(end_offset), Offset(0));
         }
         let kept = self.read_file()?.iter().take_while(|entry| entry.last_offset < end_offset).count();

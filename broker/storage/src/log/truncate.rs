@@ -6,7 +6,7 @@ use wire::ids::Offset;
 
 use super::epochs::Epochs;
 use super::listing::Listing;
-use super::names::{DELETED, Kind};
+use super::names::{DELETED, EPOCHS, Kind};
 use super::producers::Producers;
 use super::roll::Tail;
 use super::segment::Segment;
@@ -93,6 +93,11 @@ impl Log {
         if let Some(end) = offloaded_end.filter(|_| !keeps_remote) {
             self.save_start_offset(end)?;
         }
+        if !keeps_remote {
+            // After a crash it would say that the log began before its first segment. A missing one is rebuilt.
+            io::remove(&self.folder.join(EPOCHS))?;
+            self.epochs_changed = true;
+        }
         self.drop_segments(offset, now_ms)?;
         self.producers = Producers::default();
         let mut view = self.shared.write();
@@ -117,10 +122,16 @@ impl Log {
     /// Drops all segments and continues at `offset`, with the files of the active one used again: no space is
     /// taken.
     pub(super) fn drop_segments(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
-        self.try_drop_segments(offset, now_ms).inspect_err(|error| self.poison_after(error))
+        self.drop_segments_keeping(None, offset, now_ms).inspect_err(|error| self.poison_after(error))
     }
 
-    fn try_drop_segments(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
+    /// The same, but one `snapshot` may stay. After an error the caller must poison the log.
+    pub(super) fn drop_segments_keeping(
+        &mut self,
+        snapshot: Option<Offset>,
+        offset: Offset,
+        now_ms: i64,
+    ) -> Result<(), FileError> {
         let (older, active) = {
             let view = self.shared.read();
             (view.older.clone(), view.active.clone())
@@ -131,8 +142,8 @@ impl Log {
             self.discard(segment, now_ms)?;
         }
         active.hold_open()?;
-        for snapshot in Listing::read(&self.folder)?.snapshots {
-            io::remove(&Kind::Snapshot.path(&self.folder, snapshot))?;
+        for other in Listing::read(&self.folder)?.snapshots.into_iter().filter(|it| Some(*it) != snapshot) {
+            io::remove(&Kind::Snapshot.path(&self.folder, other))?;
         }
         io::remove(&Kind::TransactionIndex.path(&self.folder, active.base_offset))?;
         active.withdraw(0);

@@ -53,10 +53,32 @@ impl LogManager {
     /// # Errors
     /// See [`RemovalError`]. Only after [`RemovalError::File`] may some segments have been given up.
     pub async fn confirm_removal(&self, partition: &TopicPartition) -> Result<Released, RemovalError> {
+        self.release_removed(partition, None).await
+    }
+
+    /// The same for a tiered log, whose store has the local records before `copied_end`. The log keeps its start:
+    /// leading segments that have a copy count as offloaded, and all others as damage.
+    ///
+    /// # Errors
+    /// As [`confirm_removal`](Self::confirm_removal).
+    pub async fn confirm_removal_of_copies(
+        &self,
+        partition: &TopicPartition,
+        copied_end: Offset,
+    ) -> Result<Released, RemovalError> {
+        self.release_removed(partition, Some(copied_end)).await
+    }
+
+    async fn release_removed(
+        &self,
+        partition: &TopicPartition,
+        copied_end: Option<Offset>,
+    ) -> Result<Released, RemovalError> {
         let log = self.get(partition).ok_or_else(|| RemovalError::UnknownPartition(partition.clone()))?;
         let directory = log.place().directory.clone();
         directory.check_responsive().and_then(|()| directory.admit(Access::Administer))?;
-        let release = parallel::start("release", move || release(&log)).map_err(|_| RemovalError::Thread)?;
+        let release = parallel::start("release", move || release(&log, copied_end))
+            .map_err(|_| RemovalError::Thread)?;
         let released = release.await.map_err(|_| RemovalError::Thread)??;
         let logs = self.logs.current.within(&directory);
         directory.note_detached(logs.iter().filter(|log| log.detached_reason().is_some()).count());
@@ -66,7 +88,7 @@ impl LogManager {
     }
 }
 
-fn release(log: &PartitionLog) -> Result<Released, RemovalError> {
+fn release(log: &PartitionLog, copied_end: Option<Offset>) -> Result<Released, RemovalError> {
     let (place, partition) = (log.place(), log.topic_partition());
     let _restoring = place.directory.restoring.lock();
     let mut writer = place.log();
@@ -78,7 +100,7 @@ fn release(log: &PartitionLog) -> Result<Released, RemovalError> {
     if let Some(replaced) = missing.first_replaced()? {
         return Err(RemovalError::Replaced(replaced));
     }
-    let released = writer.give_up_removed(&missing, now_ms()).map_err(FileError::from)?;
+    let released = writer.give_up_removed(&missing, copied_end, now_ms()).map_err(FileError::from)?;
     let Released { bytes, start_offset, lost } = &released;
     tracing::warn!(%partition, bytes, %start_offset, ?lost, "gave up removed segments at an operator's request");
     place.set_condition(Condition::Whole);

@@ -109,6 +109,31 @@ impl LogManager {
         self.with_stray(stray, move |stray| Ok(open(stray))).await?
     }
 
+    /// Whether a stray has records that are only in remote storage, where its topic id finds them.
+    ///
+    /// # Errors
+    /// When its directory cannot be read.
+    pub async fn stray_has_remote_records(&self, stray: &Stray) -> Result<bool, StrayError> {
+        self.with_stray(stray, |stray| has_remote_records(&stray.path)).await
+    }
+
+    /// Makes a stray start at its first local record, so that it can get another topic id. Remote storage is not
+    /// changed.
+    ///
+    /// # Errors
+    /// When it cannot be opened or written.
+    pub async fn forget_stray_remote_records(&self, stray: &Stray) -> Result<(), StrayError> {
+        let forget = |stray: &Stray| {
+            let last_stop = LastStop { clean: false, offsets: stray.offsets };
+            let mut log = match Log::open_replica(&stray.path, LogConfig::default(), last_stop, now_ms()) {
+                Ok(log) => log,
+                Err(error) => return Ok(Err(error)),
+            };
+            log.forget_remote_records().map(Ok)
+        };
+        Ok(self.with_stray(stray, forget).await??)
+    }
+
     /// Assigns a stray to another topic.
     ///
     /// # Errors

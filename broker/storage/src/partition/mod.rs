@@ -2,6 +2,7 @@
 
 mod condition;
 mod copy;
+mod decided;
 mod error;
 mod offsets;
 mod place;
@@ -9,6 +10,7 @@ mod queue;
 mod queued;
 mod records;
 mod repair;
+mod repairer;
 mod reserve;
 mod stall;
 #[cfg(test)]
@@ -31,6 +33,7 @@ pub(crate) use place::Partition;
 pub use queued::Queued;
 pub use records::{Records, StoredRecords};
 pub use repair::Repair;
+pub use repairer::{Prepared, RepairError, Repairer, Sources, Supply, Unsupplied};
 pub use tiering::ProducerSnapshot;
 pub use transfer::{Piece, Transfer};
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
-use wire::ids::Offset;
+use wire::ids::{LeaderEpoch, Offset};
 
 use super::{Partition, PartitionError, PartitionLog};
 use crate::clock::now_ms;
-use crate::directory::Access;
-use crate::log::{Damage, Log, Patch};
+use crate::directory::{Access, State};
+use crate::log::{Damage, Log, Patch, Truncated};
 use crate::{DirectoryUnavailable, FileError};
 
 /// The repair of one hole. Nothing in the log changes before [`install`](Self::install).
@@ -45,10 +45,17 @@ impl PartitionLog {
     /// # Errors
     /// When the directory takes no records, or has no room for a second copy of the segment.
     pub async fn begin_repair(&self, offsets: Range<Offset>) -> Result<Option<Repair>, PartitionError> {
+        self.begin_patch(move |log| log.begin_patch(&offsets, now_ms())).await
+    }
+
+    pub(super) async fn begin_patch(
+        &self,
+        begin: impl Fn(&mut Log) -> Result<Option<Patch>, FileError> + Send + 'static,
+    ) -> Result<Option<Repair>, PartitionError> {
         let place = self.place();
         let directory = Arc::clone(&place.directory);
         let begin = move |log: &mut Log| {
-            let patch = log.begin_patch(&offsets, now_ms())?;
+            let patch = begin(log)?;
             let needed_bytes = patch.as_ref().map_or(0, Patch::needed_bytes);
             if directory.look().is_some_and(|space| space.usable_bytes < needed_bytes) {
                 let reason = format!("the repair needs {needed_bytes} free bytes").into();
@@ -60,6 +67,30 @@ impl PartitionLog {
         Ok(patch.map(|patch| Repair { place, patch: Some(patch) }))
     }
 
+    /// The first offset of the first hole that the last power loss has left, unless records were appended since.
+    ///
+    /// # Errors
+    /// When its directory is offline.
+    pub async fn first_unsynced_hole(&self) -> Result<Option<Offset>, PartitionError> {
+        self.write(Access::Administer, |log| Ok::<_, FileError>(log.first_unsynced_hole())).await
+    }
+
+    /// Ends the log at that hole, as Kafka does, for a replica that has no other copy and has not led since.
+    /// Transactions that had ended behind it get a marker again, in `epoch`.
+    ///
+    /// # Errors
+    /// When the log cannot be truncated.
+    pub async fn truncate_unsynced(&self, epoch: LeaderEpoch) -> Result<Option<Truncated>, PartitionError> {
+        let directory = Arc::clone(&self.place().directory);
+        let truncate = move |log: &mut Log| {
+            let space = directory.look().filter(|_| directory.state() == State::Online);
+            log.truncate_unsynced(epoch, space.map_or(0, |space| space.usable_bytes / 2), now_ms())
+        };
+        let truncated = self.write(Access::Administer, truncate).await?;
+        self.at().directory.outdate_checkpoints();
+        Ok(truncated)
+    }
+
     /// Truncates damage that no intact record follows, for a replica that then fetches those records again.
     ///
     /// # Errors
@@ -69,6 +100,7 @@ impl PartitionLog {
             let reader = log.reader();
             while let Some(last) = reader.damage().pop().filter(|it| it.offsets.end == reader.end_offset()) {
                 log.truncate_to(last.offsets.start, now_ms())?;
+                log.restart_without_snapshot(now_ms())?;
             }
             Ok::<_, FileError>(())
         };
@@ -124,11 +156,27 @@ impl Repair {
         .await
     }
 
-    async fn write(
+    pub(super) fn patch(&self) -> Result<&Patch, PartitionError> {
+        self.patch.as_ref().ok_or(PartitionError::Internal)
+    }
+
+    pub(super) fn patch_mut(&mut self) -> Result<&mut Patch, PartitionError> {
+        self.patch.as_mut().ok_or(PartitionError::Internal)
+    }
+
+    pub(super) async fn write<T: Send + 'static>(
         &mut self,
-        work: impl Fn(&mut Patch) -> Result<(), FileError> + Send + 'static,
-    ) -> Result<(), PartitionError> {
-        self.run(move |place, patch| Ok(place.directory.attempt(Access::Append, || work(patch))?)).await
+        mut work: impl FnMut(&mut Patch) -> Result<T, FileError> + Send + 'static,
+    ) -> Result<T, PartitionError> {
+        self.run(move |place, patch| {
+            let attempt = || match work(patch) {
+                // The log has moved or is deleted, and with it the patch's file. No disk has failed.
+                Err(_) if place.is_closed() => Ok(Err(PartitionError::Closed)),
+                done => done.map(Ok),
+            };
+            place.directory.attempt(Access::Append, attempt)?
+        })
+        .await
     }
 
     /// Runs a step on its own thread: copying a segment would block one of the directory's for too long.

@@ -43,7 +43,9 @@ impl PartitionLog {
     ) -> Result<Appended, PartitionError> {
         let are_markers =
             || Batches::new(batches.clone()).flatten().all(|batch| batch.header.attributes.is_control());
-        let purpose = if self.0.name.topic.is_internal() || are_markers() {
+        let purpose = if are_markers() {
+            ReserveUse::Marker
+        } else if self.0.name.topic.is_internal() {
             ReserveUse::Coordination
         } else {
             ReserveUse::CatchUp
@@ -57,7 +59,8 @@ impl PartitionLog {
 pub(super) fn leader_access(batches: &Incoming, origin: Origin) -> Access {
     match origin {
         Origin::Coordinator | Origin::NextEpoch => {
-            Access::Reserve(ReserveUse::Coordination, batches.size_bytes() as u64)
+            let purpose = if batches.is_control() { ReserveUse::Marker } else { ReserveUse::Coordination };
+            Access::Reserve(purpose, batches.size_bytes() as u64)
         }
         Origin::Client | Origin::Replication => Access::Append,
     }

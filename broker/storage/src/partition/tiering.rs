@@ -13,6 +13,12 @@ use crate::log::{History, LocalSegment, Log, LogReader, Producers};
 pub struct ProducerSnapshot(Producers);
 
 impl ProducerSnapshot {
+    /// The state of a log that knows no producer.
+    #[must_use]
+    pub fn empty() -> Self {
+        Self(Producers::default())
+    }
+
     /// Reads the content of a `.snapshot` file; `None` if it is damaged.
     #[must_use]
     pub fn decode(content: &[u8]) -> Option<Self> {
@@ -56,6 +62,15 @@ impl PartitionLog {
         self.read_with(move |reader| reader.producer_snapshot(offset)).await
     }
 
+    /// Makes the records survive a power loss. Unlike [`flush`](Self::flush), it needs no space and delays no
+    /// append.
+    ///
+    /// # Errors
+    /// When a sync fails.
+    pub async fn sync_records(&self) -> Result<(), PartitionError> {
+        self.on_read_thread(LogReader::sync).await
+    }
+
     /// Deletes the local records before `offset`, of which remote storage must have a verified copy. Does
     /// nothing unless the last of them is still of `epoch`. `at_once` overrides `file.delete.delay.ms`.
     ///
@@ -71,7 +86,7 @@ impl PartitionLog {
             return Ok(());
         }
         // Appends do not wait for this part of the sync.
-        self.on_read_thread(LogReader::sync).await?;
+        self.sync_records().await?;
         // A saturated directory reclaims on its own, without a new segment.
         let reclaims = !self.is_saturated();
         let offload = move |log: &mut Log| {
@@ -102,6 +117,14 @@ impl PartitionLog {
             .await?;
         self.at().directory.outdate_checkpoints();
         Ok(())
+    }
+
+    pub(super) async fn restore_snapshot(
+        &self,
+        offset: Offset,
+        producers: ProducerSnapshot,
+    ) -> Result<(), PartitionError> {
+        self.write(Access::Append, move |log| log.restore_snapshot(offset, &producers.0)).await
     }
 
     /// Adds the `earlier` epochs that precede all that the log knows, after its checkpoint of them was lost.

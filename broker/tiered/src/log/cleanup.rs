@@ -1,6 +1,7 @@
 //! Deletes remote objects. Only the leader does, and only with evidence that their records are deleted or have
 //! another copy. It leaves alone what was uploaded in a later leader epoch than its own.
 
+use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use wire::ids::Offset;
 use super::RemoteLog;
 use super::maintain::Progress;
 use crate::catalog::Catalog;
-use crate::layout::{Intent, Segment};
+use crate::layout::{Intent, Segment, UploadId};
 use crate::manifest::{self, Start};
 use crate::store::StagedFile;
 use crate::{Mode, RemoteError, Situation};
@@ -20,6 +21,8 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
 /// A new leader looks a second time after this delay, because the previous one may begin an upload before it
 /// learns of the change.
 const SECOND_CLEANUP_DELAY: Duration = Duration::from_secs(10);
+/// An upload whose objects have not grown for so long counts as abandoned.
+const ABANDONED_AFTER: Duration = Duration::from_secs(10);
 const DELETIONS_AT_ONCE: usize = 8;
 
 impl RemoteLog {
@@ -61,7 +64,7 @@ impl RemoteLog {
     }
 
     /// The manifest goes last, so an interrupted deletion is found and repeated.
-    async fn delete_segment(&self, segment: Segment) -> Result<(), RemoteError> {
+    pub(super) async fn delete_segment(&self, segment: Segment) -> Result<(), RemoteError> {
         self.tier.store.delete_all(&self.paths.data(segment.id)).await?;
         self.tier.store.delete(&self.paths.manifest(&segment)).await?;
         self.catalog.write().remove(&segment);
@@ -97,8 +100,40 @@ impl RemoteLog {
         Ok(uploads)
     }
 
-    /// Deletes the unfinished uploads whose records are deleted or have another copy. Age is no evidence: a
-    /// slow upload may still finish, and a replica may then rely on it.
+    /// Those of `uploads` that have made no progress for a while.
+    async fn find_idle(
+        &self,
+        uploads: HashSet<UploadId>,
+        progress: &mut Progress,
+    ) -> Result<HashSet<UploadId>, RemoteError> {
+        progress.unfinished.retain(|id, _| uploads.contains(id));
+        let mut idle = HashSet::new();
+        for id in uploads {
+            let sizes = self.tier.store.list(&self.paths.data(id), None, |_, bytes| Some(bytes)).await?;
+            let seen = (sizes.iter().sum(), crate::clock::now());
+            let earlier = progress.unfinished.entry(id).or_insert(seen);
+            if earlier.0 != seen.0 {
+                *earlier = seen;
+            } else if seen.1 - earlier.1 >= ABANDONED_AFTER {
+                idle.insert(id);
+            }
+        }
+        Ok(idle)
+    }
+
+    /// Its replica may only have been slow, and may have written the manifest meanwhile. It checks that too.
+    async fn discard_abandoned(&self, intent: &Intent) -> Result<(), RemoteError> {
+        self.discard(intent).await?;
+        self.list_from(intent.base).await?;
+        let finished = self.catalog.read().ending_from(intent.base).find(|it| it.id == intent.id).copied();
+        match finished {
+            Some(segment) => self.delete_segment(segment).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Deletes the unfinished uploads that are idle and whose records are deleted or have another copy. Age alone
+    /// is no evidence: a slow upload may still finish, and a replica may then rely on it.
     pub(super) async fn delete_abandoned(
         &self,
         situation: &Situation,
@@ -110,19 +145,21 @@ impl RemoteLog {
         let staged = self.staged_uploads(situation).await?;
         let intents = self.intents(situation).await?;
         let uploads = intents.iter().chain(staged.iter().map(|(intent, _)| intent));
+        let idle = self.find_idle(uploads.clone().map(|intent| intent.id).collect(), progress).await?;
         if let Some(first) = uploads.map(|intent| intent.base).min() {
             self.list_from(first).await?;
         }
 
         let history = self.log.history();
-        let is_replaced = |intent: &Intent| {
-            self.catalog.read().copied_end(intent.base.max(history.start), &history) >= intent.end
+        let is_abandoned = |intent: &Intent| {
+            idle.contains(&intent.id)
+                && self.catalog.read().copied_end(intent.base.max(history.start), &history) >= intent.end
         };
         let mut is_clean = true;
 
         // These go first: without its staging file, a manifest cannot appear after its data is deleted.
         for (intent, file) in staged {
-            if is_replaced(&intent) {
+            if is_abandoned(&intent) {
                 self.tier.store.delete_staged(file).await?;
             } else {
                 is_clean = false;
@@ -132,8 +169,8 @@ impl RemoteLog {
             let is_finished = self.catalog.read().ending_from(intent.base).any(|it| it.id == intent.id);
             if is_finished {
                 self.tier.store.delete(&self.paths.intent(&intent)).await?;
-            } else if is_replaced(&intent) {
-                self.discard(&intent).await?;
+            } else if is_abandoned(&intent) {
+                self.discard_abandoned(&intent).await?;
             } else {
                 is_clean = false;
             }

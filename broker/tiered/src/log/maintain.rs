@@ -1,13 +1,15 @@
 //! The periodic work on a replica: retention, copying, and the deletion of local copies.
 
+use std::collections::HashMap;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use storage::now_ms;
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::{Pace, RemoteLog};
-use crate::layout::{SNAPSHOT, Segment, part_name};
+use crate::layout::{SNAPSHOT, Segment, UploadId, part_name};
 use crate::plan::Local;
 use crate::{Mode, Policy, RemoteError, Situation};
 
@@ -15,6 +17,8 @@ use crate::{Mode, Policy, RemoteError, Situation};
 const TURN: Duration = Duration::from_secs(3);
 /// ... and for the time that the copy takes at this rate.
 const EXPECTED_BYTES_PER_SECOND: u64 = 20 << 20;
+/// The time from a refused upload to the next doubles from the first of these to the second.
+const REFUSAL_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(30);
 
 /// The state that maintenance keeps between rounds.
 #[derive(Debug, Default)]
@@ -29,6 +33,17 @@ pub(super) struct Progress {
     pub(super) cleaned_in: Option<LeaderEpoch>,
     /// Whether the remote records were deleted since tiering was disabled.
     pub(super) is_emptied: bool,
+    /// The unfinished uploads of the last cleanup, each with the size of its objects and the time since when.
+    pub(super) unfinished: HashMap<UploadId, (u64, Instant)>,
+    refusal: Option<Refusal>,
+}
+
+/// An upload that the store has refused after it had begun, as a full store does.
+#[derive(Debug)]
+struct Refusal {
+    cause: Arc<str>,
+    pause: Duration,
+    retry_at: Instant,
 }
 
 impl Progress {
@@ -72,6 +87,9 @@ impl RemoteLog {
             Mode::Delete => self.disable(situation, &mut progress).await,
             _ => self.round(policy, situation, pace, &mut progress).await,
         };
+        if result.is_ok() {
+            progress.refusal = None;
+        }
         // The store and the log directory report their own failures.
         let own = result.clone().err().filter(|error| match error {
             RemoteError::Local(error) => matches!(**error, storage::PartitionError::Read(_)),
@@ -100,10 +118,15 @@ impl RemoteLog {
         self.expire(policy.mode).await;
         // Deletion comes first, because a full store takes no upload.
         self.delete_expired(situation).await?;
-        if policy.mode != Mode::Off {
-            self.copy_and_offload(policy, situation, pace, progress).await?;
+        let copied = match policy.mode {
+            Mode::Off => Ok(()),
+            _ => self.copy_and_offload(policy, situation, pace, progress).await,
+        };
+        if copied.is_err() && progress.refusal.is_none() {
+            return copied;
         }
-        self.delete_abandoned(situation, progress).await
+        // Abandoned uploads may be what fills the store.
+        copied.and(self.delete_abandoned(situation, progress).await)
     }
 
     async fn copy_and_offload(
@@ -125,14 +148,33 @@ impl RemoteLog {
             self.offload(unwanted_end, situation).await?;
             let next = self.next_copy(due_end, situation, progress).filter(|_| policy.mode == Mode::Copy);
             let Some(offsets) = next else { return Ok(()) };
-            if self.catalog.read().recorded_start.is_none() {
-                self.record_start(self.log.start_offset()).await?;
+            if let Some(refusal) = progress.refusal.as_ref().filter(|it| crate::clock::now() < it.retry_at) {
+                return Err(RemoteError::Unavailable(refusal.cause.to_string()));
             }
             // This round may be cancelled during the upload.
             let next_cleanup = progress.next_cleanup.take();
-            self.upload(offsets, situation.leader_epoch, pace).await?;
+            let intent = self.begin_upload(offsets, situation.leader_epoch).await?;
+            let began = crate::clock::now();
+            let uploaded = self.upload(intent, pace).await;
+            self.note_upload(&uploaded, began, progress);
+            uploaded?;
             progress.next_cleanup = next_cleanup;
             self.expire(policy.mode).await;
+        }
+    }
+
+    fn note_upload(&self, result: &Result<(), RemoteError>, began: Instant, progress: &mut Progress) {
+        match result {
+            Ok(()) if progress.refusal.take().is_some() => {
+                tracing::info!(partition = %self.log.topic_partition(), "remote storage takes segments again");
+            }
+            Err(RemoteError::Unavailable(cause)) => {
+                let earlier = progress.refusal.as_ref().map(|refusal| refusal.pause);
+                let pause = earlier.map_or(REFUSAL_PAUSES.start, |pause| REFUSAL_PAUSES.end.min(2 * pause));
+                let cause = self.tier.store.health.refuse(cause);
+                progress.refusal = Some(Refusal { cause, pause, retry_at: began + pause });
+            }
+            _ => progress.refusal = None,
         }
     }
 
@@ -213,6 +255,7 @@ impl RemoteLog {
         }
         if let Some(end) = end_with(confirmed_end) {
             debug_assert!(end <= confirmed_end, "records without a confirmed copy would be deleted");
+            self.tier.store.confirm_identity().await?;
             self.log.offload(end, history.epoch_at(end.plus(-1)), situation.is_urgent()).await?;
             tracing::info!(partition = %self.log.topic_partition(), local_start = %end, "deleted local records that are in remote storage");
         }
@@ -220,7 +263,7 @@ impl RemoteLog {
     }
 
     /// Checks that the store has a segment's manifest, and all its other objects in their sizes.
-    async fn confirm(&self, segment: &Segment) -> Result<(), RemoteError> {
+    pub(super) async fn confirm(&self, segment: &Segment) -> Result<(), RemoteError> {
         let (manifest, directory) = (self.download_manifest(segment).await?, self.paths.data(segment.id));
         let present =
             self.tier.store.list(&directory, None, |name, bytes| Some((name.to_owned(), bytes))).await?;

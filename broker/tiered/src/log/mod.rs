@@ -1,6 +1,7 @@
 //! The remote part of one replica's log.
 
 mod cleanup;
+mod copies;
 mod listing;
 mod maintain;
 mod pending;
@@ -124,8 +125,18 @@ impl RemoteLog {
     }
 
     async fn download_manifest(&self, segment: &Segment) -> Result<Arc<Manifest>, RemoteError> {
-        let path = self.paths.manifest(segment);
-        let content = self.tier.store.get(&path, None).await?;
+        self.tier.download_manifest(&self.paths, segment).await
+    }
+}
+
+impl Tier {
+    pub(crate) async fn download_manifest(
+        &self,
+        paths: &Paths,
+        segment: &Segment,
+    ) -> Result<Arc<Manifest>, RemoteError> {
+        let path = paths.manifest(segment);
+        let content = self.store.get(&path, None).await?;
         match manifest::decode::<Manifest>(&content) {
             Ok(manifest) if manifest.segment == segment.to_string() => Ok(Arc::new(manifest)),
             Ok(_) => Err(RemoteError::damaged(path, "it describes another segment")),

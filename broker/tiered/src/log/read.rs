@@ -96,7 +96,11 @@ impl RemoteLog {
         result
     }
 
-    async fn try_copies<T, F>(&self, offset: Offset, read: &impl Fn(Span) -> F) -> Result<T, RemoteError>
+    pub(super) async fn try_copies<T, F>(
+        &self,
+        offset: Offset,
+        read: &impl Fn(Span) -> F,
+    ) -> Result<T, RemoteError>
     where
         F: Future<Output = Result<T, RemoteError>>,
     {
@@ -111,7 +115,7 @@ impl RemoteLog {
         Err(loss)
     }
 
-    async fn read_span(&self, span: Span, max_bytes: usize) -> Result<RemoteRecords, RemoteError> {
+    pub(super) async fn read_span(&self, span: Span, max_bytes: usize) -> Result<RemoteRecords, RemoteError> {
         let Span { segment, offsets } = span;
         let manifest = self.manifest(&segment).await?;
         let first = manifest.block_at(offsets.start);

@@ -43,6 +43,14 @@ impl RemoteLog {
         Err(loss)
     }
 
+    /// The producers after a listed segment of this log that ends at `offset`.
+    pub async fn producers_at(&self, offset: Offset) -> Option<ProducerSnapshot> {
+        let history = self.log.history();
+        let fits = |segment: &Segment| segment.end == offset && history.ends_with(offset, segment.last_epoch);
+        let segment = self.catalog.read().ending_from(offset).copied().find(fits)?;
+        ProducerSnapshot::decode(&self.tier.store.get(&self.paths.snapshot(segment.id), None).await.ok()?)
+    }
+
     async fn restart_after(&self, segment: &Segment, start: Offset) -> Result<Restart, RemoteError> {
         let (epochs, path) = (self.manifest(segment).await?.epochs(), self.paths.snapshot(segment.id));
         let producers = ProducerSnapshot::decode(&self.tier.store.get(&path, None).await?);

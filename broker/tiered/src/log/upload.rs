@@ -13,9 +13,9 @@ use wire::batch::{BatchHeader, Batches, NO_TIMESTAMP};
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::RemoteLog;
-use crate::RemoteError;
 use crate::layout::{Intent, Segment, UploadId};
 use crate::manifest::{self, Block, Manifest};
+use crate::{Operation, RemoteError};
 
 const BLOCK_BYTES: usize = 1 << 20;
 /// A part ends with the block that takes it past this size. Each part is one object: an interrupted multipart
@@ -79,18 +79,44 @@ impl Draft {
 }
 
 impl RemoteLog {
-    /// Copies decided records from the start of `offsets`, usually all of them, and adds the segment to the
-    /// catalog. The manifest is written only after every other object was read back.
-    pub(super) async fn upload(
+    /// Announces an upload of `offsets`. Its object is empty, so even a full store takes it.
+    pub(super) async fn begin_upload(
         &self,
         offsets: Range<Offset>,
         epoch: LeaderEpoch,
-        pace: Pace<'_>,
-    ) -> Result<(), RemoteError> {
-        let (store, history) = (&self.tier.store, self.log.history());
+    ) -> Result<Intent, RemoteError> {
         debug_assert!(offsets.start <= offsets.end, "the name of {offsets:?} could not be listed");
+        // A power loss must not end the log before records that the store has.
+        self.log.sync_records().await?;
         let intent = Intent { end: offsets.end, base: offsets.start, id: UploadId::new(epoch) };
-        store.put(&self.paths.intent(&intent), Vec::new()).await?;
+        self.tier.store.put(&self.paths.intent(&intent), Vec::new()).await?;
+        Ok(intent)
+    }
+
+    /// Copies decided records from the start of the intent's offsets, usually all of them, and adds the segment
+    /// to the catalog. The manifest is written only after every other object was read back.
+    pub(super) async fn upload(&self, intent: Intent, pace: Pace<'_>) -> Result<(), RemoteError> {
+        match self.try_upload(intent, pace).await {
+            // The leader may have taken it for abandoned, which it does only if the records need no copy.
+            Err(_) if self.is_unnecessary(&intent).await => Err(RemoteError::Truncated),
+            result => result,
+        }
+    }
+
+    async fn is_unnecessary(&self, intent: &Intent) -> bool {
+        if self.tier.store.health.counts(Operation::List).failure.is_some()
+            || self.list_from(intent.base).await.is_err()
+        {
+            return false;
+        }
+        let history = self.log.history();
+        intent.base < intent.end
+            && self.catalog.read().copied_end(intent.base.max(history.start), &history) >= intent.end
+    }
+
+    async fn try_upload(&self, intent: Intent, pace: Pace<'_>) -> Result<(), RemoteError> {
+        let store = &self.tier.store;
+        let history = self.log.history();
         let uploaded = self.upload_data(&intent, pace).await.and_then(|(draft, snapshot_bytes)| {
             let is_unchanged =
                 self.log.history().ends_with(intent.end, history.epoch_at(intent.end.plus(-1)));
@@ -134,6 +160,12 @@ impl RemoteLog {
             snapshot_bytes,
         };
         store.put_verified(&self.paths.manifest(&segment), vec![manifest::encode(&manifest)]).await?;
+        if let Err(error) = self.confirm(&segment).await {
+            if error.is_loss() {
+                self.delete_segment(segment).await?;
+            }
+            return Err(error);
+        }
         self.catalog.write().insert(segment);
         tracing::debug!(partition = %name, %segment, "copied a segment to remote storage");
         store.delete(&self.paths.intent(&intent)).await
@@ -141,6 +173,9 @@ impl RemoteLog {
 
     /// Uploads the parts and the producer snapshot. Returns the segment and the snapshot's size.
     async fn upload_data(&self, intent: &Intent, pace: Pace<'_>) -> Result<(Draft, u64), RemoteError> {
+        if self.catalog.read().recorded_start.is_none() {
+            self.record_start(self.log.start_offset()).await?;
+        }
         let mut draft = Draft { next: intent.base, ..Draft::default() };
         let mut uploading = VecDeque::new();
         let finish = async |upload: AbortOnDropHandle<Result<(), RemoteError>>| {

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 use std::sync::Arc;
 
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{ObjectStore, ObjectStoreScheme, RetryConfig};
@@ -39,18 +39,30 @@ impl StoreConfig {
     }
 
     /// The options as the client names them, after those that follow from other settings.
-    fn options<K: FromStr>(&self, kind: &'static str) -> Result<Vec<(K, String)>, StoreConfigError> {
+    pub(super) fn options<K: FromStr>(
+        &self,
+        kind: &'static str,
+    ) -> Result<Vec<(K, String)>, StoreConfigError> {
         let mut implied = vec![("timeout", format!("{}ms", self.timeout.as_millis()))];
         if self.options.iter().any(|(name, value)| name.contains("endpoint") && value.starts_with("http://"))
         {
             implied.push(("allow_http", "true".to_owned()));
         }
+        if kind == "S3" {
+            // Otherwise `AWS_ENDPOINT_URL_S3` in the environment would override the configured endpoint.
+            let is_endpoint = |name: &str| matches!(normalize(name).parse(), Ok(AmazonS3ConfigKey::Endpoint));
+            let endpoints = self.options.iter().filter(|(name, _)| is_endpoint(name));
+            implied.extend(endpoints.map(|(_, value)| ("aws_endpoint_url_s3", value.trim().to_owned())));
+        }
         let given = self.options.iter().map(|(name, value)| (name.as_str(), value.trim().to_owned()));
-        let parse = |(name, value): (&str, String)| match name.replace('.', "_").to_ascii_lowercase().parse()
-        {
+        let parse = |(name, value): (&str, String)| match normalize(name).parse() {
             Ok(key) => Ok((key, value)),
             Err(_) => Err(StoreConfigError::UnknownOption { kind, name: name.to_owned() }),
         };
         implied.into_iter().chain(given).map(parse).collect()
     }
+}
+
+fn normalize(name: &str) -> String {
+    name.replace('.', "_").to_ascii_lowercase()
 }

@@ -132,6 +132,18 @@ mod tests {
     }
 
     #[test]
+    fn a_configured_endpoint_also_replaces_the_one_for_s3_in_the_environment() {
+        use object_store::aws::AmazonS3ConfigKey;
+        for name in ["endpoint", "AWS_ENDPOINT_URL"] {
+            let options = [(name.to_owned(), "http://127.0.0.1:9".to_owned())].into_iter().collect();
+            let config =
+                StoreConfig { url: "s3://bucket".to_owned(), options, timeout: Duration::from_secs(1) };
+            let expected = (AmazonS3ConfigKey::S3Endpoint, "http://127.0.0.1:9".to_owned());
+            assert!(config.options("S3").unwrap().contains(&expected), "{name}");
+        }
+    }
+
+    #[test]
     fn a_bad_url_or_option_is_named() {
         for url in [
             "",

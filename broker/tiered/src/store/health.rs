@@ -1,5 +1,6 @@
 //! The outcome of a store's requests: counts, and the cause of a current failure.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -51,12 +52,17 @@ pub struct OperationCounts {
 
 /// Each kind is tracked apart, because credentials may allow only some.
 #[derive(Debug, Default)]
-pub(crate) struct Health(Mutex<[OperationCounts; 4]>);
+pub(crate) struct Health {
+    counts: Mutex<[OperationCounts; 4]>,
+    /// The causes of uploads that have failed and are still due. A full store takes small objects meanwhile.
+    refusals: Mutex<Vec<Weak<str>>>,
+}
 
 impl Health {
     pub(super) fn record(&self, operation: Operation, time: Duration, failure: Option<&str>) {
-        let mut all = self.0.lock();
-        let was_failing = all.iter().any(|counts| counts.failure.is_some());
+        let is_refusing = self.refusal().is_some();
+        let mut all = self.counts.lock();
+        let was_failing = is_refusing || all.iter().any(|counts| counts.failure.is_some());
         if let Some(counts) = all.get_mut(operation as usize) {
             counts.requests += 1;
             counts.errors += u64::from(failure.is_some());
@@ -68,7 +74,7 @@ impl Health {
                 operation = operation.name(), %error,
                 "remote storage is failing; segments stay on the local disks until it works again"
             ),
-            None if was_failing && all.iter().all(|counts| counts.failure.is_none()) => {
+            None if was_failing && !is_refusing && all.iter().all(|counts| counts.failure.is_none()) => {
                 tracing::info!("remote storage works again");
             }
             _ => {}
@@ -76,17 +82,31 @@ impl Health {
     }
 
     pub(super) fn add_bytes(&self, operation: Operation, bytes: usize) {
-        if let Some(counts) = self.0.lock().get_mut(operation as usize) {
+        if let Some(counts) = self.counts.lock().get_mut(operation as usize) {
             counts.bytes += bytes as u64;
         }
     }
 
     pub(crate) fn counts(&self, operation: Operation) -> OperationCounts {
-        self.0.lock().get(operation as usize).cloned().unwrap_or_default()
+        self.counts.lock().get(operation as usize).cloned().unwrap_or_default()
     }
 
     pub(crate) fn failure(&self) -> Option<String> {
-        self.0.lock().iter().find_map(|counts| counts.failure.clone())
+        let latest = self.counts.lock().iter().find_map(|counts| counts.failure.clone());
+        latest.or_else(|| self.refusal())
+    }
+
+    /// The store counts as failing for as long as the result is kept.
+    pub(crate) fn refuse(&self, cause: &str) -> Arc<str> {
+        let cause = Arc::from(cause);
+        self.refusals.lock().push(Arc::downgrade(&cause));
+        cause
+    }
+
+    fn refusal(&self) -> Option<String> {
+        let mut refusals = self.refusals.lock();
+        refusals.retain(|cause| cause.strong_count() > 0);
+        refusals.iter().find_map(Weak::upgrade).map(|cause| cause.to_string())
     }
 }
 

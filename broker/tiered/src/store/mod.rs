@@ -12,6 +12,7 @@ mod staged;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -26,10 +27,11 @@ use buffers::BufferPool;
 pub use config::{StoreConfig, StoreConfigError};
 use health::{Failure, Health};
 pub use health::{Operation, OperationCounts};
-use mount::Mount;
+use mount::{Mount, Use};
 pub(crate) use staged::StagedFile;
 
 use crate::RemoteError;
+use crate::layout::PROBES;
 
 /// The most threads that a hung directory can occupy.
 const BLOCKING_THREADS_MAX: usize = 32;
@@ -93,13 +95,17 @@ impl Store {
     ) -> Result<T, RemoteError> {
         let (began, timeout) = (Instant::now(), self.timeout);
         let mount = self.mount.clone();
+        let purpose = match operation {
+            Operation::Put if path.starts_with(PROBES) => Use::Probe,
+            Operation::Put => Use::Write,
+            _ => Use::Read,
+        };
         let checked = async move {
             let Some(mount) = mount else { return request.await };
-            let before = within(timeout, mount.confirm()).await?;
+            within(timeout, mount.confirm(purpose)).await?;
             let result = request.await;
-            if operation == Operation::Put {
-                let unchanged = within(timeout, mount.confirm_unchanged(before)).await;
-                return result.and_then(|written| unchanged.map(|()| written));
+            if purpose != Use::Read || matches!(result, Err(Failure::NotFound)) {
+                within(timeout, mount.confirm(Use::Read)).await?;
             }
             result
         };
@@ -115,6 +121,26 @@ impl Store {
             if let Err(RemoteError::Unavailable(cause)) = &result { Some(cause.as_str()) } else { None };
         self.health.record(operation, began.elapsed(), failure);
         result
+    }
+
+    /// Keeps the identity of a store that is a directory in `directory`, for the time after a restart.
+    pub(crate) fn save_identity_in(&self, directory: PathBuf) {
+        if let Some(mount) = &self.mount {
+            mount.local.get_or_init(|| directory);
+        }
+    }
+
+    pub(crate) fn expect_records(&self, are_expected: bool) {
+        if let Some(mount) = &self.mount {
+            mount.expects_records.store(are_expected, Ordering::Relaxed);
+        }
+    }
+
+    /// Confirms the store's identity before local records are deleted.
+    pub(crate) async fn confirm_identity(&self) -> Result<(), RemoteError> {
+        let Some(mount) = self.mount.clone() else { return Ok(()) };
+        let confirm = async move { mount.confirm(Use::Write).await };
+        self.run(Operation::List, "", within(self.timeout, confirm)).await
     }
 
     pub(crate) async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes, RemoteError> {

@@ -1,74 +1,325 @@
 //! Confirms that the path of a store that is a directory still leads to the store. When its filesystem is
 //! unmounted, the path leads to an empty directory that would take uploads.
+//!
+//! The store's identity is the name of an empty file in it. Brokers that find none at the same time each create
+//! one, so a store can have several. A broker keeps the first one that it sees in a local file's name.
+//!
+//! A broker that starts without a known id may be looking at the empty mount point. So until it has seen or written
+//! records there, it changes to a directory that has some.
 
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
 use super::Failure;
+use crate::layout::TOPICS;
 
-/// A directory's device and inode.
-type Identity = (u64, u64);
+/// Precedes the id in the store's file.
+const IN_STORE: &str = "id.";
+/// Precedes the checksum of the store's path, and the id, in the broker's file.
+const LOCAL: &str = "plimsoll.remote-store.";
+/// Takes the place of the id in the name of a second file, which exists once the id is final.
+const FINAL: &str = "final";
+
+/// What a request is about to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Use {
+    Read,
+    /// A write of no records. A store without an id gets one.
+    Probe,
+    /// A write of records, or the deletion of their local copy. It also makes the id final.
+    Write,
+}
 
 #[derive(Debug)]
 pub(super) struct Mount {
     configured: PathBuf,
     /// The cluster's directory within it.
     own: PathBuf,
-    /// The directory in which the cluster's was last found.
-    known: Mutex<Option<Identity>>,
-    /// A directory that took the store's place during a write, which may have created the cluster's in it.
-    rejected: Mutex<Option<Identity>>,
+    /// The directory of the broker's file.
+    pub(super) local: OnceLock<PathBuf>,
+    /// Whether a local log has records that are only in the store.
+    pub(super) expects_records: AtomicBool,
+    /// `None` until the broker's file was looked for.
+    known: Mutex<Option<Known>>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Known {
+    id: Option<String>,
+    is_saved: bool,
+    is_final: bool,
+    is_final_saved: bool,
 }
 
 impl Mount {
     pub(super) fn new(configured: PathBuf, own: PathBuf) -> Self {
-        Self { configured, own, known: Mutex::default(), rejected: Mutex::default() }
+        Self {
+            configured,
+            own,
+            local: OnceLock::new(),
+            expects_records: AtomicBool::new(false),
+            known: Mutex::default(),
+        }
     }
 
-    /// Called before each request. A write would create a missing directory, and a read would take its absence
-    /// for lost objects. A store that is mounted again may have another identity, but has the cluster's directory.
-    pub(super) async fn confirm(&self) -> Result<Identity, Failure> {
-        let found = self.identity().await?;
-        if *self.rejected.lock() == Some(found) {
-            return Err(self.replaced());
-        }
-        let known = *self.known.lock();
-        if known != Some(found) {
-            if tokio::fs::try_exists(&self.own).await.map_err(unusable)? {
-                *self.known.lock() = Some(found);
-            } else if known.is_some() {
-                return Err(self.replaced());
+    /// Called before each request, and again after a write. A write would create a missing directory, and a read
+    /// would take its absence for lost objects.
+    pub(super) async fn confirm(self: &Arc<Self>, purpose: Use) -> Result<(), Failure> {
+        let mount = Arc::clone(self);
+        let confirmed = tokio::task::spawn_blocking(move || mount.check(purpose)).await;
+        confirmed.unwrap_or_else(|error| Err(Failure::Other(error.to_string())))
+    }
+
+    /// It holds no lock during a system call, because the store may hang.
+    fn check(&self, purpose: Use) -> Result<(), Failure> {
+        std::fs::metadata(self.configured.join(".")).map_err(unusable)?;
+        let mut known = self.load()?;
+        let has_records = || self.own.join(TOPICS).try_exists().map_err(unusable);
+        if !known.is_final {
+            if has_records()? {
+                known = self.finalize(known)?;
+            } else if purpose != Use::Read && self.expects_records.load(Ordering::Relaxed) {
+                return Err(self.replaced("the directory", &self.own.join(TOPICS)));
             }
         }
-        Ok(found)
-    }
 
-    /// Called after a write that began in the directory `before`.
-    pub(super) async fn confirm_unchanged(&self, before: Identity) -> Result<(), Failure> {
-        let found = self.identity().await?;
-        if found == before {
-            return Ok(());
+        let id = match known.id {
+            Some(id) => id,
+            None => {
+                let found = match find_id(&self.own, IN_STORE).map_err(unusable)? {
+                    Some(id) => id,
+                    None if purpose == Use::Read => return Ok(()),
+                    None => self.create_id().map_err(unusable)?,
+                };
+                self.known.lock().get_or_insert_default().id.get_or_insert(found).clone()
+            }
+        };
+        if !self.id_file(&id).try_exists().map_err(unusable)? {
+            return Err(self.replaced("the empty file", &self.id_file(&id)));
         }
-        *self.rejected.lock() = Some(found);
-        Err(self.replaced())
+        if purpose == Use::Write {
+            self.known.lock().get_or_insert_default().is_final = true;
+        }
+        if purpose != Use::Read {
+            self.save(&id);
+        }
+        Ok(())
     }
 
-    async fn identity(&self) -> Result<Identity, Failure> {
-        let directory = tokio::fs::metadata(self.configured.join(".")).await.map_err(unusable)?;
-        Ok((directory.dev(), directory.ino()))
+    /// Takes the present directory, which has records, for the store. The id of another one is forgotten.
+    fn finalize(&self, known: Known) -> Result<Known, Failure> {
+        let id = match known.id {
+            Some(id) if self.id_file(&id).try_exists().map_err(unusable)? => id,
+            earlier => {
+                let found = find_id(&self.own, IN_STORE).map_err(unusable)?;
+                if let Some((local, id)) = self.local.get().zip(earlier.as_ref()) {
+                    remove(&local.join(self.local_prefix() + id)).map_err(unusable)?;
+                }
+                let mut current = self.known.lock();
+                let current = current.get_or_insert_default();
+                if current.id == earlier && !current.is_final {
+                    *current = Known { is_final: found.is_some(), id: found, ..Known::default() };
+                }
+                return Ok(current.clone());
+            }
+        };
+        let mut current = self.known.lock();
+        let current = current.get_or_insert_default();
+        current.is_final |= current.id == Some(id);
+        Ok(current.clone())
     }
 
-    fn replaced(&self) -> Failure {
+    /// A store at another path is another store.
+    fn local_prefix(&self) -> String {
+        let path: PathBuf = self.configured.components().collect();
+        format!("{LOCAL}{:08x}.", crc_fast::crc32_iscsi(path.as_os_str().as_encoded_bytes()))
+    }
+
+    fn load(&self) -> Result<Known, Failure> {
+        if let Some(known) = self.known.lock().clone() {
+            return Ok(known);
+        }
+        let mut saved = Known::default();
+        if let Some(local) = self.local.get() {
+            let unreadable = |error| Failure::Other(format!("the store's saved id cannot be read: {error}"));
+            saved.id = find_id(local, &self.local_prefix()).map_err(unreadable)?;
+            saved.is_saved = saved.id.is_some();
+            saved.is_final =
+                saved.is_saved && local.join(self.local_prefix() + FINAL).try_exists().map_err(unreadable)?;
+            saved.is_final_saved = saved.is_final;
+        }
+        Ok(self.known.lock().get_or_insert(saved).clone())
+    }
+
+    /// A failure must not stop the uploads that free a full disk. The next write tries again.
+    fn save(&self, id: &str) {
+        let Some(local) = self.local.get() else { return };
+        let known = self.known.lock().clone().unwrap_or_default();
+        let save = || {
+            if !known.is_saved {
+                create_empty(local, &(self.local_prefix() + id))?;
+                self.known.lock().get_or_insert_default().is_saved = true;
+            }
+            if known.is_final && !known.is_final_saved {
+                create_empty(local, &(self.local_prefix() + FINAL))?;
+                self.known.lock().get_or_insert_default().is_final_saved = true;
+            }
+            Ok::<_, io::Error>(())
+        };
+        if let Err(error) = save() {
+            tracing::warn!(%error, "cannot save the id of the remote store");
+        }
+    }
+
+    /// The configured directory itself is never created.
+    fn create_id(&self) -> io::Result<String> {
+        let levels: Vec<_> = self.own.ancestors().take_while(|level| *level != self.configured).collect();
+        for level in levels.into_iter().rev() {
+            match std::fs::create_dir(level) {
+                Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+                _ => level.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?,
+            }
+        }
+        let id = format!("{:032x}", rand::random::<u128>());
+        create_empty(&self.own, &format!("{IN_STORE}{id}"))?;
+        Ok(id)
+    }
+
+    fn id_file(&self, id: &str) -> PathBuf {
+        self.own.join(format!("{IN_STORE}{id}"))
+    }
+
+    /// `kind` and `path` name what the directory lacks.
+    fn replaced(&self, kind: &str, path: &Path) -> Failure {
         Failure::Other(format!(
-            "{} is not the directory that held the store. Mount it again, or restart the broker to use this one",
-            self.configured.display()
+            "{} is not the directory that held the store. Mount it again. Only to \
+             go on without the store's records, create {kind} {} and its parents",
+            self.configured.display(),
+            path.display(),
         ))
+    }
+}
+
+/// The lowest id among the names in a directory that may not exist.
+fn find_id(directory: &Path, prefix: &str) -> io::Result<Option<String>> {
+    let entries = match std::fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        entries => entries?,
+    };
+    let names = entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+    let ids = names.iter().filter_map(|name| name.to_str()?.strip_prefix(prefix));
+    Ok(ids
+        .filter(|id| id.len() == 32 && id.bytes().all(|digit| digit.is_ascii_hexdigit()))
+        .min()
+        .map(str::to_owned))
+}
+
+fn create_empty(directory: &Path, name: &str) -> io::Result<()> {
+    File::create(directory.join(name))?.sync_all()?;
+    File::open(directory)?.sync_all()
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
     }
 }
 
 fn unusable(error: io::Error) -> Failure {
     Failure::Other(format!("the directory cannot be used: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A mount point, a filesystem to mount there, and a broker's metadata directory.
+    struct Machine(tempfile::TempDir);
+
+    impl Machine {
+        fn new() -> Self {
+            let machine = Self(tempfile::tempdir().unwrap());
+            for directory in ["store", "other/cluster", "local"] {
+                std::fs::create_dir_all(machine.0.path().join(directory)).unwrap();
+            }
+            machine
+        }
+
+        fn start(&self) -> Mount {
+            let store = self.0.path().join("store");
+            let mount = Mount::new(store.clone(), store.join("cluster"));
+            mount.local.set(self.0.path().join("local")).unwrap();
+            mount
+        }
+
+        /// Mounts or unmounts.
+        fn swap(&self) {
+            for (from, to) in [("store", "swapped"), ("other", "store"), ("swapped", "other")] {
+                std::fs::rename(self.0.path().join(from), self.0.path().join(to)).unwrap();
+            }
+        }
+
+        fn add_records(&self, to: &str) {
+            std::fs::create_dir_all(self.0.path().join(to).join("cluster").join(TOPICS)).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_probe_of_the_mount_point_does_not_shut_out_the_store() {
+        for restarts in [false, true] {
+            let machine = Machine::new();
+            machine.add_records("other");
+            let mut mount = machine.start();
+            mount.check(Use::Probe).unwrap();
+
+            machine.swap();
+            if restarts {
+                mount = machine.start();
+            }
+            mount.check(Use::Read).unwrap();
+            mount.check(Use::Write).unwrap();
+
+            machine.swap();
+            mount.check(Use::Write).unwrap_err();
+            machine.start().check(Use::Write).unwrap_err();
+        }
+    }
+
+    #[test]
+    fn a_new_store_that_was_only_probed_is_not_replaced_by_an_empty_directory() {
+        let machine = Machine::new();
+        let mount = machine.start();
+        mount.check(Use::Probe).unwrap();
+        machine.swap();
+        mount.check(Use::Write).unwrap_err();
+        machine.start().check(Use::Write).unwrap_err();
+    }
+
+    #[test]
+    fn a_store_that_was_written_is_not_replaced_by_other_records() {
+        let machine = Machine::new();
+        machine.start().check(Use::Write).unwrap();
+        machine.add_records("other");
+        machine.swap();
+        machine.start().check(Use::Write).unwrap_err();
+    }
+
+    #[test]
+    fn a_broker_with_remote_records_writes_to_no_directory_without_records() {
+        let machine = Machine::new();
+        let mount = machine.start();
+        mount.expects_records.store(true, Ordering::Relaxed);
+        mount.check(Use::Probe).unwrap_err();
+        mount.check(Use::Write).unwrap_err();
+        assert_eq!(machine.0.path().join("store").read_dir().unwrap().count(), 0);
+
+        machine.add_records("store");
+        mount.check(Use::Write).unwrap();
+    }
 }

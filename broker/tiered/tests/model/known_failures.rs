@@ -1,17 +1,17 @@
-//! The seeds in `ci/known-failures.txt`, which fail because of faults that are not fixed yet.
+//! The faults in `ci/known-failures.txt` that the model meets, and that are not fixed yet.
 
-use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 pub(crate) const PATH: &str = "ci/known-failures.txt";
 
-/// The seeds of this test's lines. A line can have several, separated by commas.
-pub(crate) fn seeds() -> BTreeSet<u64> {
-    let path = format!("{}/../../{PATH}", env!("CARGO_MANIFEST_DIR"));
-    let content = std::fs::read_to_string(&path).expect("the list of known failures is readable");
-    let fields = content.lines().filter_map(|line| {
-        let mut fields = line.split_whitespace();
-        fields.next().filter(|generator| *generator == "model").and(fields.next())
+/// Producers in one log directory use up the reserve of another on the same filesystem.
+pub(crate) const NEIGHBOR_TAKES_RESERVE: &str = "neighbor-takes-reserve";
+
+/// Whether this test has a line for the fault.
+pub(crate) fn is_listed(fault: &str) -> bool {
+    static CONTENT: LazyLock<String> = LazyLock::new(|| {
+        let path = format!("{}/../../{PATH}", env!("CARGO_MANIFEST_DIR"));
+        std::fs::read_to_string(&path).expect("the list of known failures is readable")
     });
-    let seeds = fields.flat_map(|seeds| seeds.split(','));
-    seeds.map(|seed| seed.parse().expect("a line of the model has seeds in its second field")).collect()
+    CONTENT.lines().any(|line| line.split_whitespace().take(2).eq(["model", fault]))
 }

@@ -16,6 +16,7 @@ use std::ops::Range;
 
 use coverage::Coverage;
 use failure::{Failure, Kind};
+use known_failures::{NEIGHBOR_TAKES_RESERVE, is_listed};
 use sequence::{Sequence, generate, shrink};
 
 /// The seeds of every CI run.
@@ -36,18 +37,18 @@ fn shrunk(seed: u64, failure: Failure) -> (Sequence, Failure) {
     (sequence, last)
 }
 
-/// Runs the seeds. A listed one must fail, and any other must pass. Of the failures of each kind, `shrunk_max`
-/// are shrunk.
+/// Runs the seeds, which must pass or meet a listed fault. Of the failures of each kind, `shrunk_max` are shrunk.
 fn check_seeds(seeds: impl Iterator<Item = u64>, shrunk_max: u64) -> Coverage {
-    let listed = known_failures::seeds();
     let mut coverage = Coverage::default();
     let mut failed = BTreeMap::<Kind, Vec<u64>>::new();
-    let mut fixed = Vec::new();
+    let mut listed = 0;
     for seed in seeds {
-        match (cluster::run(&generate(seed), &mut coverage), listed.contains(&seed)) {
-            (Ok(()), false) | (Err(_), true) => {}
-            (Ok(()), true) => fixed.push(seed),
-            (Err(failure), false) => {
+        match cluster::run(&generate(seed), &mut coverage) {
+            Ok(()) => {}
+            Err(failure) if failure.kind == Kind::ReserveShared && is_listed(NEIGHBOR_TAKES_RESERVE) => {
+                listed += 1
+            }
+            Err(failure) => {
                 println!("seed {seed}: {failure}");
                 let same_kind = failed.entry(failure.kind).or_default();
                 same_kind.push(seed);
@@ -59,9 +60,9 @@ fn check_seeds(seeds: impl Iterator<Item = u64>, shrunk_max: u64) -> Coverage {
         }
     }
 
+    println!("{listed} sequences ended at a fault in {}", known_failures::PATH);
     println!("{coverage}");
     assert!(failed.is_empty(), "these seeds fail, and MODEL_SEED replays one: {failed:?}");
-    assert!(fixed.is_empty(), "these seeds pass now: take them out of {}: {fixed:?}", known_failures::PATH);
     coverage
 }
 

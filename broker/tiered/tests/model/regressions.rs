@@ -2,6 +2,8 @@
 //! change to the generator.
 
 use super::coverage::Coverage;
+use super::failure::Kind;
+use super::known_failures::{self, NEIGHBOR_TAKES_RESERVE, is_listed};
 use super::sequence::Operation::{self, *};
 use super::sequence::{self, Batch, Sequence, Setup};
 
@@ -88,4 +90,155 @@ fn an_unmounted_store_takes_no_segment() {
 fn an_emptied_object_is_damage_and_no_outage() {
     let emptied = DamageObject { choice: 2, how: sequence::ObjectDamage::Emptied };
     passes(1, &[OFFLOADED, put(0), put(1), put(2), TIER, emptied]);
+}
+
+const fn power_loss(node: usize, seed: u8) -> Operation {
+    Stop { node, how: sequence::Shutdown::PowerLoss(seed), restarts: true }
+}
+
+const RESTART: Operation = Stop { node: 0, how: sequence::Shutdown::Clean, restarts: true };
+const ABORTED: Operation = Produce(Batch { producer: 2, commits: false, ..RECORD });
+const COMMITTED: Operation = Produce(Batch { producer: 2, ..RECORD });
+const END: Operation = EndTransaction { producer: 2 };
+const READ: Operation = Consume { node: 0, max_bytes: 10_000 };
+
+/// Damages the batch with this index among the `count` that node 0 has.
+const fn corrupt(index: usize, count: usize, zeroes: bool) -> Operation {
+    CorruptBatch { node: 0, choice: (100 * index).div_ceil(count), zeroes }
+}
+
+#[test]
+fn a_power_loss_needs_no_operator_and_shows_no_aborted_record() {
+    let written = [ABORTED, put(1), END, COMMITTED, END].repeat(3);
+    for seed in 0..24 {
+        passes(1, &[&written[..], &[power_loss(0, seed), READ]].concat());
+    }
+}
+
+#[test]
+fn a_transaction_whose_marker_and_index_are_lost_is_not_taken_for_committed() {
+    // Among the derived files, one of these choices is the transaction index.
+    for choice in (0..100).step_by(8) {
+        for zeroes in [false, true] {
+            let damage = [corrupt(1, 5, zeroes), RemoveDerivedFile { node: 0, choice }, READ];
+            passes(1, &[&[ABORTED, END, COMMITTED, END, put(1)][..], &damage].concat());
+        }
+    }
+}
+
+#[test]
+fn records_before_an_undecided_transaction_stay_readable() {
+    passes(1, &[put(1), COMMITTED, END, ABORTED, END, corrupt(2, 5, true), RESTART, READ]);
+}
+
+/// Compacts a node's log until its tombstones and markers are gone.
+fn expire(node: usize) -> Vec<Operation> {
+    [put(8), put(9), Compact { node, steps: None }, Wait { is_long: true }].repeat(3)
+}
+
+#[test]
+fn a_repair_from_a_replica_that_compacts_later_or_earlier_brings_no_record_back() {
+    let tombstone = Produce(Batch { value_bytes: None, ..RECORD });
+    let deleted = [put(1), put(0), put(2), put(3), tombstone, put(4)];
+    let aborted = [put(1), ABORTED, put(2), put(3), END, put(4)];
+    for (written, compacting) in [(deleted, 0), (deleted, 1), (aborted, 0), (aborted, 1)] {
+        for choice in (0..60).step_by(6) {
+            let damage = [CorruptBatch { node: 0, choice, zeroes: true }];
+            passes(2, &[&[COMPACTED], &written[..], &expire(compacting), &damage].concat());
+        }
+    }
+}
+
+#[test]
+fn gaps_that_a_kafka_follower_has_left_are_no_damage() {
+    let late = Stop { node: 0, how: sequence::Shutdown::Clean, restarts: false };
+    let written = [put(1), put(0), put(0), put(0), put(0), put(0), put(2), put(3), put(4)];
+    let copied = [Compact { node: 1, steps: None }, Start { node: 0 }, CatchUp];
+    let imported = [SetCleanup(sequence::Cleanup::Delete), ImportFromKafka { node: 0 }, READ];
+    passes(2, &[&[COMPACTED, late], &written[..], &copied, &imported].concat());
+}
+
+const COPIED: Operation = SetTiering(sequence::Tiering { mode: tiered::Mode::Copy, local_bytes: None });
+
+#[test]
+fn no_command_gives_up_records_that_the_store_has() {
+    let written = [COPIED, put(0), put(1), put(2), put(3), put(4), TIER];
+    passes(1, &[&written[..], &[corrupt(1, 5, false), READ, DropDamaged { node: 0, force: true }]].concat());
+    for (first, count) in [(0, 1), (1, 1), (0, 3)] {
+        let removed = RemoveSegments { node: 0, first, count, then: sequence::AfterRemoval::Confirm };
+        passes(1, &[&written[..], &[removed, TIER]].concat());
+    }
+}
+
+#[test]
+fn a_full_store_stays_reported() {
+    passes(1, &[OFFLOADED, put(0), put(1), put(2), SetStore(sequence::StoreState::Full), TIER]);
+}
+
+#[test]
+fn a_broker_that_starts_on_an_empty_mount_point_uploads_nothing() {
+    let unmounted = SetStore(sequence::StoreState::Unmounted);
+    passes(1, &[OFFLOADED, put(0), put(1), put(2), unmounted, RESTART, TIER]);
+}
+
+#[test]
+fn a_follower_that_ends_among_dropped_records_rejoins() {
+    let stopped = Stop { node: 1, how: sequence::Shutdown::Clean, restarts: false };
+    let damage = [corrupt(0, 3, true), corrupt(0, 2, true), READ, DropDamaged { node: 0, force: true }];
+    passes(2, &[&[put(0), stopped, put(1), put(2)][..], &damage].concat());
+}
+
+#[test]
+fn a_record_is_repaired_from_a_replica_that_starts_inside_its_batch() {
+    let damage = [CorruptBatch { node: 1, choice: 0, zeroes: true }, Scrub { node: 1 }];
+    let dropped = [DeleteRecords { percent: 80 }, DropDamaged { node: 1, force: false }];
+    passes(2, &[&[Produce(Batch { count: 3, ..RECORD })][..], &damage, &dropped].concat());
+}
+
+#[test]
+fn producers_of_remote_records_are_known_after_all_local_files_were_removed() {
+    let idempotent = Produce(Batch { producer: 1, ..RECORD });
+    let removal = RemoveSegments { node: 0, first: 0, count: 100, then: sequence::AfterRemoval::Restart };
+    for replicas in [1, 2] {
+        passes(replicas, &[OFFLOADED, idempotent, put(1), put(2), TIER, removal]);
+    }
+}
+
+#[test]
+fn a_power_loss_is_repaired_from_a_replica_that_compacted_before_the_policy_changed() {
+    for seed in 0..20 {
+        let power_loss = Stop { node: 1, how: sequence::Shutdown::PowerLoss(seed), restarts: true };
+        let delete = SetCleanup(sequence::Cleanup::Delete);
+        let records = [0, 1, 2, 1, 2, 1, 2, 3, 4].map(put);
+        passes(2, &[&[COMPACTED][..], &records, &[COMPACT, power_loss, delete]].concat());
+    }
+}
+
+#[test]
+fn a_moved_log_knows_a_transaction_whose_start_was_damaged_after_it_was_copied() {
+    let aborted = Produce(Batch { producer: 2, commits: false, ..RECORD });
+    let damage = CorruptBatch { node: 0, choice: 0, zeroes: true };
+    let moving = [aborted, Move { node: 0, steps: Some(1) }, aborted];
+    passes(2, &[&moving[..], &[damage, Scrub { node: 0 }, put(1)]].concat());
+}
+
+#[test]
+fn a_neighbor_takes_the_reserve_only_while_that_is_listed() {
+    let setup = Setup {
+        replicas: 1,
+        segment_bytes: 174,
+        ballast_bytes: sequence::AMPLE_BALLAST_BYTES,
+        shares_disk: true,
+    };
+    let commit = CommitOffsets { node: 0 };
+    let operations = vec![
+        commit,
+        FillDisk { node: 0, free_bytes: Some(0) },
+        put(0),
+        ProduceToNeighbor { node: 0, kib: 1024 },
+        commit,
+    ];
+    let result = super::cluster::run(&Sequence { setup, operations }, &mut Coverage::tracing());
+    let expected = is_listed(NEIGHBOR_TAKES_RESERVE).then_some(Kind::ReserveShared);
+    assert_eq!(result.err().map(|failure| failure.kind), expected, "see {}", known_failures::PATH);
 }

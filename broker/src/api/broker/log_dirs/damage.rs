@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::to_json;
 use crate::api::broker::Broker;
 use crate::network::{RequestContext, opaque_message};
-use crate::replica::{Partition, RepairError, Unavailable};
+use crate::replica::Partition;
 
 /// Requests that a broker drops the damaged records of one replica.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -104,9 +104,9 @@ pub(in crate::api::broker) async fn handle(
     request: DropDamagedRequest,
 ) -> DropDamagedResponse {
     let (dropped, error) = match resolve(broker, &request) {
-        Ok((partition, unavailable)) => {
-            let (dropped, result) = broker.replicas.drop_damaged(&partition, unavailable).await;
-            (dropped, result.err().map(explain))
+        Ok((partition, force)) => {
+            let (dropped, result) = broker.replicas.drop_damaged(&partition, force).await;
+            (dropped, result.err().map(|error| error.to_string()))
         }
         Err(error) => (Vec::new(), Some(error)),
     };
@@ -114,7 +114,7 @@ pub(in crate::api::broker) async fn handle(
     DropDamagedResponse(to_json(&Dropped { dropped_offsets, error }))
 }
 
-fn resolve(broker: &Broker, request: &DropDamagedRequest) -> Result<(Arc<Partition>, Unavailable), String> {
+fn resolve(broker: &Broker, request: &DropDamagedRequest) -> Result<(Arc<Partition>, bool), String> {
     let Target { partition: name, force } =
         serde_json::from_slice(&request.0).map_err(|error| format!("invalid request: {error}"))?;
     let parsed = name.rsplit_once('-').and_then(|(topic, index)| Some((topic, index.parse().ok()?)));
@@ -126,15 +126,5 @@ fn resolve(broker: &Broker, request: &DropDamagedRequest) -> Result<(Arc<Partiti
     if partition.log().damage().is_empty() {
         return Err(format!("broker {} knows of no damaged records in {name}", broker.node_id));
     }
-    Ok((partition, if force { Unavailable::ForceDrop } else { Unavailable::Drop }))
-}
-
-fn explain(error: RepairError) -> String {
-    let RepairError::NoCopy(unreachable) = error else { return error.to_string() };
-    let brokers: Vec<_> = unreachable.iter().map(|broker| format!("broker {broker}")).collect();
-    format!(
-        "the records may still exist on {}, which did not respond. The repair is automatic once it is back. \
-         Only if its data is gone for good, add --force",
-        brokers.join(" and ")
-    )
+    Ok((partition, force))
 }

@@ -1,16 +1,21 @@
 //! Confirms that segment files were removed on purpose, which releases their space.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 use wire::client::Client;
 use wire::ids::TopicPartition;
 
 use super::to_json;
 use crate::api::broker::Broker;
 use crate::network::{RequestContext, opaque_message};
+
+/// The time that remote storage gets to confirm its copies.
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The name of a partition, such as `orders-0`, in JSON.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -61,12 +66,29 @@ async fn confirm(broker: &Broker, request: &[u8]) -> Result<Removal, String> {
         .rsplit_once('-')
         .and_then(|(topic, index)| Some(TopicPartition::new(topic, index.parse().ok()?)));
     let name = name.ok_or_else(|| format!("`{text}` is not TOPIC-PARTITION, such as orders-0"))?;
-    let undamaged = broker.logs.get(&name).filter(|log| log.damage().is_empty());
-    let released = broker.logs.confirm_removal(&name).await.map_err(|error| error.to_string())?;
+    let partition = broker.replicas.find(name.topic.as_str(), Uuid::nil(), name.partition).ok();
+    let was_undamaged = broker.logs.get(&name).is_some_and(|log| log.damage().is_empty());
+    let released = match partition.as_ref().and_then(|partition| broker.replicas.remote_copies(partition)) {
+        // Without a response from the store, the segments count as damaged, and are repaired from it later.
+        Some(remote) => {
+            let confirmed = tokio::time::timeout(STORE_TIMEOUT, remote.confirmed_end()).await;
+            let copied_end = confirmed.ok().and_then(Result::ok).unwrap_or_default();
+            broker.logs.confirm_removal_of_copies(&name, copied_end).await
+        }
+        None => broker.logs.confirm_removal(&name).await,
+    };
+    let mut released = released.map_err(|error| error.to_string())?;
+
     let mut is_damaged = !released.lost.is_empty();
-    // Only the confirmed records are given up, and only if no other replica can supply them.
-    if let Some(log) = undamaged.filter(|_| is_damaged && is_only_replica(broker, &name)) {
-        is_damaged = log.accept_holes().await.is_err();
+    // Only the confirmed records are given up, and only if no other copy can supply them.
+    if let Some(partition) =
+        partition.filter(|_| is_damaged && was_undamaged && is_only_replica(broker, &name))
+    {
+        let (dropped, result) = broker.replicas.drop_damaged(&partition, false).await;
+        is_damaged = result.is_err();
+        if !is_damaged && broker.replicas.remote_copies(&partition).is_some() {
+            released.lost = dropped;
+        }
     }
     Ok(Removal {
         partition: name.to_string(),

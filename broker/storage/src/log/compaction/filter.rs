@@ -12,7 +12,7 @@ use crate::log::AbortedTransaction;
 use crate::log::append::marker;
 
 /// The most that a batch may inflate to; a larger one stays as it is.
-pub(super) const INFLATED_BYTES_MAX: usize = 128 << 20;
+pub(in crate::log) const INFLATED_BYTES_MAX: usize = 128 << 20;
 
 /// The last record of each active producer: its batch stays, even empty, for the sequence and the epoch that
 /// it has.

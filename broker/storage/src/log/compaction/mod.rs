@@ -15,7 +15,9 @@ mod swap;
 mod transactions;
 mod upgrade;
 
+pub(super) use filter::INFLATED_BYTES_MAX;
 pub(crate) use hold::TombstoneHold;
+pub(super) use keys::Keys;
 pub(crate) use relief::{Relief, ReliefPolicy};
 pub(crate) use split::Split;
 pub(crate) use steps::Step;
@@ -36,8 +38,7 @@ use super::segment::Segment;
 use super::view::Shared;
 use super::{AbortedTransaction, Damage, Log, LogConfig, aborted};
 use crate::FileError;
-use filter::{Filter, INFLATED_BYTES_MAX, LastOfProducers};
-use keys::Keys;
+use filter::{Filter, LastOfProducers};
 use output::Output;
 use transactions::Transactions;
 
@@ -56,6 +57,7 @@ pub struct Compaction {
     aborted: Vec<AbortedTransaction>,
     now_ms: i64,
     keeps_tombstones: bool,
+    damage_count: u64,
     dirty_bytes: u64,
     /// The part of the bytes that is new since the last compaction, from 0 to 1.
     pub dirty_ratio: f64,
@@ -86,6 +88,8 @@ struct Group {
 pub struct Compacted {
     groups: Vec<Group>,
     end_offset: Offset,
+    /// A repair since the plan may have brought back records that these segments no longer delete.
+    damage_count: u64,
 }
 
 /// Why a compaction ended early. Nothing of it is left, and the log is as it was.
@@ -167,6 +171,7 @@ impl Log {
             }
             segments.push(segment);
         }
+        let damage_count = self.reader().damage_count();
         if dirty_bytes == 0 || !self.reader().damage().is_empty() {
             return Ok(None);
         }
@@ -189,6 +194,7 @@ impl Log {
             shared: self.shared.clone(),
             now_ms,
             keeps_tombstones: self.shared.tombstone_holds.load(Ordering::Acquire) > 0,
+            damage_count,
             dirty_bytes,
             dirty_ratio,
             is_due: dirty_ratio > self.config.min_cleanable_dirty_ratio || overdue,
@@ -196,7 +202,7 @@ impl Log {
     }
 
     /// Puts compacted segments in the place of those that they were made from. False when the log was
-    /// truncated or lost segments meanwhile: then nothing is changed.
+    /// truncated, damaged or lost segments meanwhile: then nothing is changed.
     ///
     /// # Errors
     /// When a file cannot be renamed. The log then takes no more writes until it is opened again.
@@ -207,11 +213,19 @@ impl Log {
         let is_before =
             |it: &&Arc<Segment>| replaced.first().is_some_and(|first| it.base_offset < first.base_offset);
         let mut present = older.iter().skip_while(is_before);
-        if !replaced.iter().all(|segment| present.next().is_some_and(|it| Arc::ptr_eq(it, segment))) {
+        let is_unchanged =
+            replaced.iter().all(|segment| present.next().is_some_and(|it| Arc::ptr_eq(it, segment)));
+        if !is_unchanged || compacted.damage_count != self.reader().damage_count() {
             swap::discard(&self.folder, compacted.groups.iter().map(|group| group.base_offset))?;
             return Ok(false);
         }
         self.allow_gaps_until(compacted.end_offset)?;
+        // Damage before the log's start goes with its segment, and must not be taken for the cause of a gap.
+        {
+            let mut view = self.shared.write();
+            view.damage = view.current_damage();
+        }
+        self.save_damage()?;
         for group in &compacted.groups {
             self.replace(group, now_ms).inspect_err(|error| self.poison_after(error))?;
         }
@@ -263,7 +277,7 @@ impl Compaction {
     fn write(mut self, memory_bytes: usize, stop: &AtomicBool) -> Result<Compacted, CompactionError> {
         // Lowered where there is no room for all keys.
         let next_offset = self.end_offset;
-        self.aborted = aborted::between(&self.shared, Offset(0), next_offset)?;
+        self.aborted = aborted::between(&self.shared, Offset(0), next_offset)??;
         let keys = self.read_keys(memory_bytes, stop)?;
         let mut filter = self.filter(&keys, Transactions::new(&self.aborted));
         let mut groups = Vec::new();
@@ -280,7 +294,7 @@ impl Compaction {
             let has_aborted = output.finish()?;
             groups.push(Group { base_offset: first.base_offset, replaced: group.to_vec(), has_aborted });
         }
-        Ok(Compacted { groups, end_offset: self.end_offset })
+        Ok(Compacted { groups, end_offset: self.end_offset, damage_count: self.damage_count })
     }
 
     fn filter<'a>(&'a self, keys: &'a Keys, transactions: Transactions) -> Filter<'a> {

@@ -59,7 +59,7 @@ impl Compaction {
         let generation = self.shared.read().generation;
         // The last segment may reach beyond the part that is cleaned, and keeps its index entries there.
         let (_, end_offset) = self.shared.read().segment_at(self.end_offset.plus(-1));
-        self.aborted = aborted::between(&self.shared, Offset(0), end_offset)?;
+        self.aborted = aborted::between(&self.shared, Offset(0), end_offset)??;
         let keys = self.read_keys(memory_bytes, stop)?;
         let segments = std::mem::take(&mut self.segments);
         let next_offset = segments.first().map_or(self.end_offset, |first| first.base_offset);
@@ -98,7 +98,8 @@ impl Steps {
     }
 
     fn written(&self, groups: Vec<Group>) -> Step {
-        Step::Written(Compacted { groups, end_offset: self.next_offset.min(self.plan.end_offset) })
+        let end_offset = self.next_offset.min(self.plan.end_offset);
+        Step::Written(Compacted { groups, end_offset, damage_count: self.plan.damage_count })
     }
 
     fn write_group(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Group, CompactionError> {

@@ -21,7 +21,7 @@ use crate::log::replay::State;
 use crate::log::restore::read_offset;
 use crate::log::seek::names_batch_in;
 use crate::log::walk::{Bounds, Entry, Fault, Hole, Walk};
-use crate::log::{AbortedTransaction, LastStop, offload, partition_metadata, transaction_index};
+use crate::log::{AbortedTransaction, LastStop, gaps, offload, partition_metadata, transaction_index};
 
 const LEGACY_BYTES_MAX: usize = 16 << 20;
 
@@ -200,10 +200,11 @@ impl PartitionCheck<'_> {
         Ok(decode_index(&content.unwrap_or_default()))
     }
 
-    /// Whether compaction explains the hole.
+    /// Whether compaction explains the hole, or may have.
     fn is_gap(&self, hole: &Hole) -> Result<bool, FileError> {
         Ok(hole.fault == Fault::Missing
-            && hole.offsets.end <= self.gaps_until
+            && (hole.offsets.end <= self.gaps_until
+                || gaps::is_unverified(self.listing, self.last_stop, hole.offsets.end))
             && self.known.find(&hole.offsets).is_none()
             && self.listing.orphans(self.folder)?.range(hole.offsets.clone()).next().is_none())
     }

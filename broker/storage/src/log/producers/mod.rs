@@ -157,6 +157,12 @@ impl Producers {
         self.0.get(&id)
     }
 
+    /// Those that have an open transaction.
+    pub(super) fn in_transactions(&self) -> Self {
+        let open = self.0.iter().filter(|(_, producer)| producer.transaction_start.is_some());
+        Self(open.map(|(id, producer)| (*id, producer.clone())).collect())
+    }
+
     /// The offsets of the batch that `header` duplicates, when a producer retries after a lost response.
     pub(super) fn duplicate_of(&self, header: &BatchHeader) -> Option<(Offset, Offset)> {
         let batch = self.0.get(&header.producer_id)?.duplicate_of(header)?;

@@ -52,7 +52,7 @@ impl Log {
         self.drop_first(segments, missing, now_ms)?;
         // A directory that was moved away could not be moved back once a new one has its name.
         if deletable > older && missing.contains(&active) && Identity::named(&self.folder)?.is_some() {
-            self.give_up_removed(missing, now_ms)?;
+            self.give_up_removed(missing, None, now_ms)?;
             segments += 1;
         }
         Ok(Reclaimed { segments, bytes: size_bytes.saturating_sub(self.reader().size_bytes()) })
@@ -60,21 +60,46 @@ impl Log {
 
     /// Gives up the `missing` segments, none of which may be [replaced](Missing::first_replaced). The log
     /// starts after the leading ones. The others become damage, which another replica can repair.
-    pub(crate) fn give_up_removed(&mut self, missing: &Missing, now_ms: i64) -> Result<Released, OpenError> {
-        let (leading, removed) = {
+    ///
+    /// A tiered log, whose store has the local records before `copied_end`, keeps its start. The leading segments
+    /// that have a copy count as offloaded, and all others as damage.
+    pub(crate) fn give_up_removed(
+        &mut self,
+        missing: &Missing,
+        copied_end: Option<Offset>,
+        now_ms: i64,
+    ) -> Result<Released, OpenError> {
+        let (leading, first_kept, removed) = {
             let view = self.shared.read();
-            let leading = view.older.iter().take_while(|segment| missing.contains(segment)).count();
+            let ends = view.segments().skip(1).map(|next| next.base_offset);
+            let may_go = |end: Offset| copied_end.is_none_or(|copied_end| end <= copied_end);
+            let leading = view
+                .older
+                .iter()
+                .zip(ends)
+                .take_while(|(it, end)| missing.contains(it) && may_go(*end))
+                .count();
+            let first_kept = view.older.get(leading).unwrap_or(&view.active).base_offset;
             let removed: Vec<_> =
                 view.segments().filter(|segment| missing.contains(segment)).cloned().collect();
-            (leading, removed)
+            (leading, first_kept, removed)
         };
         let bytes = removed.iter().map(|segment| segment.unlinked_bytes()).sum::<Result<_, _>>()?;
-        self.keep_remote_records(missing)?;
+        if copied_end.is_none() {
+            self.keep_remote_records(missing)?;
+        } else if first_kept > self.shared.read().start_offset {
+            io::create_folder(&self.folder)?;
+            self.move_local_start(first_kept)?;
+        }
         self.drop_first(leading, missing, now_ms)?;
         removed.iter().skip(leading).try_for_each(|segment| segment.release())?;
-        let lost = if removed.len() > leading { self.reopen_without(missing, now_ms)? } else { Vec::new() };
+        let lost = if removed.len() > leading {
+            self.reopen_without(missing, copied_end.is_some(), now_ms)?
+        } else {
+            Vec::new()
+        };
         self.save_damage()?;
-        Ok(Released { bytes, start_offset: self.shared.read().start_offset, lost })
+        Ok(Released { bytes, start_offset: self.shared.read().log_start(), lost })
     }
 
     /// Moves only the local start past the leading `missing` segments, if older records are in remote storage.
@@ -91,13 +116,18 @@ impl Log {
     }
 
     /// Opens the log again without the `missing` segments. Returns the offsets that are now damaged.
-    fn reopen_without(&mut self, missing: &Missing, now_ms: i64) -> Result<Vec<Range<Offset>>, OpenError> {
+    fn reopen_without(
+        &mut self,
+        missing: &Missing,
+        keeps_start: bool,
+        now_ms: i64,
+    ) -> Result<Vec<Range<Offset>>, OpenError> {
         let (first, end_offset) = {
             let view = self.shared.read();
             (view.older.first().unwrap_or(&view.active).clone(), view.end_offset)
         };
         // The leading segments are gone already, so a missing first one is the only one.
-        let is_emptied = missing.contains(&first);
+        let is_emptied = !keeps_start && missing.contains(&first);
         io::create_folder(&self.folder)?;
         if is_emptied {
             self.start_at(end_offset)?;

@@ -3,8 +3,11 @@
 use std::sync::atomic::AtomicBool;
 
 use rustix::io::Errno;
+use wire::batch::Marker;
+use wire::ids::{ProducerEpoch, ProducerId};
 
 use super::damage::{Original, Replica, repair, scrub};
+use super::model::transactional;
 use super::*;
 use crate::log::io::fault::{self, Fault};
 
@@ -69,18 +72,70 @@ fn batches_of_another_history_or_behind_a_gap_are_refused() {
     assert!(!log.install_patch(&mut patch).unwrap());
 }
 
-#[test]
-fn dropping_a_marker_keeps_the_outcome_of_its_transaction() {
-    let original = Original::new();
-    let (replica, mut log) = zeroed(&original, &[3, 4, 15]);
+/// The offsets of the abort markers after the damage in `replica` is dropped.
+fn aborts_after_drop(replica: &Replica) -> Vec<i64> {
+    let mut log = replica.open();
+    scrub(&mut log);
     drop_damaged(&mut log);
+    scrub(&mut log);
     let log = reopen(log, true);
-    let mut expected = records(&original.log, 0);
-    expected.drain(4..6);
-    assert_eq!(records(&log, 0), expected);
-    let aborted = |log: &Log| log.reader().aborted_transactions(Offset(0), Offset(48)).unwrap();
-    assert_eq!(aborted(&log), aborted(&original.log));
     assert_eq!(replica.check().damage, []);
+    let aborted = log.reader().aborted_transactions(Offset(0), Offset(48)).unwrap();
+    aborted.iter().map(|transaction| transaction.last_offset.0).collect()
+}
+
+#[test]
+fn dropping_a_marker_keeps_the_outcome_of_its_transaction_if_anything_shows_it() {
+    let original = Original::new();
+    let replica = original.copy();
+    replica.edit(&original, 3, |content, batch| content[batch.start + 30] ^= 1);
+    replica.edit(&original, 15, |content, batch| content[batch].fill(0));
+    assert_eq!(aborts_after_drop(&replica), [7, 15, 23, 31, 39, 47]);
+}
+
+#[test]
+fn a_transaction_of_unknown_outcome_is_not_served_and_is_aborted_by_a_drop() {
+    let original = Original::new();
+    for marker in [3, 7] {
+        let replica = original.copy();
+        replica.edit(&original, marker, |content, batch| content[batch].fill(0));
+        io::remove(&Kind::TransactionIndex.path(replica.home.path(), Offset(0))).unwrap();
+
+        let reader = replica.open().reader();
+        let first = Offset(marker - 1);
+        assert_eq!(reader.aborted_transactions(Offset(0), first).unwrap(), []);
+        let refused = reader.aborted_transactions(Offset(0), Offset(marker));
+        assert!(matches!(&refused, Err(ReadError::Damaged(it)) if it.offsets.start == first), "{refused:?}");
+
+        aborts_after_drop(&replica);
+        let aborted = replica.open().reader().aborted_transactions(first, Offset(marker)).unwrap();
+        assert!(aborted.iter().any(|it| it.first_offset == first), "{aborted:?}");
+    }
+}
+
+#[test]
+fn a_transaction_whose_marker_a_power_loss_may_have_taken_is_aborted() {
+    let home = in_memory();
+    let mut log = create(&home, LogConfig::default());
+    let marker = Marker { committed: false, coordinator_epoch: 0 };
+    let marker = BatchBuilder::marker(ProducerId(1), ProducerEpoch(0), marker, NOW_MS);
+    log.append_leader(transactional(1, 0, "aborted"), EPOCH, Origin::Client, NOW_MS).unwrap();
+    let path = Kind::Log.path(log.folder(), Offset(0));
+    let lost = std::fs::read(&path).unwrap().len();
+    let lost = lost..lost + marker.len();
+    log.append_leader(marker, EPOCH, Origin::Coordinator, NOW_MS).unwrap();
+    append(&mut log, &["later"]);
+    let directory = log.folder().to_owned();
+    drop(log);
+
+    let mut content = std::fs::read(&path).unwrap();
+    content[lost].fill(0);
+    std::fs::write(&path, content).unwrap();
+    io::remove(&Kind::TransactionIndex.path(&directory, Offset(0))).unwrap();
+    let mut log = Log::open_replica(&directory, LogConfig::default(), LastStop::default(), NOW_MS).unwrap();
+    let truncated = log.truncate_unsynced(EPOCH, 0, NOW_MS).unwrap().unwrap();
+    assert_eq!(truncated.markers, [(ProducerId(1), false)]);
+    assert_eq!(log.reader().aborted_transactions(Offset(0), Offset(1)).unwrap().len(), 1);
 }
 
 #[test]

@@ -48,11 +48,11 @@ impl Cluster<'_> {
             from = records.next_offset;
         }
 
-        let records = ready(log.find(from, max_bytes, upto, true)).map_err(FetchError::Local)?;
-        let aborted = match with_aborted {
-            true => ready(log.aborted_among(&records, from, upto)).map_err(FetchError::Local)?,
-            false => Vec::new(),
+        let found = match with_aborted {
+            true => ready(log.find_decided(from, max_bytes, upto, true)),
+            false => ready(log.find(from, max_bytes, upto, true)).map(|records| (records, Vec::new())),
         };
+        let (records, aborted) = found.map_err(FetchError::Local)?;
         Ok(Fetched { batches: into_bytes(&records), aborted })
     }
 
@@ -115,6 +115,9 @@ impl Cluster<'_> {
         if self.nodes[node].harmed.contains(&from) {
             return Ok(from + 1);
         }
+        // A read goes on to the next segment where compaction has left nothing.
+        let damaged = (from..local_start).find(|offset| store.has_damage_at(*offset));
+        let from = damaged.filter(|damaged| self.oracle.may_lack(from..*damaged)).unwrap_or(from);
         require!(store.has_damage_at(from), RemoteUnreadable, "node {node}, offset {from}: {error}");
         require!(error.is_loss(), WrongStoreHealth, "node {node} takes damage for an outage: {error}");
         Ok((from..local_start).find(|offset| !store.has_damage_at(*offset)).unwrap_or(local_start))

@@ -131,7 +131,8 @@ impl Cluster<'_> {
 
         replica.manager.run_task(Task::Maintenance);
         let strays = replica.manager.strays(|_| true);
-        let has_only_copies = is_sole && unused.committed > unused.deletable;
+        let has_only_copies =
+            is_sole && (unused.deletable..unused.committed).any(|offset| !unused.lost.contains(&offset));
         let is_kept = strays.iter().any(|stray| stray.has_records);
         require!(!has_only_copies || is_kept, RecordMissing, "one of the node's two logs was deleted");
         strays.iter().for_each(|stray| ready(replica.manager.delete_stray(stray)).unwrap());

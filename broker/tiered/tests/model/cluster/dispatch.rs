@@ -2,7 +2,6 @@
 
 use super::Cluster;
 use super::node::Node;
-use super::repair::Unavailable;
 use crate::model::coverage::Circumstance;
 use crate::model::failure::Checked;
 use crate::model::sequence::Operation::{self, *};
@@ -38,9 +37,7 @@ impl Cluster<'_> {
             Move { node, steps } => self.begin_move(id(node), steps),
             CancelMove { node } => Ok(self.cancel_move(self.prefer(node, |it| it.has_paused(Work::Move)))),
             Tier { node, is_short_of_space, steps } => self.tier(id(node), is_short_of_space, steps),
-            Repair { node, pauses } => {
-                self.repair(self.prefer(node, Node::has_damage), Unavailable::Keep, pauses)
-            }
+            Repair { node, pauses } => self.repair(self.prefer(node, Node::has_damage), pauses),
             Resume { node, work, steps } => {
                 self.resume(self.prefer(node, |it| it.has_paused(work)), work, steps)
             }
@@ -67,10 +64,7 @@ impl Cluster<'_> {
 
             DeleteRecords { percent } => self.delete_records(percent),
             DeleteOldestSegment { node } => self.delete_oldest_segment(id(node)),
-            DropDamaged { node, force } => {
-                let unavailable = if force { Unavailable::ForceDrop } else { Unavailable::Drop };
-                self.repair(self.prefer(node, Node::has_damage), unavailable, false)
-            }
+            DropDamaged { node, force } => self.drop_damaged(self.prefer(node, Node::has_damage), force),
             RemoveSegments { node, first, count, then } => {
                 self.remove_segments(id(node), first..first + count, then)
             }

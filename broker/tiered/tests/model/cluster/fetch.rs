@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use storage::log::ReadError;
-use storage::{AppendError, PartitionError, PartitionLog, StoredRecords};
+use storage::{PartitionError, PartitionLog, StoredRecords};
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::Cluster;
@@ -57,6 +57,16 @@ fn position(log: &PartitionLog) -> impl PartialEq + use<> {
 }
 
 impl Cluster<'_> {
+    /// A broker does this as soon as it learns that another one leads.
+    pub(super) fn truncate_damaged_tail(&mut self, node: usize) -> Checked {
+        let log = self.replica(node).unwrap().log;
+        if std::mem::take(&mut self.nodes[node].process().is_idle) && log.has_holes() {
+            self.unless_impaired(node, ready(log.truncate_damaged_tail()))?;
+            self.observe(node);
+        }
+        Ok(())
+    }
+
     pub(super) fn catch_up(&mut self) -> Checked<bool> {
         self.replicate_to(&self.node_ids().collect())
     }
@@ -85,10 +95,7 @@ impl Cluster<'_> {
         }
         let log = &replica.log;
         let before = (position(log), self.nodes[node].fetched);
-        if std::mem::take(&mut self.nodes[node].process().is_idle) && log.has_holes() {
-            self.unless_impaired(node, ready(log.truncate_damaged_tail()))?;
-            self.observe(node);
-        }
+        self.truncate_damaged_tail(node)?;
 
         let from = log.end_offset();
         match compare(&source.log, log) {
@@ -131,9 +138,7 @@ impl Cluster<'_> {
             (false, true) => ready(log.append_follower_from_reserve(batches, self.oracle.epoch)).map(drop),
             (false, false) => ready(log.append_follower(batches, self.oracle.epoch)).map(drop),
         };
-        // A follower whose end is inside the leader's batch tries again. The sequence fails if it never rejoins.
-        let is_misaligned = matches!(appended, Err(PartitionError::Append(AppendError::Offset { .. })));
-        if is_misaligned || self.unless_impaired(node, appended)?.is_none() {
+        if self.unless_impaired(node, appended)?.is_none() {
             self.shrink_isr(node);
         }
 

@@ -26,6 +26,7 @@ impl Cluster<'_> {
         let filesystem = if self.setup.shares_disk { disks.root().to_owned() } else { replica.directory() };
         disks.fill(filesystem, free_bytes);
         self.nodes[node].has_spent_reserve = false;
+        self.nodes[node].has_busy_neighbor = false;
         true
     }
 
@@ -43,6 +44,12 @@ impl Cluster<'_> {
         has_ballast && replica.log.is_saturated() && !self.machine.disks(node).has_died()
     }
 
+    pub(super) fn require_reserve(&self, node: usize, holds: bool, write: &str) -> Checked {
+        require!(holds || !self.nodes[node].has_busy_neighbor, ReserveShared, "node {node} refuses {write}");
+        require!(holds, ReserveUnavailable, "node {node} refuses {write}");
+        Ok(())
+    }
+
     pub(super) fn commit_offsets(&mut self, node: usize) -> Checked<bool> {
         let Some(replica) = self.replica(node) else { return Ok(false) };
         let Some(log) = other_log(&replica, OFFSETS_TOPIC, replica.log.directory()) else { return Ok(false) };
@@ -54,7 +61,7 @@ impl Cluster<'_> {
             && !self.nodes[node].has_spent_reserve;
         let is_committed = commit(8);
         let is_explained = is_committed || !must_fit || self.machine.disks(node).has_died();
-        require!(is_explained, ReserveUnavailable, "node {node} refuses an offset commit");
+        self.require_reserve(node, is_explained, "an offset commit")?;
 
         if is_committed && log.is_saturated() {
             for size_bytes in [128 << 10, 16 << 10, 2 << 10, 256, 8] {
@@ -65,7 +72,7 @@ impl Cluster<'_> {
         Ok(is_committed)
     }
 
-    pub(super) fn produce_to_neighbor(&self, node: usize, kib: usize) -> bool {
+    pub(super) fn produce_to_neighbor(&mut self, node: usize, kib: usize) -> bool {
         let Some(replica) = self.replica(node).filter(|_| self.machine.disks(node).is_limited()) else {
             return false;
         };
@@ -73,7 +80,9 @@ impl Cluster<'_> {
         let append = |log| {
             ready(PartitionLog::append_leader(log, self.filler(kib << 10), LeaderEpoch(0), Origin::Client))
         };
-        log.as_ref().is_some_and(|log| append(log).is_ok())
+        let is_appended = log.as_ref().is_some_and(|log| append(log).is_ok());
+        self.nodes[node].has_busy_neighbor |= is_appended && self.setup.shares_disk;
+        is_appended
     }
 
     /// A batch whose content does not matter.

@@ -30,7 +30,7 @@ use super::coverage::Coverage;
 use super::failure::{Checked, fail};
 use super::machine::{Executor, Machine};
 use super::oracle::Oracle;
-use super::sequence::{Sequence, Setup};
+use super::sequence::{Operation, Sequence, Setup, StoreState};
 
 /// The time that each operation takes.
 const TICK_MS: i64 = 1000;
@@ -88,6 +88,10 @@ impl<'a> Cluster<'a> {
         coverage.begin_sequence();
         for node in self.node_ids() {
             self.start(node)?;
+        }
+        // A broker that has never seen its store cannot tell an empty mount point from a new one.
+        if sequence.operations.iter().any(|operation| matches!(operation, Operation::SetStore(_))) {
+            self.set_store(StoreState::Working);
         }
         self.isr = self.node_ids().collect();
         self.after_operation()?;

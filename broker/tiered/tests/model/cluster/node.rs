@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use storage::{LogManager, PartitionLog, Repair};
+use storage::{LogManager, PartitionLog, Prepared};
 use tiered::{RemoteLog, Tier};
 use wire::ids::LeaderEpoch;
 
@@ -39,6 +39,8 @@ pub(super) struct Node {
     pub(super) removed_disk: Option<RemovedDisk>,
     /// Whether offset commits have used the reserve since the disk filled.
     pub(super) has_spent_reserve: bool,
+    /// Whether producers have written to the other directory of that disk since.
+    pub(super) has_busy_neighbor: bool,
 }
 
 pub(super) struct Process {
@@ -48,7 +50,7 @@ pub(super) struct Process {
     pub(super) relocation: Option<Job>,
     pub(super) compaction: Option<Job>,
     pub(super) round: Option<Round>,
-    pub(super) repair: Option<Repair>,
+    pub(super) repair: Option<Prepared>,
 }
 
 #[derive(Clone)]
@@ -84,6 +86,7 @@ impl Node {
             fetched: None,
             removed_disk: None,
             has_spent_reserve: false,
+            has_busy_neighbor: false,
         }
     }
 

@@ -59,13 +59,20 @@ impl Cluster<'_> {
         match then {
             AfterRemoval::Restore => drop(ready(manager.restore())),
             AfterRemoval::Confirm => {
-                // The oldest records are given up in all replicas, unless the store has them.
-                if indexes.start == 0 && !self.topic.was_tiered() || self.loses_start(&replica, &offsets) {
+                // The oldest records of a topic that is not tiered are given up in all replicas.
+                if log.start_offset().0 >= offsets.start && !self.topic.was_tiered() {
                     self.oracle.allow_deletion_before(offsets.end);
                 }
                 self.harm(node, offsets);
                 // It is refused if retention has given the segments up first.
-                let _ = ready(manager.confirm_removal(log.topic_partition()));
+                let name = log.topic_partition();
+                let _ = if self.topic.was_tiered() {
+                    let copied_end =
+                        self.run_remote(node, replica.remote.confirmed_end()).unwrap_or_default();
+                    ready(manager.confirm_removal_of_copies(name, copied_end))
+                } else {
+                    ready(manager.confirm_removal(name))
+                };
             }
             AfterRemoval::Restart => {
                 self.harm(node, offsets);
@@ -75,13 +82,6 @@ impl Cluster<'_> {
         manager.run_task(Task::WatchFiles);
         require!(log.detached_reason().is_none(), Refused, "node {node} still lacks files after {then:?}");
         Ok(true)
-    }
-
-    /// Whether `removed` are the oldest offsets of a tiered log, and the store lacks some of them.
-    fn loses_start(&self, replica: &Replica, removed: &Range<i64>) -> bool {
-        let start = replica.log.start_offset().0;
-        let copied = self.remote_offsets();
-        removed.start <= start && !(start..removed.end).all(|offset| copied.contains(&offset))
     }
 
     /// Every log becomes a stray, and is adopted again.

@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 use rustix::fs::{FallocateFlags, fallocate};
 use storage::{BallastFailure, LogManager, PartitionLog, Placement, StorageConfig};
 use tiered::Tier;
-use wire::ids::BrokerId;
+use wire::ids::{BrokerId, LeaderEpoch};
 
 use super::Cluster;
 use super::node::{Process, Replica};
@@ -45,10 +45,51 @@ impl Cluster<'_> {
         }
 
         let tier = Tier::open(&self.machine.store().config(), CLUSTER_ID, 8).unwrap();
+        tier.save_identity_in(self.machine.metadata_directory(node));
         let replica = Replica { remote: tier.log(log.clone()), manager, log, tier };
         self.nodes[node].process =
             Some(Process { replica, is_idle: true, relocation, compaction: None, round: None, repair: None });
+        if self.setup.replicas == 1 {
+            self.truncate_unsynced(node)?;
+        }
         Ok(true)
+    }
+
+    /// As in `replica/manager/damage.rs`. The markers that it appends belong to an epoch of their own.
+    fn truncate_unsynced(&mut self, node: usize) -> Checked {
+        let Replica { log, remote, .. } = self.replica(node).unwrap();
+        let Some(hole) = self.unless_impaired(node, ready(log.first_unsynced_hole()))?.flatten() else {
+            return Ok(());
+        };
+        if self.topic.was_tiered()
+            && !self.run_remote(node, remote.confirmed_end()).is_ok_and(|end| end <= hole)
+        {
+            return Ok(());
+        }
+        let synced = self.nodes[node].synced;
+        require!(hole.0 >= synced || self.nodes[node].was_corrupted, RecordMissing, "{hole} was synced");
+
+        let allowed = &mut self.oracle.allowed;
+        allowed.committed = allowed.committed.min(hole.0);
+        allowed.expirable = allowed.expirable.min(hole.0);
+        // A crash between the markers would leave a part of them, which the model could not name.
+        self.machine.disks(node).revive();
+        let epoch = LeaderEpoch(self.oracle.epoch.0 + 1);
+        let Some(truncated) = self.unless_impaired(node, ready(log.truncate_unsynced(epoch)))?.flatten()
+        else {
+            return Ok(());
+        };
+        let end = truncated.offsets.start.0;
+        self.oracle.allowed.committed = self.oracle.allowed.committed.min(end);
+        self.oracle.begin_epoch(self.nodes[node].followed, end);
+        let state = &mut self.nodes[node];
+        state.followed = epoch;
+        state.synced = state.synced.min(end);
+        state.harmed.split_off(&end);
+        truncated
+            .markers
+            .iter()
+            .try_for_each(|(id, commits)| self.record_recovered_marker(id.0 as usize, *commits))
     }
 
     fn storage_config(&self, node: usize) -> StorageConfig {

@@ -86,9 +86,30 @@ impl Cluster<'_> {
             origin: Origin::Coordinator,
         })?;
         let is_explained = is_appended || !must_fit || self.machine.disks(leader).has_died();
-        require!(is_explained, ReserveUnavailable, "node {leader} refuses a transaction marker");
+        self.require_reserve(leader, is_explained, "a transaction marker")?;
         self.replicate_to(&self.isr.clone())?;
         Ok(is_appended)
+    }
+
+    /// Notes a marker that a log has appended after a truncation. It may abort a transaction of unknown outcome.
+    pub(super) fn record_recovered_marker(&mut self, producer: usize, commits: bool) -> Checked {
+        let end = self.oracle.current().end();
+        let transaction = self.oracle.current().open_transaction(producer);
+        if let Some(transaction) = transaction {
+            require!(
+                !commits || transaction.commits,
+                AbortedVisible,
+                "offset {end} commits an aborted transaction"
+            );
+            self.oracle.allowed.lost.extend((commits != transaction.commits).then_some(end));
+        }
+        let contents = vec![Content::Marker];
+        let bytes = vec![0; 78].into();
+        self.record(
+            Request { producer, transaction, contents, bytes, next_sequence: 0, origin: Origin::Coordinator },
+            end,
+        );
+        Ok(())
     }
 
     fn append(&mut self, request: Request) -> Checked<bool> {

@@ -1,10 +1,9 @@
-//! Repairs and `--drop-damaged`, as in `replica/{repair,repair_source,manager/damage}.rs`.
+//! Repairs and `--drop-damaged`, with the sources of `replica/repair_source.rs`.
 
-use std::ops::Range;
-
-use bytes::Bytes;
 use storage::log::ReadError;
-use storage::{PartitionError, PartitionLog, Repair};
+use storage::{
+    PartitionError, Prepared, ProducerSnapshot, RepairError, Repairer, Sources, Supply, Unsupplied,
+};
 use wire::ids::Offset;
 
 use super::Cluster;
@@ -16,158 +15,143 @@ use crate::model::machine::ready;
 /// Each patch fills a hole or a segment, and no log has this many.
 const PATCHES_MAX: usize = 300;
 
-/// The handling of records that no replica supplies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unavailable {
-    Keep,
-    Drop,
-    ForceDrop,
+/// The other copies of one node's log.
+struct Copies<'a, 'b> {
+    cluster: &'a mut Cluster<'b>,
+    node: usize,
+    /// The other nodes, those in the ISR first. The store follows them.
+    replicas: Vec<usize>,
+    is_store_listed: bool,
 }
 
-/// One attempt to repair a node's log.
-struct Attempt {
-    node: usize,
-    unavailable: Unavailable,
-    /// The other replicas that respond, those in the ISR first.
-    sources: Vec<usize>,
-    unreachable: Vec<usize>,
+impl Sources for Copies<'_, '_> {
+    fn count(&self) -> usize {
+        self.replicas.len() + usize::from(self.cluster.topic.was_tiered())
+    }
+
+    async fn fetch(&mut self, source: usize, from: Offset, max_bytes: usize) -> Supply {
+        let max_bytes = max_bytes.min(FETCH_BYTES);
+        let Some(&other) = self.replicas.get(source) else {
+            let remote = self.cluster.replica(self.node).unwrap().remote;
+            self.is_store_listed =
+                self.is_store_listed || self.cluster.run_remote(self.node, remote.refresh()).is_ok();
+            return match self.is_store_listed {
+                true => self.cluster.run_remote(self.node, remote.supply(from, max_bytes)),
+                false => Supply::Unreachable,
+            };
+        };
+
+        let Some(log) = self.cluster.replica(other).map(|replica| replica.log) else {
+            return Supply::Unreachable;
+        };
+        let committed = log.high_watermark();
+        match self.cluster.read(other, from..log.end_offset(), max_bytes, false) {
+            Ok(fetched) => Supply::Batches(fetched.batches, committed),
+            Err(FetchError::Local(PartitionError::Read(
+                ReadError::Damaged(_) | ReadError::OutOfRange { .. },
+            ))) => Supply::Lacking,
+            Err(FetchError::Remote(error)) if error.is_loss() => Supply::Lacking,
+            Err(_) => Supply::Unreachable,
+        }
+    }
+
+    async fn producers_at(&mut self, offset: Offset) -> Option<ProducerSnapshot> {
+        let remote = self.cluster.replica(self.node).unwrap().remote;
+        self.cluster.run_remote(self.node, remote.refresh()).ok()?;
+        self.cluster.run_remote(self.node, remote.producers_at(offset))
+    }
 }
 
 impl Cluster<'_> {
+    /// The repair that a broker starts by itself.
+    pub(super) fn repair(&mut self, node: usize, pauses: bool) -> Checked<bool> {
+        let unsupplied = if self.leader == Some(node) { Unsupplied::DropUnsynced } else { Unsupplied::Keep };
+        self.repair_with(node, unsupplied, pauses)
+    }
+
     /// Returns whether there was any damage.
-    pub(super) fn repair(&mut self, node: usize, unavailable: Unavailable, pauses: bool) -> Checked<bool> {
+    pub(super) fn repair_with(&mut self, node: usize, unsupplied: Unsupplied, pauses: bool) -> Checked<bool> {
         let Some(log) = self.replica(node).map(|replica| replica.log) else { return Ok(false) };
+        if self.leader.is_some() && !self.isr.contains(&node) {
+            self.truncate_damaged_tail(node)?;
+        }
         self.install_paused_repair(node)?;
-        let others = self.node_ids().filter(|other| *other != node);
-        let (mut sources, unreachable): (Vec<_>, _) =
-            others.partition(|other| self.replica(*other).is_some());
-        sources.sort_by_key(|source| !self.isr.contains(source));
-        let mut attempt = Attempt { node, unavailable, sources, unreachable };
+        let mut replicas: Vec<_> = self.node_ids().filter(|other| *other != node).collect();
+        replicas.sort_by_key(|other| !self.isr.contains(other));
+        let is_awaited: Vec<_> = replicas.iter().map(|other| self.isr.contains(other)).collect();
 
         let damage = log.damage();
-        for damage in &damage {
-            self.repair_range(&mut attempt, &log, &damage.offsets, pauses)?;
-            if self.nodes[node].process().repair.is_some() {
+        for offsets in damage.iter().map(|damage| &damage.offsets) {
+            for patches in 0.. {
+                if patches == PATCHES_MAX {
+                    fail!(NoProgress, "node {node}: the repair of {offsets:?} does not end");
+                }
+                let copies =
+                    Copies { cluster: self, node, replicas: replicas.clone(), is_store_listed: false };
+                let mut repairer = Repairer::new(&log, copies, unsupplied);
+                let prepared = ready(repairer.prepare(offsets));
+                let unreachable = repairer.unreachable().clone();
+                let result = match prepared {
+                    Ok(None) => break,
+                    Ok(Some(prepared)) if pauses => {
+                        self.nodes[node].process().repair = Some(prepared);
+                        return Ok(true);
+                    }
+                    Ok(Some(prepared)) => self.install(prepared, !unreachable.is_empty()),
+                    Err(error) => Err(error),
+                };
+
+                let is_pending = unreachable.iter().any(|source| is_awaited.get(*source) != Some(&false));
+                // The documented exception to a power loss that needs no operator.
+                self.nodes[node].was_corrupted |= matches!(result, Err(RepairError::Undecidable(_)));
+                match result {
+                    Ok(()) if !self.is_impaired(node) => continue,
+                    Err(RepairError::Log(error)) => self.excuse_repair(node, error)?,
+                    Err(_) if !is_pending => drop(log.mark_unrepairable(offsets)),
+                    _ => {}
+                }
                 break;
             }
         }
         Ok(!damage.is_empty())
     }
 
+    /// The operator's command. Where it cannot abort every transaction, it is repeated with `--force`, which makes
+    /// no promise for those.
+    pub(super) fn drop_damaged(&mut self, node: usize, force: bool) -> Checked<bool> {
+        let had_damage = self.repair_with(node, Unsupplied::Drop, false)?;
+        let Some(log) = self.replica(node).map(|replica| replica.log).filter(|_| force) else {
+            return Ok(had_damage);
+        };
+        let damage = log.damage();
+        let offsets = damage.iter().flat_map(|damage| damage.offsets.start.0..damage.offsets.end.0);
+        self.oracle.allowed.forced.extend(offsets);
+        self.repair_with(node, Unsupplied::ForceDrop, false)?;
+        Ok(had_damage)
+    }
+
     pub(super) fn install_paused_repair(&mut self, node: usize) -> Checked<bool> {
-        let Some(repair) = self.nodes[node].process().repair.take() else { return Ok(false) };
-        self.install(node, repair)?;
+        let Some(prepared) = self.nodes[node].process().repair.take() else { return Ok(false) };
+        if let Err(RepairError::Log(error)) = self.install(prepared, false) {
+            self.excuse_repair(node, error)?;
+        }
         Ok(true)
     }
 
-    fn install(&self, node: usize, repair: Repair) -> Checked {
-        match ready(repair.install()) {
+    /// Records that an operator gives up while a source is away count as lost.
+    fn install(&mut self, prepared: Prepared, ignores_source: bool) -> Result<(), RepairError> {
+        let mut dropped = Vec::new();
+        let result = ready(prepared.install(&mut dropped));
+        let offsets = dropped.iter().flat_map(|offsets| offsets.start.0..offsets.end.0);
+        self.oracle.allowed.lost.extend(offsets.filter(|_| ignores_source));
+        result
+    }
+
+    fn excuse_repair(&self, node: usize, error: PartitionError) -> Checked {
+        match error {
             // The log has moved meanwhile, and with it the patch's file.
-            Err(PartitionError::Closed | PartitionError::Unavailable(_)) => Ok(()),
-            installed => self.unless_impaired(node, installed).map(drop),
+            PartitionError::Closed | PartitionError::Unavailable(_) => Ok(()),
+            error => self.unless_impaired::<()>(node, Err(error)).map(drop),
         }
-    }
-
-    fn repair_range(
-        &mut self,
-        attempt: &mut Attempt,
-        log: &PartitionLog,
-        offsets: &Range<Offset>,
-        pauses: bool,
-    ) -> Checked {
-        let node = attempt.node;
-        for _ in 0..PATCHES_MAX {
-            let begun = self.unless_impaired(node, ready(log.begin_repair(offsets.clone())))?;
-            let Some(mut repair) = begun.flatten() else { return Ok(()) };
-            let filled = self.fill(attempt, &mut repair);
-            let Some(is_filled) = self.unless_impaired(node, filled)? else { return Ok(()) };
-            if is_filled && pauses {
-                self.nodes[node].process().repair = Some(repair);
-                return Ok(());
-            }
-
-            self.install(node, repair)?;
-            if !is_filled && !attempt.unreachable.iter().any(|source| self.isr.contains(source)) {
-                log.mark_unrepairable(offsets);
-            }
-            if !is_filled || self.is_impaired(node) {
-                return Ok(());
-            }
-        }
-        fail!(NoProgress, "node {node}: the repair of {offsets:?} does not end")
-    }
-
-    /// Returns whether the patch is complete.
-    fn fill(&mut self, attempt: &mut Attempt, repair: &mut Repair) -> Result<bool, PartitionError> {
-        while !repair.wanted().is_empty() {
-            if self.copy_from_any(attempt, repair)? {
-                continue;
-            }
-            if attempt.unavailable == Unavailable::Keep {
-                return Ok(false);
-            }
-            let from = repair.wanted().start;
-            let until = self.next_available(attempt, repair);
-            if !attempt.unreachable.is_empty() {
-                if attempt.unavailable == Unavailable::Drop {
-                    return Ok(false);
-                }
-                self.oracle.allowed.lost.extend(from.0..until.0);
-            }
-            ready(repair.drop_until(until))?;
-        }
-        Ok(true)
-    }
-
-    fn copy_from_any(&mut self, attempt: &mut Attempt, repair: &mut Repair) -> Result<bool, PartitionError> {
-        let from = repair.wanted().start;
-        for source in attempt.sources.clone() {
-            if let Some((batches, committed)) = self.ask(attempt, source, from, FETCH_BYTES) {
-                ready(repair.add(batches, committed))?;
-                if repair.wanted().start > from {
-                    return Ok(true);
-                }
-            }
-        }
-        Ok(false)
-    }
-
-    /// The first wanted offset from which a replica has records again; the end of the hole if none has any.
-    fn next_available(&mut self, attempt: &mut Attempt, repair: &Repair) -> Offset {
-        let Range { start, end } = repair.wanted();
-        for probe in (start.0 + 1..end.0).map(Offset) {
-            for source in attempt.sources.clone() {
-                let fetched = self.ask(attempt, source, probe, 1);
-                let base = fetched.and_then(|(batches, committed)| repair.usable_from(batches, committed));
-                if let Some(base) = base.filter(|base| start < *base && *base < end) {
-                    return base;
-                }
-            }
-        }
-        end
-    }
-
-    /// Batches of another replica and its high watermark; `None` if it lacks them or fails.
-    fn ask(
-        &mut self,
-        attempt: &mut Attempt,
-        source: usize,
-        from: Offset,
-        max_bytes: usize,
-    ) -> Option<(Bytes, Offset)> {
-        let log = self.replica(source)?.log;
-        let committed = log.high_watermark();
-        match self.read(source, from..log.end_offset(), max_bytes, false) {
-            Ok(fetched) => return Some((fetched.batches, committed)),
-            Err(FetchError::Local(PartitionError::Read(
-                ReadError::Damaged(_) | ReadError::OutOfRange { .. },
-            ))) => {}
-            Err(FetchError::Remote(error)) if error.is_loss() => {}
-            Err(_) => {
-                attempt.sources.retain(|other| *other != source);
-                attempt.unreachable.push(source);
-            }
-        }
-        None
     }
 }

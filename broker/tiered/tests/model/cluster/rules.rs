@@ -68,7 +68,11 @@ impl Cluster<'_> {
         for damage in log.damage() {
             let offsets = damage.offsets.start.0..damage.offsets.end.0;
             let mut known = state.harmed.range(offsets.clone()).chain(state.reported.range(offsets.clone()));
-            require!(known.next().is_some(), FalseDamage, "node {node}: {damage}");
+            // A hole reaches up to the next intact batch, also from before the start across a gap.
+            let follows_harm = damage.offsets.start == log.local_start_offset()
+                && self.oracle.was_compacted
+                && state.harmed.range(..offsets.start).next().is_some();
+            require!(known.next().is_some() || follows_harm, FalseDamage, "node {node}: {damage}");
             state.reported.extend(offsets);
         }
         Ok(())

@@ -3,7 +3,6 @@
 use super::Cluster;
 use super::fetch::FETCH_BYTES;
 use super::produce::PRODUCERS;
-use super::repair::Unavailable;
 use crate::model::coverage::Coverage;
 use crate::model::failure::{Checked, require};
 use crate::model::sequence::{Batch, Shutdown, StoreState};
@@ -19,7 +18,7 @@ impl<'a> Cluster<'a> {
             ("the faults end", Self::end_faults),
             ("all replicas are read", Self::consume_all),
             ("damage is repaired", Self::repair_all),
-            ("the rest is dropped", Self::drop_damaged),
+            ("the rest is dropped", Self::drop_the_rest),
             ("the followers rejoin", Self::rejoin),
             ("tombstones expire", Self::expire_tombstones),
             ("all replicas are read", Self::consume_all),
@@ -35,6 +34,9 @@ impl<'a> Cluster<'a> {
 
     fn end_faults(&mut self) -> Checked {
         self.machine.store().set_state(StoreState::Working);
+        // The longest pause after a refused upload.
+        self.machine.advance(30_000);
+        self.allow_retention();
         for node in self.node_ids() {
             self.machine.disks(node).revive();
             self.free_disk(node);
@@ -57,7 +59,7 @@ impl<'a> Cluster<'a> {
                 if !self.nodes[node].harmed.is_empty() {
                     self.scrub(node);
                 }
-                has_damage |= self.repair(node, Unavailable::Keep, false)?;
+                has_damage |= self.repair(node, false)?;
             }
             self.after_operation()?;
             if !has_damage {
@@ -67,12 +69,12 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    fn drop_damaged(&mut self) -> Checked {
+    fn drop_the_rest(&mut self) -> Checked {
         let was_corrupted = self.nodes.iter().any(|node| node.was_corrupted);
         for (node, replica) in self.running() {
             let is_fine = was_corrupted || !replica.log.has_holes();
             require!(is_fine, OperatorNeeded, "node {node}: {}", replica.log.damage()[0]);
-            self.repair(node, Unavailable::Drop, false)?;
+            self.drop_damaged(node, true)?;
             require!(!replica.log.has_holes(), NoProgress, "node {node} keeps {}", replica.log.damage()[0]);
         }
         Ok(())
@@ -81,11 +83,6 @@ impl<'a> Cluster<'a> {
     fn rejoin(&mut self) -> Checked {
         let (leader, _) = self.leading().unwrap();
         self.tier(leader, false, None)?;
-        self.catch_up()?;
-        // A follower that ends where its leader starts, inside a batch, goes on once its own segments are deleted.
-        for node in self.node_ids().filter(|node| !self.isr.contains(node)) {
-            self.apply_retention(node);
-        }
         self.catch_up()?;
         for producer in 0..PRODUCERS {
             self.end_transaction(producer)?;

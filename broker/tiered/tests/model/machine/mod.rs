@@ -8,7 +8,7 @@ mod store;
 
 use std::cell::RefCell;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Once};
 
@@ -35,7 +35,7 @@ pub(crate) struct Machine {
     spawned: Mutex<Option<Work>>,
     /// The first panic, also if the code has caught it.
     panic: Mutex<Option<String>>,
-    _root: TempDir,
+    root: TempDir,
 }
 
 thread_local! {
@@ -64,7 +64,7 @@ impl Machine {
             store: Mutex::new(Store::new(root.path())),
             spawned: Mutex::default(),
             panic: Mutex::default(),
-            _root: root,
+            root,
         })
     }
 
@@ -81,6 +81,13 @@ impl Machine {
 
     pub(crate) fn disks(&self, node: usize) -> MutexGuard<'_, Disks> {
         self.disks[node].lock()
+    }
+
+    /// It is on a disk of its own, which has no faults.
+    pub(crate) fn metadata_directory(&self, node: usize) -> PathBuf {
+        let directory = self.root.path().join(format!("metadata-{node}"));
+        std::fs::create_dir_all(&directory).unwrap();
+        directory
     }
 
     pub(crate) fn store(&self) -> MutexGuard<'_, Store> {

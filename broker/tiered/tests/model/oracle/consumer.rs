@@ -48,11 +48,14 @@ impl Oracle {
             require!(*content == written, RecordChanged, "offset {offset} has {content:?}, not {written:?}");
 
             if consumed.committed.contains(&offset) {
+                if self.may_end_among(entry, &self.allowed.forced) {
+                    continue;
+                }
                 require!(!entry.is_aborted(), AbortedVisible, "offset {offset} was aborted");
                 let is_decided = history.is_decided(entry, self.allowed.committed);
                 require!(is_decided, UndecidedVisible, "the transaction of offset {offset} is open");
             } else if offset < consumed.last_stable_offset && !entry.is_aborted() {
-                let is_excused = consumed.has_damage || self.has_unknown_outcome(entry);
+                let is_excused = self.has_unknown_outcome(entry);
                 require!(is_excused, CommittedHidden, "read_committed skips offset {offset}");
             }
         }
@@ -77,13 +80,18 @@ impl Oracle {
 
     /// Whether a log that starts at `start` lacks only what deletion or compaction may have removed.
     pub(crate) fn may_start_at(&self, start: i64) -> bool {
-        if start <= self.allowed.deletable {
+        self.may_lack(self.allowed.deletable..start)
+    }
+
+    /// Whether compaction may have removed every record among `offsets`.
+    pub(crate) fn may_lack(&self, mut offsets: Range<i64>) -> bool {
+        if offsets.is_empty() {
             return true;
         }
         let latest = self.latest_by_key();
         let is_dispensable =
             |offset| self.current().get(offset).is_some_and(|it| self.is_dispensable(offset, it, &latest));
-        self.was_compacted && (self.allowed.deletable..start).all(is_dispensable)
+        self.was_compacted && offsets.all(is_dispensable)
     }
 
     /// Whether a consumer need not get the entry: it is a marker, or compaction may have removed it.
@@ -142,8 +150,12 @@ impl Oracle {
     /// Whether an offset is lost that may have held the marker of the entry's transaction. The transaction may
     /// then count as aborted.
     fn has_unknown_outcome(&self, entry: &Entry) -> bool {
+        self.may_end_among(entry, &self.allowed.lost)
+    }
+
+    fn may_end_among(&self, entry: &Entry, offsets: &BTreeSet<i64>) -> bool {
         let Some(transaction) = entry.transaction else { return false };
-        let first_lost = self.allowed.lost.range(transaction.first_offset..).next();
-        first_lost.is_some_and(|lost| !self.current().is_decided(entry, *lost))
+        let first = offsets.range(transaction.first_offset..).next();
+        first.is_some_and(|first| !self.current().is_decided(entry, *first))
     }
 }

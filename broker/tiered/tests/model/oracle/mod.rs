@@ -21,6 +21,9 @@ pub(crate) struct Allowances {
     pub(crate) expirable: i64,
     /// The offsets of which the faults have at some time left no intact copy.
     pub(crate) lost: BTreeSet<i64>,
+    /// The offsets that only `--drop-damaged --force` could give up. A transaction whose marker was there may take
+    /// the outcome of its producer's next one.
+    pub(crate) forced: BTreeSet<i64>,
 }
 
 #[derive(Debug)]

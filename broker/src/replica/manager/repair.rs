@@ -1,0 +1,207 @@
+//! The task that repairs a damaged log, and the operator's command that gives records up.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use metadata::PartitionImage;
+use storage::{Damage, PartitionError, RepairError, Repairer, Unsupplied};
+use tiered::{Mode, RemoteLog};
+use wire::ids::{BrokerId, Offset};
+
+use super::ReplicaManager;
+use super::damage::electable;
+use crate::config::TopicTiering;
+use crate::network::Backoff;
+use crate::replica::partition::Partition;
+use crate::replica::repair_source::{Copies, OtherReplica};
+
+/// Each running repair holds a second copy of a segment on disk.
+pub(super) const REPAIRS_MAX: usize = 2;
+const BACKOFF_MAX: Duration = Duration::from_secs(10);
+
+/// The reason why damage remains after a request to drop it.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DropError {
+    #[error(
+        "the records may still exist on {}, which did not respond. The repair is automatic once it is back. \
+         Only if its data is gone for good, add --force",
+        .0.join(" and ")
+    )]
+    Unreachable(Vec<String>),
+    #[error(
+        "{0}. With --force, each of those takes the outcome of its producer's next transaction, so consumers may get \
+         aborted records"
+    )]
+    Undecidable(RepairError),
+    #[error(transparent)]
+    Other(RepairError),
+}
+
+/// One attempt to repair a log.
+struct Attempt<'a> {
+    repairer: Repairer<'a, Copies>,
+    brokers: Vec<BrokerId>,
+}
+
+impl Attempt<'_> {
+    /// The sources that did not respond. `None` stands for remote storage.
+    fn unreachable(&self) -> impl Iterator<Item = Option<BrokerId>> {
+        self.repairer.unreachable().iter().map(|source| self.brokers.get(*source).copied())
+    }
+
+    fn unreachable_names(&self) -> Vec<String> {
+        self.unreachable()
+            .map(|id| id.map_or_else(|| "remote storage".to_owned(), |id| format!("broker {id}")))
+            .collect()
+    }
+}
+
+impl ReplicaManager {
+    fn assignment_of(&self, partition: &Partition) -> Option<PartitionImage> {
+        let metadata = self.metadata.borrow();
+        let found = metadata.image.partition(partition.id().topic_id, partition.name().partition);
+        found.filter(|found| found.replicas.contains(&self.config.node_id)).cloned()
+    }
+
+    /// The remote part of a log whose records may have copies there.
+    pub(crate) fn remote_copies(&self, partition: &Partition) -> Option<Arc<RemoteLog>> {
+        let log = partition.log();
+        let is_tiered =
+            TopicTiering::mode(&self.metadata.borrow().image, &partition.name().topic) != Mode::Off;
+        if is_tiered || log.start_offset() < log.local_start_offset() {
+            partition.remote_log().cloned()
+        } else {
+            None
+        }
+    }
+
+    /// A failed repair is retried for as long as there are other copies.
+    pub(super) fn needs_repair(&self, partition: &Partition) -> bool {
+        let damage = partition.log().damage();
+        if damage.is_empty() {
+            return false;
+        }
+        let Some(assignment) = self.assignment_of(partition) else { return false };
+        assignment.replicas.len() > 1
+            || self.remote_copies(partition).is_some()
+            || damage.iter().any(|damage| !damage.is_unrepairable)
+    }
+
+    pub(super) fn start_repair(self: &Arc<Self>, partition: &Arc<Partition>) {
+        let Ok(running) = Arc::clone(&partition.repairing).try_lock_owned() else { return };
+        let manager = Arc::clone(self);
+        let partition = Arc::clone(partition);
+        self.spawn(async move {
+            let mut backoff = Backoff::up_to(BACKOFF_MAX);
+            while manager.needs_repair(&partition) {
+                let result = manager.repair(&partition).await;
+                // The replica that this one leaves the leadership to may have failed meanwhile.
+                manager.reconcile(partition.name().clone());
+                backoff.wait().await;
+                match result {
+                    Ok(()) => {}
+                    Err(PartitionError::Closed) => break,
+                    Err(error) => {
+                        tracing::warn!(partition = %partition.name(), %error, "cannot repair the log now")
+                    }
+                }
+            }
+            drop(running);
+            manager.reconcile(partition.name().clone());
+        });
+    }
+
+    /// Tries each damaged range once. Only the leader gives up what a power loss has taken from every copy, so that
+    /// all replicas get the same markers.
+    async fn repair(&self, partition: &Partition) -> Result<(), PartitionError> {
+        let _permit = self.repairs.acquire().await;
+        let assignment = self.assignment_of(partition);
+        let decides = partition.leading(|_| ()).is_some()
+            || assignment.as_ref().is_some_and(|it| it.replicas.len() == 1);
+        let mut attempt =
+            self.attempt(partition, if decides { Unsupplied::DropUnsynced } else { Unsupplied::Keep });
+        let name = partition.name();
+        let is_awaited = |source: Option<BrokerId>| {
+            source
+                .is_none_or(|id| assignment.as_ref().is_some_and(|it| electable(it).any(|other| other == id)))
+        };
+
+        for Damage { offsets, .. } in partition.log().damage() {
+            let dropped_before = attempt.repairer.dropped().len();
+            let result = attempt.repairer.repair(&offsets).await;
+            let dropped = attempt.repairer.dropped().get(dropped_before..).unwrap_or_default();
+            log_dropped(
+                partition,
+                dropped,
+                "gave up unsynced records that a power loss has taken from every copy",
+            );
+
+            let first_offset = offsets.start.0;
+            let last_offset = offsets.end.0 - 1;
+            match result {
+                Ok(()) => {
+                    tracing::info!(partition = %name, first_offset, last_offset, "repaired damaged records")
+                }
+                Err(RepairError::Log(error)) => return Err(error),
+                Err(_) if attempt.unreachable().any(is_awaited) => {}
+                Err(_) if partition.log().mark_unrepairable(&offsets) => tracing::error!(
+                    partition = %name, first_offset, last_offset, unreachable = ?attempt.unreachable_names(),
+                    "no reachable replica has these damaged records: reading them fails, the rest is served. \
+                     `plimsoll log-dirs` lists the options"
+                ),
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Repairs what the other copies can supply and drops the rest. Returns the dropped ranges, also on failure.
+    pub(crate) async fn drop_damaged(
+        &self,
+        partition: &Partition,
+        force: bool,
+    ) -> (Vec<Range<Offset>>, Result<(), DropError>) {
+        let mut attempt =
+            self.attempt(partition, if force { Unsupplied::ForceDrop } else { Unsupplied::Drop });
+        let mut result = Ok(());
+        for damage in partition.log().damage() {
+            result = result.and(attempt.repairer.repair(&damage.offsets).await);
+        }
+        log_dropped(
+            partition,
+            attempt.repairer.dropped(),
+            "dropped damaged records at an operator's request",
+        );
+        let result = result.map_err(|error| match error {
+            RepairError::NoCopy => DropError::Unreachable(attempt.unreachable_names()),
+            RepairError::Undecidable(_) => DropError::Undecidable(error),
+            error => DropError::Other(error),
+        });
+        (attempt.repairer.dropped().to_vec(), result)
+    }
+
+    fn attempt<'a>(&self, partition: &'a Partition, unsupplied: Unsupplied) -> Attempt<'a> {
+        let mut brokers = Vec::new();
+        if let Some(PartitionImage { replicas, isr, .. }) = self.assignment_of(partition) {
+            brokers.extend(replicas.into_iter().filter(|id| *id != self.config.node_id));
+            brokers.sort_by_key(|id| !isr.contains(id));
+        }
+        let replica =
+            |id: &BrokerId| OtherReplica::new(*id, self.endpoint(*id, &self.config.fetcher.listener));
+        let copies = Copies {
+            partition: partition.id().clone(),
+            connector: self.connector().clone(),
+            replicas: brokers.iter().map(replica).collect(),
+            remote: self.remote_copies(partition),
+            is_remote_listed: false,
+        };
+        Attempt { repairer: Repairer::new(partition.log(), copies, unsupplied), brokers }
+    }
+}
+
+fn log_dropped(partition: &Partition, dropped: &[Range<Offset>], message: &str) {
+    for Range { start, end } in dropped {
+        tracing::warn!(partition = %partition.name(), first_offset = start.0, last_offset = end.0 - 1, "{message}");
+    }
+}

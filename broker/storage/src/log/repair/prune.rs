@@ -1,0 +1,145 @@
+//! Removes from the records before a hole what the source of its patch has compacted away.
+//!
+//! A replica that compacts earlier has dropped tombstones and markers that older records here still need. Those
+//! records go first, segment by segment from the log's start, so that the log is sound after each step.
+
+use std::collections::HashSet;
+use std::ops::{ControlFlow, Range};
+
+use bytes::Bytes;
+use wire::batch::{Batch, BatchHeader};
+use wire::ids::Offset;
+
+use super::{Patch, retain};
+use crate::FileError;
+use crate::log::compaction::INFLATED_BYTES_MAX;
+use crate::log::walk::{Entry, Fault, Hole, Walk};
+use crate::log::{Log, LogReader, filler};
+
+/// The records that another replica has, or may have, among some offsets of one segment.
+#[derive(Clone, Debug)]
+pub(crate) struct Remaining {
+    pub(crate) offsets: Range<Offset>,
+    /// Ordered and disjoint.
+    kept: Vec<Range<Offset>>,
+    /// The base offsets of its transactional batches without records.
+    emptied: HashSet<Offset>,
+}
+
+impl Remaining {
+    pub(crate) fn among(offsets: Range<Offset>) -> Self {
+        Self { offsets, kept: Vec::new(), emptied: HashSet::new() }
+    }
+
+    /// Takes in the replica's next batch.
+    pub(crate) fn add(&mut self, batch: &Batch) {
+        let header = &batch.header;
+        if header.record_count == 0 && header.attributes.is_transactional() {
+            self.emptied.insert(header.base_offset);
+        }
+        match batch.records(INFLATED_BYTES_MAX).ok().filter(|_| filler::is_compacted(header)) {
+            Some(records) => {
+                records.iter().for_each(|record| self.keep(record.offset..record.offset.plus(1)))
+            }
+            None => self.keep(header.base_offset..header.next_offset()),
+        }
+    }
+
+    /// Notes the next offsets that the replica has, or of which it cannot tell.
+    pub(crate) fn keep(&mut self, offsets: Range<Offset>) {
+        match self.kept.last_mut() {
+            Some(last) if last.end >= offsets.start => last.end = last.end.max(offsets.end),
+            _ => self.kept.push(offsets),
+        }
+    }
+
+    fn has(&self, offset: Offset) -> bool {
+        let next = self.kept.get(self.kept.partition_point(|kept| kept.end <= offset));
+        !self.offsets.contains(&offset) || next.is_some_and(|kept| kept.start <= offset)
+    }
+
+    /// The batch without the records that are gone; `None` if it stays as it is. Markers and plain tombstones
+    /// stay, since the records that they apply to may be among those of which the replica cannot tell.
+    fn apply(&self, batch: &Batch) -> Option<Bytes> {
+        let header: &BatchHeader = &batch.header;
+        let is_transactional = header.attributes.is_transactional();
+        if header.attributes.is_control() {
+            return None;
+        }
+        let is_gone = !(header.base_offset.0..header.next_offset().0).any(|offset| self.has(Offset(offset)));
+        if is_gone && is_transactional && !self.emptied.contains(&header.base_offset) {
+            // Even an empty batch would open its transaction.
+            return Some(filler::compacted(header));
+        }
+        retain(batch, |record| self.has(record.offset) || record.value.is_none() && !is_transactional)
+    }
+}
+
+impl LogReader {
+    /// Whether the segment has records that are not `remaining`.
+    pub(crate) fn has_more_than(&self, remaining: &Remaining) -> Result<bool, FileError> {
+        let Some(view) = self.0.views_from(remaining.offsets.start).next() else { return Ok(false) };
+        let found = view.visit(&self.0, view.segment.base_offset, |verified| {
+            let changes = verified.is_ok_and(|(_, batch)| remaining.apply(&batch).is_some());
+            Ok::<_, FileError>(if changes { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        Ok(found.is_some())
+    }
+}
+
+impl Log {
+    /// Starts to rewrite the closed segment that holds `offset`.
+    pub(crate) fn begin_pruning(&mut self, offset: Offset) -> Result<Option<Patch>, FileError> {
+        self.check_writable()?;
+        // The new indexes no longer show that the segment lacks its end.
+        self.save_damage()?;
+        let old = {
+            let view = self.shared.read();
+            if !(view.start_offset..view.active.base_offset).contains(&offset) {
+                return Ok(None);
+            }
+            view.view_at(offset)
+        };
+        let whole = Hole {
+            bytes: 0..old.bounds.size_bytes,
+            offsets: old.bounds.offsets.clone(),
+            fault: Fault::Missing,
+        };
+        let mut patch = self.new_patch(old, whole)?;
+        patch.repairs = false;
+        Ok(Some(patch))
+    }
+}
+
+impl Patch {
+    /// Whether the source has compacted records of the patch away, so that earlier ones may have to go too.
+    pub(crate) fn needs_pruning(&self) -> bool {
+        // In a log that was never compacted, a gap at the source may as well be a loss.
+        let was_compacted = self.config.compact || self.hole.offsets.start < self.shared.read().first_dirty;
+        self.has_compacted_batch || self.has_gap && was_compacted
+    }
+
+    /// The offsets of each segment before the hole.
+    pub(crate) fn earlier_segments(&self) -> Vec<Range<Offset>> {
+        let (start, end) = (self.shared.read().start_offset, self.hole.offsets.start);
+        let views = self.shared.views_from(start).map(|view| view.bounds.offsets);
+        let clipped = views.map(|offsets| offsets.start.max(start)..offsets.end.min(end));
+        clipped.take_while(|offsets| !offsets.is_empty()).collect()
+    }
+
+    /// Copies the segment without the records that are not `remaining`. Its holes are copied as they are.
+    pub(crate) fn prune(&mut self, remaining: &Remaining) -> Result<(), FileError> {
+        let old = self.old.clone();
+        for entry in Walk::new(old.segment.log.get()?, &old.bounds) {
+            match entry? {
+                Entry::Batch(_, batch) => self.write_instead(&batch, remaining.apply(&batch))?,
+                Entry::Hole(hole) => {
+                    self.copy(hole.bytes.clone(), self.position)?;
+                    self.position += hole.bytes.end - hole.bytes.start;
+                }
+            }
+        }
+        self.next_offset = self.hole.offsets.end;
+        Ok(())
+    }
+}

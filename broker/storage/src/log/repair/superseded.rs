@@ -1,0 +1,194 @@
+//! Removes from a patch what this log had already compacted away.
+//!
+//! A replica that compacts later still has records whose tombstones or abort markers are gone here. They would
+//! return for good. So the patch is compacted against the records that follow it, here and at its source, up to
+//! the offset that compaction has reached here.
+
+use std::collections::{HashMap, HashSet};
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use wire::batch::Batch;
+use wire::ids::{Offset, ProducerId};
+
+use super::{Patch, retain};
+use crate::FileError;
+use crate::log::append::marker;
+use crate::log::compaction::{INFLATED_BYTES_MAX, Keys};
+use crate::log::filler;
+
+/// The records of a patch that later ones supersede.
+#[derive(Debug)]
+pub(crate) struct Superseded {
+    /// The patch's keys, each with the latest offset that has it.
+    keys: Keys,
+    /// Only committed records before this offset supersede others.
+    cleaned_end: Offset,
+    /// The keys of open transactions in the batches that are being read, with their offsets.
+    uncommitted: HashMap<ProducerId, Vec<(Bytes, Offset)>>,
+    /// The base offsets of the patch's transactional batches whose marker was not read yet.
+    undecided: HashMap<ProducerId, Vec<Offset>>,
+    /// For the others, the offset of the marker and whether it commits.
+    decided: HashMap<Offset, (Offset, bool)>,
+    /// The markers that this log has behind the hole, for the producers of the patch.
+    own_markers: HashSet<Offset>,
+    producers: HashSet<ProducerId>,
+}
+
+impl Superseded {
+    /// Whether the batches from `offset` on can still change the result.
+    pub(crate) fn wants(&self, offset: Offset) -> bool {
+        offset < self.cleaned_end || !self.uncommitted.is_empty() || !self.undecided.is_empty()
+    }
+
+    /// Takes in the next batch of a replica.
+    pub(crate) fn add(&mut self, batch: &Batch) {
+        let header = &batch.header;
+        if filler::is_dropped(header) {
+            return self.interrupt();
+        }
+        if let Ok(Some(marker)) = marker(batch) {
+            let keys = self.uncommitted.remove(&header.producer_id).filter(|_| marker.committed);
+            keys.into_iter().flatten().for_each(|(key, offset)| self.keys.raise(&key, offset));
+            for base_offset in self.undecided.remove(&header.producer_id).into_iter().flatten() {
+                self.decided.insert(base_offset, (header.base_offset, marker.committed));
+            }
+        }
+        if header.attributes.is_control() || header.next_offset() > self.cleaned_end {
+            return;
+        }
+
+        for record in batch.read_records(INFLATED_BYTES_MAX).into_iter().flatten().flatten() {
+            let Some(key) = record.key.filter(|key| self.keys.contains(key)) else { continue };
+            if header.attributes.is_transactional() {
+                // A copy, so that the batch's buffer is not kept.
+                let key = Bytes::copy_from_slice(&key);
+                self.uncommitted.entry(header.producer_id).or_default().push((key, record.offset));
+            } else {
+                self.keys.raise(&key, record.offset);
+            }
+        }
+    }
+
+    /// Notes that batches cannot be read, among which markers may be.
+    pub(crate) fn interrupt(&mut self) {
+        self.uncommitted.clear();
+        self.undecided.clear();
+    }
+}
+
+impl Patch {
+    /// Begins to find the superseded records, with this log's own. `None` if nothing that the patch has can have
+    /// been compacted here. Records before `committed` are committed.
+    pub(crate) fn find_superseded(&self, committed: Offset) -> Result<Option<Superseded>, FileError> {
+        let cleaned_end = self.cleaned_end(committed)?;
+        if cleaned_end <= self.hole.offsets.start {
+            return Ok(None);
+        }
+        let mut found = Superseded {
+            keys: Keys::new(usize::MAX),
+            cleaned_end,
+            uncommitted: HashMap::new(),
+            undecided: HashMap::new(),
+            decided: HashMap::new(),
+            own_markers: HashSet::new(),
+            producers: HashSet::new(),
+        };
+        self.for_each_batch(|batch| {
+            let records = batch.read_records(INFLATED_BYTES_MAX).into_iter().flatten().flatten();
+            records.filter_map(|record| record.key).for_each(|key| found.keys.insert(&key, Offset(-1)));
+            found.producers.insert(batch.header.producer_id);
+            Ok(())
+        })?;
+
+        self.visit_rest(|batch| {
+            let Some(batch) = batch else { return found.interrupt() };
+            if found.producers.contains(&batch.header.producer_id) && matches!(marker(batch), Ok(Some(_))) {
+                found.own_markers.insert(batch.header.base_offset);
+            }
+            found.add(batch);
+        })?;
+        found.interrupt();
+        Ok(Some(found))
+    }
+
+    /// Feeds the patch's batches to `found`. Those of a source must follow.
+    pub(crate) fn replay_into(&self, found: &mut Superseded) -> Result<(), FileError> {
+        found.interrupt();
+        self.for_each_batch(|batch| {
+            let header = &batch.header;
+            if header.attributes.is_transactional() && !header.attributes.is_control() {
+                found.undecided.entry(header.producer_id).or_default().push(header.base_offset);
+            }
+            found.add(batch);
+            Ok(())
+        })
+    }
+
+    /// Writes the patch again without the records that were `found`.
+    pub(crate) fn remove_superseded(&mut self, found: &Superseded) -> Result<(), FileError> {
+        self.rewrite(|patch, batch| {
+            let header = &batch.header;
+            if header.attributes.is_control() || header.base_offset >= found.cleaned_end {
+                return None;
+            }
+            match found.decided.get(&header.base_offset) {
+                // Even an empty batch would open its transaction.
+                Some((marker, _)) if patch.lacks_marker(*marker, found) => {
+                    return Some(filler::compacted(header));
+                }
+                Some((_, false)) => return retain(batch, |_| false),
+                _ => {}
+            }
+            retain(batch, |record| {
+                record.key.as_ref().is_none_or(|key| !found.keys.supersedes(key, record.offset))
+            })
+        })
+    }
+
+    /// Compaction removes a marker only after all records of its transaction.
+    fn lacks_marker(&self, offset: Offset, found: &Superseded) -> bool {
+        let is_readable = self.shared.read().damage.find(&(offset..offset.plus(1))).is_none();
+        is_readable && offset < found.cleaned_end && !found.own_markers.contains(&offset)
+    }
+
+    /// The offset up to which this log was compacted, or copied from one that was.
+    fn cleaned_end(&self, committed: Offset) -> Result<Offset, FileError> {
+        let (first_dirty, gaps_until, committed) = {
+            let view = self.shared.read();
+            (view.first_dirty, view.gaps_until, committed.max(view.high_watermark).min(view.end_offset))
+        };
+        if !self.old.may_be_compacted && first_dirty <= self.hole.offsets.start {
+            return Ok(first_dirty);
+        }
+
+        let mut end = if self.config.compact { gaps_until } else { Offset(0) };
+        let mut next_offset = None;
+        self.visit_rest(|batch| {
+            let Some(Batch { header, .. }) = batch else { return next_offset = None };
+            let follows_gap = next_offset.is_some_and(|next| next < header.base_offset);
+            // A gap between segments may have other causes.
+            let begins_segment =
+                || self.shared.read().segment_at(header.base_offset).0.base_offset == header.base_offset;
+            if filler::is_compacted(header) || header.delete_horizon_ms().is_some() {
+                end = end.max(header.next_offset());
+            } else if follows_gap && (self.config.compact || !begins_segment()) {
+                end = end.max(header.base_offset);
+            }
+            next_offset = Some(header.next_offset());
+        })?;
+        Ok(end.min(committed).max(first_dirty))
+    }
+
+    /// Visits this log's batches behind the hole, and `None` for each damaged range.
+    fn visit_rest(&self, mut visitor: impl FnMut(Option<&Batch>)) -> Result<(), FileError> {
+        let from = self.hole.offsets.end;
+        for view in self.shared.views_from(from) {
+            view.visit(&self.shared, from, |verified| {
+                visitor(verified.as_ref().ok().map(|(_, batch)| batch));
+                Ok::<_, FileError>(ControlFlow::<()>::Continue(()))
+            })?;
+        }
+        Ok(())
+    }
+}

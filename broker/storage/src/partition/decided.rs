@@ -1,0 +1,66 @@
+//! Reads for `read_committed`. They end before a transaction whose marker may be in a damaged range.
+
+use wire::ids::Offset;
+
+use super::{PartitionError, PartitionLog, Records, StoredRecords};
+use crate::log::{AbortedTransaction, ReadError};
+
+impl PartitionLog {
+    /// As [`find`](Self::find), with the aborted transactions among the records.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read), and when a transaction that is open at `from` may have ended in a damaged range.
+    pub async fn find_decided(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        mut upto: Offset,
+        at_least_one: bool,
+    ) -> Result<(StoredRecords, Vec<AbortedTransaction>), PartitionError> {
+        loop {
+            let records = self.find(from, max_bytes, upto, at_least_one).await?;
+            if let Some(aborted) = self.decide(&records, from, &mut upto).await? {
+                return Ok((records, aborted));
+            }
+        }
+    }
+
+    /// The same, but it reads at least one batch into memory.
+    ///
+    /// # Errors
+    /// As [`find_decided`](Self::find_decided).
+    pub async fn read_decided(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        mut upto: Offset,
+    ) -> Result<(Records, Vec<AbortedTransaction>), PartitionError> {
+        loop {
+            let records = self.read(from, max_bytes, upto, true).await?;
+            let stored = StoredRecords::Read(vec![records.0.clone()]);
+            if let Some(aborted) = self.decide(&stored, from, &mut upto).await? {
+                return Ok((records, aborted));
+            }
+        }
+    }
+
+    /// The aborted transactions among `records`; `None` if they must be read again with the new `upto`.
+    async fn decide(
+        &self,
+        records: &StoredRecords,
+        from: Offset,
+        upto: &mut Offset,
+    ) -> Result<Option<Vec<AbortedTransaction>>, PartitionError> {
+        match self.aborted_among(records, from, *upto).await {
+            // Compaction may have left no record before that transaction, and an empty response names no cause.
+            Err(PartitionError::Read(ReadError::Damaged(damage)))
+                if (from.plus(1)..*upto).contains(&damage.offsets.start)
+                    && !self.read(from, 1, damage.offsets.start, true).await?.0.is_empty() =>
+            {
+                *upto = damage.offsets.start;
+                Ok(None)
+            }
+            aborted => aborted.map(Some),
+        }
+    }
+}

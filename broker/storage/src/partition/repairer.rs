@@ -1,0 +1,273 @@
+//! Repairs the damaged ranges of a log with records from its other copies.
+
+mod compacted;
+mod sources;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use bytes::Bytes;
+use wire::batch::BatchHeader;
+use wire::ids::Offset;
+
+pub use sources::{Sources, Supply};
+
+use super::{PartitionError, PartitionLog, Repair};
+use crate::log::without_dropped;
+use sources::Asked;
+
+const FETCH_BYTES: usize = 1 << 20;
+
+/// The handling of records that no source supplies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Unsupplied {
+    /// They stay damaged.
+    Keep,
+    /// They are dropped if a power loss explains them, and every source has confirmed that it lacks them.
+    DropUnsynced,
+    /// They are dropped if every source has confirmed that it lacks them.
+    Drop,
+    /// They are dropped even if a source did not respond, or a transaction stays undecided.
+    ForceDrop,
+}
+
+/// The reason why a range is still damaged.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RepairError {
+    /// The local log failed.
+    #[error(transparent)]
+    Log(#[from] PartitionError),
+    /// No source that responded has the records.
+    #[error("no reachable copy has the records")]
+    NoCopy,
+    /// The range has too few offsets to abort every transaction whose marker it may have held.
+    #[error(
+        "the damaged records may include the marker of any of several transactions, and {0} could not be aborted"
+    )]
+    Undecidable(usize),
+}
+
+/// One attempt to repair a log. A source that fails is not asked again.
+#[derive(Debug)]
+pub struct Repairer<'a, S> {
+    log: &'a PartitionLog,
+    sources: Asked<S>,
+    unsupplied: Unsupplied,
+    dropped: Vec<Range<Offset>>,
+}
+
+/// The patch for one hole, which is not part of the log yet.
+#[derive(Debug)]
+pub struct Prepared {
+    repair: Repair,
+    dropped: Vec<Range<Offset>>,
+    /// The sources that have supplied records.
+    suppliers: BTreeSet<usize>,
+    /// Whether each source that was asked has the record behind the hole.
+    confirmed: BTreeMap<usize, bool>,
+    /// The highest high watermark of the suppliers.
+    committed: Offset,
+    /// The reason why it covers only a part of the hole.
+    shortfall: Option<RepairError>,
+}
+
+impl Prepared {
+    /// Makes the patch part of the log, unless that has changed meanwhile. Adds the ranges that it gives up to
+    /// `dropped`.
+    ///
+    /// # Errors
+    /// When the log cannot be written, or the patch is incomplete. A part is installed anyway, because another
+    /// replica may need exactly that part.
+    pub async fn install(mut self, dropped: &mut Vec<Range<Offset>>) -> Result<(), RepairError> {
+        if self.repair.install().await? {
+            dropped.append(&mut self.dropped);
+        }
+        self.shortfall.map_or(Ok(()), Err)
+    }
+}
+
+impl<'a, S: Sources> Repairer<'a, S> {
+    /// The sources are asked in their order.
+    pub const fn new(log: &'a PartitionLog, sources: S, unsupplied: Unsupplied) -> Self {
+        Self { log, sources: Asked::new(sources), unsupplied, dropped: Vec::new() }
+    }
+
+    /// The ranges that were given up so far.
+    #[must_use]
+    pub fn dropped(&self) -> &[Range<Offset>] {
+        &self.dropped
+    }
+
+    /// The indexes of the sources that could not say which records they have.
+    #[must_use]
+    pub const fn unreachable(&self) -> &BTreeSet<usize> {
+        &self.sources.unreachable
+    }
+
+    /// Repairs every hole in `offsets`.
+    ///
+    /// # Errors
+    /// When one remains.
+    pub async fn repair(&mut self, offsets: &Range<Offset>) -> Result<(), RepairError> {
+        while let Some(prepared) = self.prepare(offsets).await? {
+            prepared.install(&mut self.dropped).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes the patch for the first hole in `offsets`; `None` once the range is intact.
+    ///
+    /// # Errors
+    /// When the log cannot be written, or a source fails before its records are known to fit this log.
+    pub async fn prepare(&mut self, offsets: &Range<Offset>) -> Result<Option<Prepared>, RepairError> {
+        let Some(repair) = self.log.begin_repair(offsets.clone()).await? else { return Ok(None) };
+        // The local snapshot may have been removed together with the first segment.
+        let local_start = self.log.local_start_offset();
+        if (self.log.start_offset().plus(1)..=local_start).contains(&repair.wanted().start)
+            && let Some(producers) = self.sources.producers_at(local_start).await
+        {
+            self.log.restore_snapshot(local_start, producers).await?;
+        }
+
+        let mut prepared = Prepared {
+            repair,
+            dropped: Vec::new(),
+            suppliers: BTreeSet::new(),
+            confirmed: BTreeMap::new(),
+            committed: Offset(0),
+            shortfall: None,
+        };
+        match self.fill(&mut prepared).await {
+            Err(RepairError::Log(error)) => return Err(error.into()),
+            filled => prepared.shortfall = filled.err(),
+        }
+        self.match_compaction(&mut prepared).await?;
+        Ok(Some(prepared))
+    }
+
+    async fn fill(&mut self, prepared: &mut Prepared) -> Result<(), RepairError> {
+        while !prepared.repair.wanted().is_empty() {
+            if self.copy(prepared).await? {
+                continue;
+            }
+            let wanted = prepared.repair.wanted();
+            let until = self.next_available(prepared).await?;
+            if self.copy_whole_batch(prepared, until).await? {
+                continue;
+            }
+            self.check_may_drop(&wanted)?;
+
+            // After a power loss, Kafka too leaves a transaction open whose marker is cut off.
+            let may_stay_open = self.unsupplied == Unsupplied::DropUnsynced;
+            let undecidable =
+                prepared.repair.write(move |patch| patch.undecidable(until, may_stay_open)).await?;
+            if undecidable > 0 && self.unsupplied != Unsupplied::ForceDrop {
+                return Err(RepairError::Undecidable(undecidable));
+            }
+            prepared.repair.drop_until(until).await?;
+            prepared.dropped.push(wanted.start..until);
+        }
+        Ok(())
+    }
+
+    fn check_may_drop(&self, offsets: &Range<Offset>) -> Result<(), RepairError> {
+        let may_drop = match self.unsupplied {
+            Unsupplied::Keep => false,
+            Unsupplied::DropUnsynced => self.unreachable().is_empty() && self.is_power_loss(offsets.start),
+            Unsupplied::Drop => self.unreachable().is_empty(),
+            Unsupplied::ForceDrop => true,
+        };
+        if may_drop { Ok(()) } else { Err(RepairError::NoCopy) }
+    }
+
+    fn is_power_loss(&self, offset: Offset) -> bool {
+        let damage = self.log.damage().into_iter().find(|damage| damage.offsets.contains(&offset));
+        let Some((damage, config)) = damage.zip(self.log.config()) else { return false };
+        damage.is_power_loss(self.log.end_offset(), config.flush_messages)
+    }
+
+    /// Copies the next batches from the first source that has them. False if none does. A source that has given
+    /// records up counts only if no other has them.
+    async fn copy(&mut self, prepared: &mut Prepared) -> Result<bool, PartitionError> {
+        let from = prepared.repair.wanted().start;
+        for takes_dropped in [false, true] {
+            for source in self.sources.indexes() {
+                let Some((batches, committed)) = self.sources.fetch(source, from, FETCH_BYTES).await else {
+                    continue;
+                };
+                if self.add(prepared, source, without_dropped(batches, takes_dropped), committed).await? {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Copies the first wanted batch from a source whose log starts inside it, at `offset`.
+    async fn copy_whole_batch(
+        &mut self,
+        prepared: &mut Prepared,
+        offset: Offset,
+    ) -> Result<bool, PartitionError> {
+        let wanted = prepared.repair.wanted();
+        for source in self.sources.indexes().filter(|_| offset < wanted.end) {
+            let Some((batches, committed)) = self.sources.fetch(source, offset, 1).await else { continue };
+            let is_first =
+                BatchHeader::parse(&batches).is_ok_and(|header| header.base_offset <= wanted.start);
+            if is_first && self.add(prepared, source, batches, committed).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns whether the patch has taken any of the batches.
+    async fn add(
+        &mut self,
+        prepared: &mut Prepared,
+        source: usize,
+        batches: Bytes,
+        committed: Offset,
+    ) -> Result<bool, PartitionError> {
+        if batches.is_empty() {
+            return Ok(false);
+        }
+        let from = prepared.repair.wanted().start;
+        self.confirm(prepared, source).await?;
+        prepared.repair.add(batches, committed).await?;
+        let has_grown = prepared.repair.wanted().start > from;
+        if has_grown {
+            prepared.suppliers.insert(source);
+            prepared.committed = prepared.committed.max(committed);
+        }
+        Ok(has_grown)
+    }
+
+    /// Tells the patch whether the source has the record behind the hole, and so the same history up to there.
+    async fn confirm(&mut self, prepared: &mut Prepared, source: usize) -> Result<(), PartitionError> {
+        if !prepared.confirmed.contains_key(&source) {
+            let mut is_confirmed = false;
+            if let Some((offset, epoch)) = prepared.repair.patch()?.anchor()
+                && let Some((batches, _)) = self.sources.fetch(source, offset, 1).await
+            {
+                is_confirmed = BatchHeader::parse(&batches).is_ok_and(|header| header.leader_epoch == epoch);
+            }
+            prepared.confirmed.insert(source, is_confirmed);
+        }
+        prepared.repair.patch_mut()?.confirm_source(prepared.confirmed.get(&source) == Some(&true));
+        Ok(())
+    }
+
+    /// The first wanted offset from which a source has records again; the end of the hole if none has any.
+    async fn next_available(&mut self, prepared: &mut Prepared) -> Result<Offset, PartitionError> {
+        let Range { start, end: mut available } = prepared.repair.wanted();
+        for source in self.sources.indexes() {
+            self.confirm(prepared, source).await?;
+            let usable_from = |batches, committed| prepared.repair.usable_from(batches, committed);
+            available = self.sources.next_readable(source, start..available, usable_from).await;
+        }
+        Ok(available)
+    }
+}

@@ -1,0 +1,120 @@
+//! Makes a patch and its log agree where the replicas have not compacted the same records.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use wire::batch::{Batch, BatchHeader, Batches};
+use wire::ids::Offset;
+
+use super::{FETCH_BYTES, Prepared, RepairError, Repairer, Sources};
+use crate::log::{Remaining, Superseded};
+use crate::partition::Repair;
+
+/// The next part of a source's log.
+enum Part {
+    /// Intact batches of this log's history. The source has nothing else before their end.
+    Batches(Vec<Batch>),
+    /// Offsets of which the source cannot tell.
+    Unknown(Range<Offset>),
+}
+
+impl<S: Sources> Repairer<'_, S> {
+    pub(super) async fn match_compaction(&mut self, prepared: &mut Prepared) -> Result<(), RepairError> {
+        let patch = prepared.repair.patch()?;
+        if prepared.suppliers.is_empty() || patch.is_exact() || !patch.is_installable() {
+            return Ok(());
+        }
+        // Pruning the hole's own segment outdates the patch, which is then written again.
+        let earlier = if patch.needs_pruning() { patch.earlier_segments() } else { Vec::new() };
+        for offsets in earlier {
+            for source in &prepared.suppliers {
+                self.prune(*source, offsets.clone()).await?;
+            }
+        }
+
+        let committed = prepared.committed;
+        let Some(found) = prepared.repair.write(move |patch| patch.find_superseded(committed)).await? else {
+            return Ok(());
+        };
+        let found = Arc::new(Mutex::new(found));
+        for source in &prepared.suppliers {
+            self.read_later_records(*source, &mut prepared.repair, &found).await?;
+        }
+        Ok(prepared.repair.write(move |patch| patch.remove_superseded(&found.lock())).await?)
+    }
+
+    /// Removes the records among `offsets`, which are in one segment, that the source has compacted away.
+    async fn prune(&mut self, source: usize, offsets: Range<Offset>) -> Result<(), RepairError> {
+        let mut remaining = Remaining::among(offsets.clone());
+        let mut rest = offsets;
+        while !rest.is_empty() {
+            match self.read_part(source, &mut rest).await? {
+                Part::Batches(batches) => batches.iter().for_each(|batch| remaining.add(batch)),
+                Part::Unknown(offsets) => remaining.keep(offsets),
+            }
+        }
+
+        let first = remaining.offsets.start;
+        let remaining = Arc::new(remaining);
+        let compared = Arc::clone(&remaining);
+        if !self.log.read_with(move |reader| Ok(reader.has_more_than(&compared)?)).await? {
+            return Ok(());
+        }
+        let Some(mut pruning) = self.log.begin_patch(move |log| log.begin_pruning(first)).await? else {
+            return Ok(());
+        };
+        pruning.write(move |patch| patch.prune(&remaining)).await?;
+        // If the segment has changed meanwhile, the next attempt compares it again.
+        if pruning.install().await? { Ok(()) } else { Err(crate::PartitionError::Closed.into()) }
+    }
+
+    async fn read_later_records(
+        &mut self,
+        source: usize,
+        repair: &mut Repair,
+        found: &Arc<Mutex<Superseded>>,
+    ) -> Result<(), RepairError> {
+        let replayed = Arc::clone(found);
+        repair.write(move |patch| patch.replay_into(&mut replayed.lock())).await?;
+        let mut rest = repair.patch()?.end_offset()..self.log.end_offset();
+        while !rest.is_empty() && found.lock().wants(rest.start) {
+            match self.read_part(source, &mut rest).await? {
+                Part::Batches(batches) => {
+                    let found = Arc::clone(found);
+                    let add = move |_: &mut _| Ok(batches.iter().for_each(|batch| found.lock().add(batch)));
+                    // Decoding would occupy a thread of the runtime.
+                    repair.write(add).await?;
+                }
+                Part::Unknown(_) => found.lock().interrupt(),
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the first part of `rest`, and takes it out.
+    async fn read_part(&mut self, source: usize, rest: &mut Range<Offset>) -> Result<Part, RepairError> {
+        let log = self.log;
+        let is_ours = |header: &BatchHeader| log.epoch_at(header.last_offset()) == Some(header.leader_epoch);
+        let intact = |batches: Bytes| {
+            let parsed = Batches::new(batches).map_while(Result::ok);
+            parsed.take_while(move |batch| batch.verify_crc().is_ok() && is_ours(&batch.header))
+        };
+
+        let fetched = self.sources.fetch(source, rest.start, FETCH_BYTES).await;
+        let mut batches: Vec<_> = fetched.into_iter().flat_map(|(batches, _)| intact(batches)).collect();
+        batches.retain(|batch| batch.header.next_offset() > rest.start);
+        if let Some(last) = batches.last() {
+            rest.start = last.header.next_offset();
+            return Ok(Part::Batches(batches));
+        }
+
+        let first_base = |batches, _| intact(batches).next().map(|batch| batch.header.base_offset);
+        let readable = self.sources.next_readable(source, rest.clone(), first_base).await;
+        if self.unreachable().contains(&source) {
+            return Err(RepairError::NoCopy);
+        }
+        Ok(Part::Unknown(std::mem::replace(&mut rest.start, readable)..readable))
+    }
+}

@@ -1,0 +1,99 @@
+//! The other copies of a log, as a repair reads them.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use bytes::Bytes;
+use wire::ids::Offset;
+
+use crate::ProducerSnapshot;
+
+/// A search asks for each of the first offsets, and then skips at most this fraction of the distance so far.
+const STEP_DIVISOR: i64 = 64;
+
+/// The response of a source.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Supply {
+    /// Its batches from the one that holds the offset, and the offset before which its records are committed.
+    Batches(Bytes, Offset),
+    /// The offset is damaged there, or not within its log.
+    Lacking,
+    /// It cannot tell.
+    Unreachable,
+}
+
+/// The other copies of a log: replicas, or an object store.
+pub trait Sources {
+    /// Their number. Each is named by its index.
+    fn count(&self) -> usize;
+
+    /// Reads at least one batch of a source, and otherwise at most `max_bytes`.
+    fn fetch(&mut self, source: usize, from: Offset, max_bytes: usize) -> impl Future<Output = Supply>;
+
+    /// The producers after the records before `offset`, if remote storage has a segment that ends there.
+    fn producers_at(&mut self, offset: Offset) -> impl Future<Output = Option<ProducerSnapshot>>;
+}
+
+/// Sources, and those of them that have failed.
+#[derive(Debug)]
+pub(super) struct Asked<S> {
+    sources: S,
+    pub(super) unreachable: BTreeSet<usize>,
+}
+
+impl<S: Sources> Asked<S> {
+    pub(super) const fn new(sources: S) -> Self {
+        Self { sources, unreachable: BTreeSet::new() }
+    }
+
+    pub(super) fn indexes(&self) -> Range<usize> {
+        0..self.sources.count()
+    }
+
+    pub(super) async fn producers_at(&mut self, offset: Offset) -> Option<ProducerSnapshot> {
+        self.sources.producers_at(offset).await
+    }
+
+    /// `None` if the source lacks the offset or is unreachable.
+    pub(super) async fn fetch(
+        &mut self,
+        source: usize,
+        from: Offset,
+        max_bytes: usize,
+    ) -> Option<(Bytes, Offset)> {
+        if self.unreachable.contains(&source) {
+            return None;
+        }
+        match self.sources.fetch(source, from, max_bytes).await {
+            Supply::Batches(batches, committed) => return Some((batches, committed)),
+            Supply::Lacking => {}
+            Supply::Unreachable => drop(self.unreachable.insert(source)),
+        }
+        None
+    }
+
+    /// The first offset within `offsets`, whose start the source lacks, at which it has a usable batch; their end if
+    /// there is none. `usable_from` gives the base offset of such a batch.
+    pub(super) async fn next_readable(
+        &mut self,
+        source: usize,
+        offsets: Range<Offset>,
+        usable_from: impl Fn(Bytes, Offset) -> Option<Offset>,
+    ) -> Offset {
+        let Range { start, end: mut available } = offsets;
+        let mut lacking = start;
+        while lacking.plus(1) < available && !self.unreachable.contains(&source) {
+            let step = ((lacking.0 - start.0) / STEP_DIVISOR).max(1);
+            let probe = lacking.plus(step.min((available.0 - lacking.0) / 2));
+            let fetched = self.fetch(source, probe, 1).await;
+            match fetched.and_then(|(batches, committed)| usable_from(batches, committed)) {
+                Some(base) if start < base && base < available => available = base,
+                // The source starts inside that batch.
+                Some(base) if base <= start => available = probe,
+                _ => lacking = probe,
+            }
+        }
+        available
+    }
+}

@@ -1,0 +1,52 @@
+//! The store's copies of local records, for when those are damaged or removed.
+
+use std::time::Duration;
+
+use storage::Supply;
+use wire::ids::Offset;
+
+use super::RemoteLog;
+use crate::RemoteError;
+
+impl RemoteLog {
+    /// Lists the segments again. Other replicas may have added some.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn refresh(&self) -> Result<(), RemoteError> {
+        self.list_all(Duration::ZERO).await
+    }
+
+    /// Reads for a repair, from the segments of the last listing. An offset without a copy is no loss here.
+    pub async fn supply(&self, mut from: Offset, max_bytes: usize) -> Supply {
+        loop {
+            match self.try_copies(from, &|span| self.read_span(span, max_bytes)).await {
+                // Compaction has left nothing of that segment from there on.
+                Ok(records) if records.batches.is_empty() => from = records.next_offset,
+                Ok(records) => return Supply::Batches(records.batches, records.next_offset),
+                Err(error) if error.is_loss() => return Supply::Lacking,
+                Err(_) => return Supply::Unreachable,
+            }
+        }
+    }
+
+    /// The first local offset of which the store does not confirm a copy now.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn confirmed_end(&self) -> Result<Offset, RemoteError> {
+        self.refresh().await?;
+        let history = self.log.history();
+        let spans: Vec<_> = self.catalog.read().contiguous(history.local_start, &history).collect();
+        let mut end = history.local_start;
+        for span in spans {
+            match self.confirm(&span.segment).await {
+                Ok(()) => end = span.offsets.end,
+                Err(error) if error.is_loss() => break,
+                Err(error) => return Err(error),
+            }
+        }
+        self.tier.store.confirm_identity().await?;
+        Ok(end)
+    }
+}
