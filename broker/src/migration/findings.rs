@@ -5,7 +5,8 @@ use std::fmt;
 use metadata::image::ConfigResource;
 use metadata::quorum::migration::Handover;
 use metadata::{METADATA_VERSION, MetadataImage, SUPPORTED_FEATURES};
-use wire::records::metadata::{ConfigRecord, FeatureLevelRecord};
+use wire::ids::DirectoryId;
+use wire::records::metadata::{ConfigRecord, FeatureLevelRecord, PartitionChangeRecord};
 
 use super::MoveError;
 use crate::config::{TopicKey, broker_key, is_tiered, listener_key};
@@ -124,6 +125,7 @@ pub(crate) fn prepare_import(handover: &mut Handover) -> Vec<Finding> {
 /// Adapts Plimsoll's metadata to Kafka.
 pub(crate) fn prepare_export(handover: &mut Handover) -> Vec<Finding> {
     let image = handover.image().clone();
+    unassign_reserves(&image, handover);
     let topics = image.configured().filter(|it| matches!(it, ConfigResource::Topic(_)));
     let remove = |resource: &ConfigResource| {
         let (resource_type, resource_name) = (resource.kind(), resource.name());
@@ -138,6 +140,25 @@ pub(crate) fn prepare_export(handover: &mut Handover) -> Vec<Finding> {
     };
     let removed = topics.filter(|topic| image.config(topic, OWN_TOPIC_KEY).is_some()).map(remove);
     Finding::of_remote_records(&image).chain(removed).collect()
+}
+
+/// Kafka's broker never registers a reserve id, so a replica that is assigned to one would stay offline. It
+/// reports the directory of an unassigned replica when it starts.
+fn unassign_reserves(image: &MetadataImage, handover: &mut Handover) {
+    for topic in image.topics() {
+        for (index, partition) in &topic.partitions {
+            if partition.directories.iter().any(|id| id.is_reserve()) {
+                let usable = |id: &DirectoryId| if id.is_reserve() { DirectoryId::UNASSIGNED } else { *id };
+                let change = PartitionChangeRecord {
+                    topic_id: topic.id,
+                    partition_id: *index,
+                    directories: Some(partition.directories.iter().map(usable).collect()),
+                    ..PartitionChangeRecord::default()
+                };
+                handover.apply(change.into());
+            }
+        }
+    }
 }
 
 /// The oldest release of Kafka that runs with this metadata.

@@ -7,6 +7,7 @@ use std::process::{Command, Output};
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, MetadataRequest, ShareGroupHeartbeatRequest};
+use metadata::quorum::migration::SavedLog;
 use quotafs::durability::Survives;
 use quotafs::fault::{Effect, Only, Operation, Rule};
 use quotafs::{MIB, QuotaDir};
@@ -219,6 +220,33 @@ async fn everything_survives_an_export_and_an_import() {
     assert_eq!(top_level(&data).len(), 2, "a snapshot and quorum-state");
     super::verify(&data).await;
     assert!(data.join(QUORUM).join(LOCKOUT).exists());
+}
+
+#[tokio::test]
+async fn the_export_of_a_saturated_node_assigns_no_replica_to_a_reserve() {
+    let node = KafkaNode::unpack("4.4.0");
+    let server = Server::start(CURRENT.as_ref(), &node.data).await;
+    crate::one_node::create(&server.client, "full").await;
+    produce(&server.client, "full", None, batch(0, "first")).await;
+    node.leave_free(0);
+    let uses_reserve = || {
+        let identity = (CLUSTER_ID, wire::ids::BrokerId(1), wire::ids::DirectoryId::UNASSIGNED);
+        // A running controller may be in the middle of a write.
+        let image = SavedLog::read(&node.data.join(QUORUM), identity, &BTreeMap::new()).ok()?.image();
+        let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
+        Some(partitions.any(|partition| partition.directories.iter().any(|id| id.is_reserve())))
+    };
+    let large = ".".repeat(100_000);
+    tokio::select! {
+        _ = produce(&server.client, "full", None, batch(0, &large)) => panic!("the disk is not full"),
+        () = crate::wait::until("replicas serve from the reserve", async || uses_reserve() == Some(true)) => {}
+    }
+    server.stop(Signal::TERM).await;
+    assert_eq!(uses_reserve(), Some(true));
+
+    node.leave_free(100 * MIB);
+    succeeds(&node.data, &["migrate", "export"]);
+    assert_eq!(uses_reserve(), Some(false));
 }
 
 #[tokio::test]

@@ -1,11 +1,13 @@
 //! Data directories that released versions or Apache Kafka wrote still open, with everything in them. See
 //! `fixtures/README.md`.
 
+mod access;
 mod groups;
 mod imports;
 mod kafka;
 mod records;
 mod server;
+mod tiering;
 mod topics;
 mod transactions;
 
@@ -27,11 +29,14 @@ fn unpack(fixture: &Path, root: &Path) {
 }
 
 async fn write(binary: &Path, directory: &Path, ending: Signal) {
+    std::fs::create_dir(server::store(directory)).unwrap();
     server::format(binary, directory);
     let server = Server::start(binary, directory).await;
     topics::write(&server).await;
     groups::write(&server.client).await;
     transactions::write(&server.client).await;
+    tiering::write(&server.client, directory).await;
+    access::write(&server.client).await;
     server.stop(ending).await;
 }
 
@@ -44,6 +49,10 @@ async fn verify(directory: &Path) {
     topics::verify(&server).await;
     groups::verify(&server.client).await;
     transactions::verify(&server.client).await;
+    if server::store(directory).exists() {
+        tiering::verify(&server.client).await;
+        access::verify(&server).await;
+    }
     server.stop(Signal::TERM).await;
     assert_eq!(identity(), before);
     assert_eq!(directory.join(".plimsoll_ballast").metadata().unwrap().len(), 4096);
@@ -64,7 +73,9 @@ async fn data_written_by_released_versions_is_served() {
         unpack(&fixture, root.path());
         for (name, _) in ENDINGS {
             println!("verifying {name} of {}", fixture.display());
-            verify(&root.path().join(name)).await;
+            let directory = root.path().join(name);
+            assert_eq!(server::store(&directory).exists(), !fixture.ends_with("data-5eecb23.tar.gz"));
+            verify(&directory).await;
         }
     }
 }
@@ -78,7 +89,15 @@ async fn newly_written_data_is_served() {
         let directory = root.path().join(name);
         write(writer.as_ref(), &directory, ending).await;
         if let Some(output) = std::env::var_os("FIXTURE_OUTPUT") {
-            assert!(Command::new("cp").arg("-a").arg(&directory).arg(output).status().unwrap().success());
+            assert!(
+                Command::new("cp")
+                    .arg("-a")
+                    .args([&directory, &server::store(&directory)])
+                    .arg(output)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
         }
         verify(&directory).await;
     }

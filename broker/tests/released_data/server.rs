@@ -20,13 +20,25 @@ pub(crate) struct Server {
     process: Child,
     pub(crate) client: Client,
     pub(crate) controller: Client,
+    /// The address of the SASL listener of a node that has a store.
+    pub(crate) sasl: Option<String>,
+}
+
+/// The remote storage of a data directory. The first release had neither that nor security.
+pub(crate) fn store(directory: &Path) -> PathBuf {
+    directory.with_extension("store")
 }
 
 /// Writes the properties file next to the data directory.
 pub(crate) fn properties(directory: &Path) -> PathBuf {
-    let (path, common) =
-        (directory.with_extension("properties"), include_str!("../fixtures/server.properties"));
-    std::fs::write(&path, format!("{common}log.dirs={}\n", directory.display())).unwrap();
+    let mut text =
+        format!("{}log.dirs={}\n", include_str!("../fixtures/server.properties"), directory.display());
+    if store(directory).exists() {
+        text += include_str!("../fixtures/features.properties");
+        text += &format!("remote.log.storage.url={}\n", store(directory).display());
+    }
+    let path = directory.with_extension("properties");
+    std::fs::write(&path, text).unwrap();
     path
 }
 
@@ -43,11 +55,13 @@ impl Server {
         let mut process = command.kill_on_drop(true).spawn().unwrap();
         let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
         let started = Regex::new(r#""PLAINTEXT", ([0-9.:]+).*"CONTROLLER", ([0-9.:]+)"#).unwrap();
-        let [broker, controller] = loop {
+        let sasl = Regex::new(r#""SASL_PLAINTEXT", ([0-9.:]+)"#).unwrap();
+        let ([broker, controller], sasl) = loop {
             let line = timeout(TIMEOUT, log.next_line()).await.unwrap().unwrap().unwrap();
             println!("{line}");
             if let Some(listeners) = started.captures(&line) {
-                break listeners.extract().1.map(str::to_owned);
+                let sasl = sasl.captures(&line).map(|found| found[1].to_owned());
+                break (listeners.extract().1.map(str::to_owned), sasl);
             }
         };
         tokio::spawn(async move {
@@ -57,7 +71,7 @@ impl Server {
         });
         let client = Client::connect(broker.as_str(), "test").await.unwrap();
         let controller = Client::connect(controller.as_str(), "test").await.unwrap();
-        Self { process, client, controller }
+        Self { process, client, controller, sasl }
     }
 
     pub(crate) async fn stop(mut self, signal: Signal) {

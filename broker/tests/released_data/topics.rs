@@ -66,8 +66,9 @@ pub(crate) async fn verify(server: &Server) {
     assert!(has_snapshot(&server.controller).await);
     let metadata = client.call(MetadataRequest::default().with_topics(None)).await.unwrap();
     assert_eq!(metadata.cluster_id.as_deref(), Some(CLUSTER_ID));
-    let names: Vec<&str> =
+    let mut names: Vec<&str> =
         metadata.topics.iter().map(|topic| topic.name.as_ref().unwrap().as_str()).collect();
+    names.retain(|name| *name != super::tiering::TOPIC);
     assert_eq!(
         names,
         ["__consumer_offsets", "__share_group_state", "__transaction_state", TOPIC, "jobs", "payments"]
