@@ -51,13 +51,18 @@ impl EndEvidence {
 
     /// The end of the records that were lost in the `hole` at the end of a log. `None` for a torn tail.
     pub(super) fn damaged_end(&self, file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
-        Ok(self.lost_end(hole.offsets.start, !hole.bytes.is_empty()).max(complete_batch_end(file, hole)?))
+        let lost_end = self.lost_end(hole.offsets.start, !hole.bytes.is_empty());
+        Ok(lost_end.max(complete_batch_end(file, hole, lost_end.is_some())?))
     }
 }
 
 /// The offset after the batch at the start of `hole`, if that batch fills it and was written completely: it is
-/// then damaged, not torn.
-pub(super) fn complete_batch_end(file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
+/// then damaged, not torn. With `has_witness` of the end, a last offset that nothing confirms is not believed.
+pub(super) fn complete_batch_end(
+    file: &DiskFile,
+    hole: &Hole,
+    has_witness: bool,
+) -> Result<Option<Offset>, FileError> {
     let mut window = Window::new(file, hole.bytes.end);
     let stored = window.get(hole.bytes.start, HEADER_BYTES)?;
     let Some(mut bytes) = stored.first_chunk::<HEADER_BYTES>().copied() else { return Ok(None) };
@@ -82,7 +87,8 @@ pub(super) fn complete_batch_end(file: &DiskFile, hole: &Hole) -> Result<Option<
     let is_complete = *stored == bytes
         && header.base_offset == hole.offsets.start
         && window.get(hole.bytes.end - ZEROS_MIN as u64, ZEROS_MIN)?.iter().any(|byte| *byte != 0);
-    Ok(end(header).filter(|_| is_complete))
+    let is_confirmed = header.record_count.checked_sub(1) == Some(header.last_offset_delta);
+    Ok(end(header).filter(|_| is_complete && (is_confirmed || !has_witness)))
 }
 
 /// The checkpointed log start offset, as far as the first leader epoch, which moves with it, confirms it.

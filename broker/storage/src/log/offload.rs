@@ -15,7 +15,7 @@ use super::io::{self, DiskFile};
 use super::names::LOCAL_START;
 use super::producers::Producers;
 use super::replay::State;
-use super::{LastStop, Log, evidence};
+use super::{LastStop, Log, LogReader, evidence};
 use crate::FileError;
 
 /// The offset in the name of a local start file.
@@ -58,6 +58,14 @@ fn write_local_start(folder: &Path, offset: Option<Offset>) -> Result<(), FileEr
     io::sync_folder(folder)
 }
 
+impl LogReader {
+    /// The local start, if the producer snapshot there may be missing.
+    pub(crate) fn offset_without_snapshot(&self) -> Option<Offset> {
+        let view = self.0.read();
+        view.offloaded_end().filter(|_| view.lacks_start_snapshot)
+    }
+}
+
 impl Log {
     /// Moves the log's start to its first local record.
     pub(crate) fn forget_remote_records(&mut self) -> Result<(), FileError> {
@@ -90,7 +98,10 @@ impl Log {
         let first_kept = self.shared.read().segment_at(offset).0.base_offset;
         self.ensure_snapshot(first_kept)?;
         io::unless_full(self.flush().map(drop))?;
-        self.move_local_start(offset)
+        let lacks_snapshot = Producers::load(&self.folder, offset)?.is_none();
+        self.move_local_start(offset)?;
+        self.shared.write().lacks_start_snapshot = lacks_snapshot;
+        Ok(())
     }
 
     /// Syncs the producer snapshot that follows the remote records, if there are any.
@@ -102,13 +113,27 @@ impl Log {
 
     /// Replaces the snapshot at `offset`, the local start, with the one that remote storage has. A repair of the
     /// first local records starts from it.
-    pub(crate) fn restore_snapshot(&self, offset: Offset, producers: &Producers) -> Result<(), FileError> {
+    pub(crate) fn restore_snapshot(
+        &mut self,
+        offset: Offset,
+        producers: &Producers,
+    ) -> Result<(), FileError> {
         self.check_writable()?;
         if self.shared.read().offloaded_end() != Some(offset) {
             return Ok(());
         }
         producers.save(&self.folder, offset)?;
-        self.sync_local_start()
+        self.sync_local_start()?;
+
+        // Behind damage, a later snapshot knows more than a replay.
+        if self.has_forgotten_producers && self.reader().damage().is_empty() {
+            let end = self.shared.read().end_offset;
+            let transactions = self.reload_producers(offset, end)?;
+            self.shared.write().transactions = transactions;
+            self.has_forgotten_producers = false;
+        }
+        self.shared.write().lacks_start_snapshot = self.has_forgotten_producers;
+        Ok(())
     }
 
     /// Moves a log without local records back to its start if it has lost the snapshot that follows its remote
@@ -179,8 +204,12 @@ impl Log {
         io::unless_full(self.save_epochs())
     }
 
-    /// Gives the complete copy of a log the remote records of its `source`.
-    pub(crate) fn inherit_remote(&mut self, source: &History) -> Result<(), FileError> {
+    /// Gives the complete copy of a log the epochs and the remote records of its `source`.
+    pub(crate) fn inherit_history(&mut self, source: &History) -> Result<(), FileError> {
+        // An epoch may begin with records that compaction has removed. Followers find their divergence by it.
+        self.shared.write().epochs = Epochs::from_starts(&source.epochs);
+        self.epochs_changed = true;
+
         if source.start >= source.local_start {
             self.shared.write().start_at(source.start);
             return self.save_start_offset(source.start).map(drop);
@@ -189,9 +218,7 @@ impl Log {
             let mut view = self.shared.write();
             view.start_at(source.local_start);
             view.set_remote_start(source.start);
-            view.epochs = Epochs::from_starts(&source.epochs);
         }
-        self.epochs_changed = true;
         self.save_epochs()?;
         self.save_local_start()
     }

@@ -14,6 +14,7 @@ use super::fresh::Fresh;
 use super::io;
 use super::listing::Listing;
 use super::names::{EPOCHS, HOLES, Kind, LACKING, TRUNCATED, with_unique_suffix};
+use super::producers::Producers;
 use super::recovery::{Found, Recovery};
 use super::restore::read_offset;
 use super::segment::Segment;
@@ -161,6 +162,7 @@ impl Log {
         let view = opening.into_view(segments, &mut found)?;
         let recovered = view.recovery_point..end_offset;
         let epochs_changed = Some(&view.epochs) != saved_epochs.as_ref();
+        let has_forgotten_producers = view.lacks_start_snapshot;
         let mut log = Self {
             folder,
             topic_id,
@@ -177,6 +179,7 @@ impl Log {
             saved_damage,
             is_truncation_noted,
             may_have_local_start,
+            has_forgotten_producers,
             rolled,
             recovered,
             poisoned: None,
@@ -354,6 +357,8 @@ impl Opening<'_> {
             gaps_until: self.gaps_until,
             generation: 0,
             is_truncating: false,
+            lacks_start_snapshot: self.remote_start.is_some()
+                && Producers::load(self.folder, start)?.is_none(),
         })
     }
 }

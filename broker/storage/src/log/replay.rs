@@ -124,7 +124,14 @@ impl Log {
         let segments: Vec<_> = self.shared.read().segments().cloned().collect();
         let mut damage = self.shared.read().damage.clone();
         let state = replay(&self.folder, &segments, &snapshots, end, &mut damage)?;
-        damage.0.into_iter().for_each(|damage| drop(self.shared.report(damage)));
+        for damage in damage.0 {
+            if damage.taints_producers {
+                // A transaction whose marker is in the hole looks open now, so readers must examine the hole.
+                self.shared.read().segment_at(damage.offsets.start).0.transactions.invalidate();
+            }
+            self.shared.report(damage);
+        }
+        self.shared.read().active.transactions.track_from(end);
         (self.snapshot, self.producers) = (state.snapshot, state.producers);
         Ok(state.transactions)
     }

@@ -39,7 +39,7 @@ pub struct Truncated {
 /// that was written completely.
 pub(super) fn is_lost_write(file: &DiskFile, hole: &Hole) -> Result<bool, FileError> {
     let Range { start, end } = hole.bytes;
-    if complete_batch_end(file, hole)?.is_none() {
+    if complete_batch_end(file, hole, false)?.is_none() {
         return Ok(true);
     }
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);

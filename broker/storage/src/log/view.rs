@@ -67,6 +67,8 @@ pub(super) struct View {
     /// Counts truncations, so that a reader can tell a concurrent one from damage.
     pub(super) generation: u64,
     pub(super) is_truncating: bool,
+    /// Whether the producer snapshot that follows the remote records may be missing, as on a full disk.
+    pub(super) lacks_start_snapshot: bool,
 }
 
 impl Shared {

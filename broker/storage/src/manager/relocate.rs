@@ -370,7 +370,7 @@ impl Relocation {
     fn complete(&self, source: &Partition, copy: &Partition) -> Result<Arc<Partition>, MoveError> {
         let config = source.log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
         let history = source.reader().history();
-        copy.with(copy.log().as_mut(), Access::Append, |log| log.inherit_remote(&history))?;
+        copy.with(copy.log().as_mut(), Access::Append, |log| log.inherit_history(&history))?;
         debug_assert_eq!(copy.reader().end_offset(), history.end, "an incomplete copy would replace the log");
         let recovery_point = copy.flush()?;
         drop(copy.close());

@@ -119,7 +119,17 @@ impl PartitionLog {
         Ok(())
     }
 
-    pub(super) async fn restore_snapshot(
+    /// The end of the remote records, if the log may lack the state of their producers.
+    #[must_use]
+    pub fn offset_without_snapshot(&self) -> Option<Offset> {
+        self.at().reader.offset_without_snapshot()
+    }
+
+    /// Stores the state of the producers at `offset`, if that is still the end of the remote records.
+    ///
+    /// # Errors
+    /// When its directory is not online.
+    pub async fn restore_snapshot(
         &self,
         offset: Offset,
         producers: ProducerSnapshot,

@@ -118,6 +118,7 @@ impl RemoteLog {
         self.expire(policy.mode).await;
         // Deletion comes first, because a full store takes no upload.
         self.delete_expired(situation).await?;
+        self.restore_producers(situation).await?;
         let copied = match policy.mode {
             Mode::Off => Ok(()),
             _ => self.copy_and_offload(policy, situation, pace, progress).await,
@@ -127,6 +128,16 @@ impl RemoteLog {
         }
         // Abandoned uploads may be what fills the store.
         copied.and(self.delete_abandoned(situation, progress).await)
+    }
+
+    /// A full disk may have had no room for the snapshot that follows the offloaded records.
+    async fn restore_producers(&self, situation: &Situation) -> Result<(), RemoteError> {
+        if let Some(offset) = self.log.offset_without_snapshot().filter(|_| !situation.is_saturated)
+            && let Some(producers) = self.producers_at(offset).await
+        {
+            self.log.restore_snapshot(offset, producers).await?;
+        }
+        Ok(())
     }
 
     async fn copy_and_offload(

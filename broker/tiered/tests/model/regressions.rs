@@ -242,3 +242,67 @@ fn a_neighbor_takes_the_reserve_only_while_that_is_listed() {
     let expected = is_listed(NEIGHBOR_TAKES_RESERVE).then_some(Kind::ReserveShared);
     assert_eq!(result.err().map(|failure| failure.kind), expected, "see {}", known_failures::PATH);
 }
+
+#[test]
+fn a_damaged_last_offset_in_an_empty_batch_does_not_move_the_end() {
+    let restart = sequence::AfterRemoval::Restart;
+    passes(
+        1,
+        &[
+            Produce(Batch { count: 3, ..RECORD }),
+            RemoveSegments { node: 0, first: 0, count: 1, then: restart },
+            DropDamaged { node: 0, force: false },
+            CorruptBatch { node: 0, choice: 4, zeroes: false },
+            RemoveSegments { node: 0, first: 1, count: 100, then: restart },
+        ],
+    );
+}
+
+#[test]
+fn producers_are_restored_from_the_store_if_a_full_disk_took_no_snapshot() {
+    let setup = Setup { replicas: 1, segment_bytes: 1500, ballast_bytes: 0, shares_disk: true };
+    let large = Batch { value_bytes: Some(400), ..RECORD };
+    let operations = vec![
+        FillDisk { node: 0, free_bytes: Some(1000) },
+        Produce(Batch { producer: 1, count: 2, ..large }),
+        Produce(Batch { producer: 3, count: 3, ..large }),
+        ProduceToNeighbor { node: 0, kib: 64 },
+        SetTiering(sequence::Tiering { mode: tiered::Mode::Copy, local_bytes: Some(600) }),
+        Tier { node: 0, is_short_of_space: true, steps: None },
+        Stop { node: 0, how: sequence::Shutdown::PowerLoss(104), restarts: false },
+    ];
+    assert_eq!(super::cluster::run(&Sequence { setup, operations }, &mut Coverage::tracing()), Ok(()));
+}
+
+#[test]
+fn a_moved_log_keeps_the_start_of_an_epoch_whose_first_records_are_compacted() {
+    let uncommitted = Produce(Batch { key: 9, acks_all: false, ..RECORD });
+    let diverge = [
+        COMPACTED,
+        put(0),
+        put(1),
+        uncommitted,
+        Stop { node: 0, how: sequence::Shutdown::Clean, restarts: false },
+    ];
+    let supersede = [put(2), put(2), put(2), put(2), put(3), put(3), put(3)];
+    let moved = [Compact { node: 1, steps: None }, Move { node: 1, steps: None }];
+    passes(2, &[&diverge[..], &supersede, &moved].concat());
+}
+
+#[test]
+fn a_truncation_behind_a_damaged_commit_marker_hides_no_committed_record() {
+    let committed = Batch { producer: 3, count: 3, acks_all: false, ..RECORD };
+    let aborted = Batch { commits: false, acks_all: true, ..committed };
+    let setup = Setup { replicas: 2, segment_bytes: 924, ballast_bytes: 0, shares_disk: false };
+    let operations = vec![
+        Produce(committed),
+        put(1),
+        EndTransaction { producer: 3 },
+        Produce(aborted),
+        Produce(Batch { acks_all: false, ..aborted }),
+        CorruptBatch { node: 0, choice: 52, zeroes: false },
+        Consume { node: 0, max_bytes: 10_000 },
+        EndTransaction { producer: 3 },
+    ];
+    assert_eq!(super::cluster::run(&Sequence { setup, operations }, &mut Coverage::tracing()), Ok(()));
+}

@@ -83,7 +83,10 @@ impl<S: Sources> Repairer<'_, S> {
             match self.read_part(source, &mut rest).await? {
                 Part::Batches(batches) => {
                     let found = Arc::clone(found);
-                    let add = move |_: &mut _| Ok(batches.iter().for_each(|batch| found.lock().add(batch)));
+                    let add = move |_: &mut _| {
+                        batches.iter().for_each(|batch| found.lock().add(batch));
+                        Ok(())
+                    };
                     // Decoding would occupy a thread of the runtime.
                     repair.write(add).await?;
                 }

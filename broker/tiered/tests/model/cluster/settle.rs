@@ -70,7 +70,8 @@ impl<'a> Cluster<'a> {
     }
 
     fn drop_the_rest(&mut self) -> Checked {
-        let was_corrupted = self.nodes.iter().any(|node| node.was_corrupted);
+        let was_corrupted =
+            self.nodes.iter().any(|node| node.was_corrupted) || self.machine.store().has_damage();
         for (node, replica) in self.running() {
             let is_fine = was_corrupted || !replica.log.has_holes();
             require!(is_fine, OperatorNeeded, "node {node}: {}", replica.log.damage()[0]);
@@ -88,6 +89,10 @@ impl<'a> Cluster<'a> {
             self.end_transaction(producer)?;
         }
         self.catch_up()?;
+
+        for node in self.node_ids().filter(|node| *node != leader) {
+            self.tier(node, false, None)?;
+        }
 
         // A follower cannot restart after remote records whose segment is damaged.
         let may_stay_behind = self.machine.store().has_damage();

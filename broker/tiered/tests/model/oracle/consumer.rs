@@ -78,9 +78,11 @@ impl Oracle {
         Ok(())
     }
 
-    /// Whether a log that starts at `start` lacks only what deletion or compaction may have removed.
+    /// Whether a log that starts at `start` lacks only what deletion or compaction may have removed. Retention
+    /// cannot know the time of a lost record.
     pub(crate) fn may_start_at(&self, start: i64) -> bool {
-        self.may_lack(self.allowed.deletable..start)
+        let mut offsets = self.allowed.deletable..start;
+        self.may_lack(offsets.clone()) || offsets.all(|offset| self.allowed.lost.contains(&offset))
     }
 
     /// Whether compaction may have removed every record among `offsets`.
