@@ -3,8 +3,10 @@
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
-use rustix::fs::{FlockOperation, Mode, OFlags};
-use rustix::io::Errno;
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::libc;
+use rustix::fs::{Mode, OFlags};
 
 use crate::FileError;
 use crate::log::presence::Identity;
@@ -30,13 +32,19 @@ impl DirectoryLock {
             Mode::from_raw_mode(0o644),
         )
         .map_err(|errno| FileError::needing("open", &path, 1)(errno.into()))?;
-        // Apache Kafka takes a POSIX record lock (Java's FileChannel.lock), which excludes no one in the same
-        // process; flock does.
-        let locked = rustix::fs::fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
-            .and_then(|()| rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive));
-        match locked {
-            Ok(()) => Ok(Some(Self { file })),
-            Err(Errno::ACCESS | Errno::AGAIN) => Ok(None),
+        // Apache Kafka takes a POSIX record lock (Java's FileChannel.lock). A lock of the open file description
+        // conflicts with that, and also excludes others in this process. It must be the only lock: NFS maps
+        // flock to a record lock, which would conflict with it.
+        let whole_file = libc::flock {
+            l_type: libc::F_WRLCK as _,
+            l_whence: libc::SEEK_SET as _,
+            l_start: 0,
+            l_len: 0,
+            l_pid: 0,
+        };
+        match fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file)) {
+            Ok(_) => Ok(Some(Self { file })),
+            Err(Errno::EACCES | Errno::EAGAIN) => Ok(None),
             Err(errno) => Err(FileError::of("lock", &path)(errno.into())),
         }
     }
@@ -45,5 +53,27 @@ impl DirectoryLock {
     pub(super) fn is_in_place(&self, directory: &Path) -> Result<bool, FileError> {
         let path = directory.join(FILE);
         Ok(Identity::named(&path)? == Some(Identity::of(&self.file, &path)?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::fs::{FlockOperation, fcntl_lock};
+
+    use super::*;
+
+    #[test]
+    fn it_excludes_another_holder_and_kafkas_record_lock_but_takes_no_flock() {
+        let directory = tempfile::tempdir().unwrap();
+        let held = DirectoryLock::acquire(directory.path()).unwrap().unwrap();
+        assert!(DirectoryLock::acquire(directory.path()).unwrap().is_none());
+
+        let file = std::fs::File::options().write(true).open(directory.path().join(FILE)).unwrap();
+        fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).unwrap_err();
+        rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).unwrap();
+
+        drop(held);
+        fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).unwrap();
+        assert!(DirectoryLock::acquire(directory.path()).unwrap().is_none());
     }
 }
