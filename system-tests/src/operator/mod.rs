@@ -74,6 +74,10 @@ pub struct Operator {
     journal: Arc<Journal>,
 }
 
+// Released callers may rely on these. The journal's lock would remove them, but a panic leaves it usable.
+impl std::panic::UnwindSafe for Operator {}
+impl std::panic::RefUnwindSafe for Operator {}
+
 impl Operator {
     /// An operator who knows these brokers, by node id.
     #[must_use]
