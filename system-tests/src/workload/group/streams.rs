@@ -119,12 +119,24 @@ impl StreamsMember {
         self.member.assignments.advance();
         let mut assignment = TopicPartitionList::new();
         for partition in &tasks {
-            assignment.add_partition_offset(&self.topic, *partition, Offset::Stored)?;
+            let offset = self.committed(*partition)?;
+            assignment.add_partition_offset(&self.topic, *partition, offset)?;
             let shared = &self.member.shared;
             shared.consumption.lock().assign(self.member.number, *partition, shared.clock.now());
         }
         self.tasks = tasks;
         Ok(self.consumer.assign(&assignment)?)
+    }
+
+    /// The client's own lookup, for `Offset::Stored`, can leave a partition unread after the coordinator has moved.
+    fn committed(&mut self, partition: i32) -> anyhow::Result<Offset> {
+        let topics = json!([{"Name": self.topic, "PartitionIndexes": [partition]}]);
+        let response = self.call("OffsetFetch", 7, &json!({"GroupId": self.group, "Topics": topics}))?;
+        let result = response.pointer("/Topics/0/Partitions/0").filter(|result| is_accepted(result));
+        let offset =
+            result.filter(|_| is_accepted(&response)).and_then(|it| it.get("CommittedOffset")?.as_i64());
+        let offset = offset.context("the committed offset was refused")?;
+        Ok(if offset < 0 { Offset::Beginning } else { Offset::Offset(offset) })
     }
 
     fn commit(&mut self) -> anyhow::Result<()> {
