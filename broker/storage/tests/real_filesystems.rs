@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::*;
-use storage::{LogConfig, State};
+use storage::{LogConfig, Origin, State};
+use wire::ids::LeaderEpoch;
 
 const SIZES_BYTES: [usize; 3] = [1000, 100_000, 1_000_000];
 
@@ -126,4 +127,18 @@ async fn soak_ext4_fills_and_returns() {
 async fn soak_xfs_fills_and_returns() {
     let mount = Mount::on_loop_device("mkfs.xfs", 320);
     fills_and_returns(&mount.path(), &SIZES_BYTES).await;
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn soak_root_has_its_reserve_within_the_reserved_blocks_of_ext4() {
+    let mount = Mount::on_loop_device("mkfs.ext4", 256);
+    let manager = start(&[&mount.path()]).await;
+    let offsets = create(&manager, "__consumer_offsets", LogConfig::default()).await;
+    fill(&create(&manager, "victim", LogConfig::default()).await, 0).await;
+
+    let status = manager.directories().remove(0);
+    assert_eq!((status.state, status.usable_bytes), (State::Saturated, 0));
+    offsets.append_leader(batch(0, 1000), LeaderEpoch(0), Origin::Coordinator).await.unwrap();
+    manager.stop(None).await;
 }

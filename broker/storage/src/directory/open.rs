@@ -167,7 +167,7 @@ fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Pre
 /// An error for lack of space keeps the broker from starting, any other leaves the directory offline.
 fn refuse(path: &Path, ballast: &Ballast, error: FileError) -> PrepareError {
     let space = Space::of(path);
-    let free_bytes = space.as_ref().map_or(0, |space| space.usable_bytes);
+    let free_bytes = space.as_ref().map_or(0, |space| space.writable_bytes);
     match space::event_of(&error, space) {
         Event::NoSpace => PrepareError::Fatal(OpenDirectoryError::Ballast {
             path: path.to_owned(),

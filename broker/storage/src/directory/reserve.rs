@@ -103,7 +103,7 @@ impl LogDirectory {
         space
             .ok()
             .filter(|space| space.free_inodes.is_none_or(|free| free >= inodes_min))
-            .map_or(0, |space| space.usable_bytes)
+            .map_or(0, |space| space.writable_bytes)
     }
 
     fn reserve_bytes(&self, inodes_min: u64) -> u64 {

@@ -1,9 +1,10 @@
 //! Is the filesystem full? The filesystem is asked, never the error's text.
 
 use std::path::Path;
+use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
 
-use rustix::fs::StatVfs;
+use rustix::fs::{FsWord, StatFs};
 use rustix::io::Errno;
 
 use super::{Event, LogDirectory};
@@ -18,11 +19,25 @@ pub(super) const MARGIN_BYTES: u64 = 1024 * 1024;
 /// got when it fails at the last.
 const INODES_MIN: u64 = 16;
 
+const EXT4_SUPER_MAGIC: FsWord = 0xEF53;
+/// Not even root gets the last 2% of ext4's blocks, up to this number.
+const EXT4_INTERNAL_BLOCKS_MAX: u64 = 4096;
+
+/// Whether the kernel takes this process for user 0. The root of a rootless container is another user.
+static IS_ROOT: LazyLock<bool> = LazyLock::new(|| {
+    let maps_root = |map: String| map.lines().any(|line| line.split_whitespace().take(2).eq(["0", "0"]));
+    rustix::process::geteuid().is_root()
+        && std::fs::read_to_string("/proc/self/uid_map").map_or(true, maps_root)
+});
+
 /// The space available to the broker on a filesystem.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Space {
     pub(crate) total_bytes: u64,
+    /// What `df` shows as available.
     pub(crate) usable_bytes: u64,
+    /// What this process can allocate. For root it includes the reserved blocks of ext4.
+    pub(crate) writable_bytes: u64,
     /// `None` where the filesystem has no fixed number of inodes.
     pub(crate) free_inodes: Option<u64>,
 }
@@ -32,26 +47,38 @@ impl Space {
     pub(super) fn of(path: &Path) -> Result<Self, FileError> {
         if let Some(environment) = crate::simulation::current() {
             let (usable_bytes, free_inodes) = environment.free_space(path);
-            return Ok(Self { total_bytes: usable_bytes, usable_bytes, free_inodes: Some(free_inodes) });
+            let free_inodes = Some(free_inodes);
+            return Ok(Self {
+                total_bytes: usable_bytes,
+                usable_bytes,
+                writable_bytes: usable_bytes,
+                free_inodes,
+            });
         }
-        let stat = rustix::fs::statvfs(path);
-        stat.map(Self::from).map_err(|errno| FileError::of("ask for the free space of", path)(errno.into()))
+        let stat = rustix::fs::statfs(path);
+        let stat = stat.map_err(|errno| FileError::of("ask for the free space of", path)(errno.into()))?;
+        Ok(Self::seen_by(&stat, *IS_ROOT))
+    }
+
+    fn seen_by(stat: &StatFs, is_root: bool) -> Self {
+        let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize as u64);
+        let mut writable_blocks = stat.f_bavail;
+        if is_root && stat.f_type == EXT4_SUPER_MAGIC {
+            let internal_blocks = (stat.f_blocks / 50).min(EXT4_INTERNAL_BLOCKS_MAX);
+            writable_blocks = writable_blocks.max(stat.f_bfree.saturating_sub(internal_blocks));
+        }
+        Self {
+            total_bytes: bytes(stat.f_blocks),
+            usable_bytes: bytes(stat.f_bavail),
+            writable_bytes: bytes(writable_blocks),
+            free_inodes: (stat.f_files > 0).then_some(stat.f_ffree),
+        }
     }
 
     /// Whether an operation that needs `needed_bytes` may fail for lack of space.
     pub(super) fn lacks(&self, needed_bytes: u64) -> bool {
         self.free_inodes.is_some_and(|free| free < INODES_MIN)
-            || self.usable_bytes < needed_bytes.saturating_add(MARGIN_BYTES)
-    }
-}
-
-impl From<StatVfs> for Space {
-    fn from(stat: StatVfs) -> Self {
-        Self {
-            total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
-            usable_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
-            free_inodes: (stat.f_files > 0).then_some(stat.f_favail),
-        }
+            || self.writable_bytes < needed_bytes.saturating_add(MARGIN_BYTES)
     }
 }
 
@@ -94,7 +121,15 @@ mod tests {
         inodes: u64,
     ) -> Event {
         let error = FileError { operation, path: "log".into(), source: errno.into(), needed_bytes };
-        event_of(&error, Ok(Space { total_bytes: 1 << 30, usable_bytes, free_inodes: Some(inodes) }))
+        event_of(
+            &error,
+            Ok(Space {
+                total_bytes: 1 << 30,
+                usable_bytes,
+                writable_bytes: usable_bytes,
+                free_inodes: Some(inodes),
+            }),
+        )
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl PartitionLog {
         let begin = move |log: &mut Log| {
             let patch = begin(log)?;
             let needed_bytes = patch.as_ref().map_or(0, Patch::needed_bytes);
-            if directory.look().is_some_and(|space| space.usable_bytes < needed_bytes) {
+            if directory.look().is_some_and(|space| space.writable_bytes < needed_bytes) {
                 let reason = format!("the repair needs {needed_bytes} free bytes").into();
                 return Ok(Err(DirectoryUnavailable { reason, ..directory.unavailable() }));
             }
@@ -84,7 +84,7 @@ impl PartitionLog {
         let directory = Arc::clone(&self.place().directory);
         let truncate = move |log: &mut Log| {
             let space = directory.look().filter(|_| directory.state() == State::Online);
-            log.truncate_unsynced(epoch, space.map_or(0, |space| space.usable_bytes / 2), now_ms())
+            log.truncate_unsynced(epoch, space.map_or(0, |space| space.writable_bytes / 2), now_ms())
         };
         let truncated = self.write(Access::Administer, truncate).await?;
         self.at().directory.outdate_checkpoints();

@@ -51,7 +51,7 @@ impl LogDirectory {
         if held_bytes == wanted_bytes || held_bytes == 0 {
             return Ok(());
         }
-        let room_bytes = Space::of(&self.path)?.usable_bytes.saturating_sub(SPARE_BYTES);
+        let room_bytes = Space::of(&self.path)?.writable_bytes.saturating_sub(SPARE_BYTES);
         let size_bytes = wanted_bytes.min(held_bytes.saturating_add(room_bytes));
         // Without a descriptor it waits for the next time: that is no fault of the disk.
         let Ok(file) = DiskFile::open(self.ballast.path()) else { return Ok(()) };

@@ -41,7 +41,7 @@ impl Ballast {
     pub(in crate::directory) fn fill_substitute(&self) -> Result<(), FileError> {
         let file = DiskFile::create(self.substitute())?;
         file.sync()?;
-        let free_bytes = Space::of(&self.directory)?.usable_bytes;
+        let free_bytes = Space::of(&self.directory)?.writable_bytes;
         self.reserve_bytes_max.store(free_bytes, Ordering::Relaxed);
         io::unless_full(write(
             &file,
