@@ -396,6 +396,7 @@ impl Partition {
     ) -> Result<(), ReplicaError> {
         let _arriving = self.appends.read().await;
         self.check_following(from)?;
+        self.log.truncate_incomparable(leader_start, from.epoch).await?;
         let appended = match (batches.is_empty(), self.uses_reserve.load(Ordering::Relaxed)) {
             (true, _) => Ok(()),
             (false, true) => self.log.append_follower_from_reserve(batches, from.epoch).await.map(drop),

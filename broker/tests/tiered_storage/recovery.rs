@@ -7,7 +7,7 @@ use quotafs::fault::{Effect, ErrorNumber, Operation};
 use rustix::io::Errno;
 
 use super::tiered::*;
-use crate::cluster::{Cluster, fetch, until};
+use crate::cluster::{Cluster, Member, fetch, until};
 use crate::disk_pressure::support::*;
 
 /// Runs a command against the first broker. Returns its output, or its error output if it fails.
@@ -121,21 +121,31 @@ async fn a_rebuild_names_lost_segments_and_takes_another_name_if_the_old_one_is_
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_stray_that_is_adopted_under_another_name_keeps_its_remote_records() {
-    let store = Store::new();
+/// Broker 2 has three segments of `t`, of which the store has two. It is away while the cluster loses its metadata.
+async fn lose_all_but_one_disk(store: &Store) -> (Cluster, Member) {
     let mut cluster = store.start(2).await;
     write_offloaded(&cluster, "t", &[2], 3).await;
     cluster.stop_member(2).await;
     let survivor = cluster.members.pop().unwrap();
-    let mut cluster = lose_all_disks(cluster, &store, 1).await;
-    write(&cluster, "t", &[1], 0).await;
+    (lose_all_disks(cluster, store, 1).await, survivor)
+}
+
+/// Starts that broker, and adopts its log as `topic`.
+async fn adopt_as(cluster: &mut Cluster, survivor: Member, topic: &str) {
     cluster.members.push(survivor);
     cluster.start_member(2).await;
-
-    let stray = async || json(cluster.address(2), &[]).await["strays"][0]["path"].as_str().map(str::to_owned);
+    let address = cluster.address(2);
+    let stray = async || json(address, &[]).await["strays"][0]["path"].as_str().map(str::to_owned);
     let stray = crate::wait::until_some("the log is a stray", stray).await;
-    stdout(log_dirs(cluster.address(2), &["--adopt-stray", &stray, "--as", "old"]).await);
+    stdout(log_dirs(address, &["--adopt-stray", &stray, "--as", topic]).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stray_that_is_adopted_under_another_name_keeps_its_remote_records() {
+    let store = Store::new();
+    let (mut cluster, survivor) = lose_all_but_one_disk(&store).await;
+    write(&cluster, "t", &[1], 0).await;
+    adopt_as(&mut cluster, survivor, "old").await;
     assert_eq!(consume(&cluster, "old").await, Vec::from_iter(0..12));
     cluster.stop().await;
 }
@@ -143,18 +153,9 @@ async fn a_stray_that_is_adopted_under_another_name_keeps_its_remote_records() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_returns_after_a_rebuild_gives_its_local_records_to_a_new_topic() {
     let store = Store::new();
-    let mut cluster = store.start(2).await;
-    write_offloaded(&cluster, "t", &[2], 3).await;
-    cluster.stop_member(2).await;
-    let survivor = cluster.members.pop().unwrap();
-    let mut cluster = lose_all_disks(cluster, &store, 1).await;
+    let (mut cluster, survivor) = lose_all_but_one_disk(&store).await;
     plimsoll(&cluster, &["rebuild-topics"]).await.unwrap();
-    cluster.members.push(survivor);
-    cluster.start_member(2).await;
-
-    let stray = async || json(cluster.address(2), &[]).await["strays"][0]["path"].as_str().map(str::to_owned);
-    let stray = crate::wait::until_some("the log is a stray", stray).await;
-    stdout(log_dirs(cluster.address(2), &["--adopt-stray", &stray, "--as", "tail"]).await);
+    adopt_as(&mut cluster, survivor, "tail").await;
     for _ in 0..2 {
         assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..8));
         assert_eq!(consume(&cluster, "tail").await, Vec::from_iter(8..12));

@@ -133,7 +133,7 @@ pub struct Log {
     is_truncation_noted: bool,
     /// Whether a `plimsoll.local-start.N` may exist.
     may_have_local_start: bool,
-    /// Whether it was opened without the producer snapshot that follows its remote records.
+    /// Whether its producers may lack the state of its remote records.
     has_forgotten_producers: bool,
     /// The offset in the name of `plimsoll.rolled.N`.
     rolled: Option<Offset>,

@@ -12,7 +12,7 @@ use wire::ids::{LeaderEpoch, Offset};
 use super::epochs::Epochs;
 use super::history::History;
 use super::io::{self, DiskFile};
-use super::names::LOCAL_START;
+use super::names::{Kind, LOCAL_START};
 use super::producers::Producers;
 use super::replay::State;
 use super::{LastStop, Log, LogReader, evidence};
@@ -98,7 +98,13 @@ impl Log {
         let first_kept = self.shared.read().segment_at(offset).0.base_offset;
         self.ensure_snapshot(first_kept)?;
         io::unless_full(self.flush().map(drop))?;
-        let lacks_snapshot = Producers::load(&self.folder, offset)?.is_none();
+
+        // No repair will correct the state that was computed without these records. The store's copy has it.
+        if self.shared.read().damage.taints(&(history.local_start..offset)) {
+            io::remove(&Kind::Snapshot.path(&self.folder, offset))?;
+            self.has_forgotten_producers = true;
+        }
+        let lacks_snapshot = self.has_forgotten_producers || Producers::load(&self.folder, offset)?.is_none();
         self.move_local_start(offset)?;
         self.shared.write().lacks_start_snapshot = lacks_snapshot;
         Ok(())
@@ -166,8 +172,13 @@ impl Log {
         producers: &Producers,
         now_ms: i64,
     ) -> Result<(), FileError> {
-        // A crash before the last rename leaves an empty log at the start, which is restored again.
-        self.truncate_fully_and_start_at(history.start, now_ms)?;
+        // The newest records go first, or a crash would leave a log that takes its oldest ones for deleted.
+        let local_start = self.shared.read().start_offset;
+        self.truncate_to(local_start, now_ms)?;
+        // A crash before the last rename leaves a log without local records, which is restored again.
+        if self.shared.read().offloaded_end().is_none() {
+            self.truncate_fully_and_start_at(history.start, now_ms)?;
+        }
         // The records that this state follows from are not local, so the log must not go on without it.
         producers.save(&self.folder, history.end)?;
         let mut restore = || {
@@ -177,6 +188,7 @@ impl Log {
                 view.epochs = Epochs::from_starts(&history.epochs);
                 view.trim_epochs();
             }
+            self.epochs_changed = true;
             self.save_or_remove_epochs()?;
             self.may_have_local_start = true;
             write_local_start(&self.folder, Some(history.end))?;

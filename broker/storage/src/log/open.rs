@@ -338,7 +338,7 @@ impl Opening<'_> {
         self.epochs.truncate(end.max(log_start.plus(1)));
         self.epochs.advance_start(log_start);
         let active = segments.pop().ok_or_else(|| OpenError::damaged(self.folder, 0, "it has no segment"))?;
-        active.transactions.track_from(found.end_offset);
+        active.transactions.track_from(end);
         Ok(View {
             tail_cache: TailCache::default(),
             fresh: Fresh::default(),

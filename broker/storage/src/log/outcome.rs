@@ -205,6 +205,13 @@ fn read_remains(file: &DiskFile, hole: &Hole) -> Result<Remains, FileError> {
         return Ok(Remains::Unreadable);
     }
 
+    // Behind the last batch of a file, the hole may go on over segments that are missing.
+    let first = Some(header.base_offset).filter(|it| hole.offsets.contains(it)).unwrap_or(hole.offsets.start);
+    let count = header.record_count.min(header.last_offset_delta.saturating_add(1));
+    if first.plus(count.max(1).into()) < hole.offsets.end && hole.bytes.end == file.size_bytes()? {
+        return Ok(Remains::Unreadable);
+    }
+
     let has_marker_fields = header.has_producer() && header.base_sequence == NO_SEQUENCE;
     if size_bytes > MARKER_BYTES_MAX || !header.attributes.is_control() && !has_marker_fields {
         return Ok(Remains::Records);

@@ -1,14 +1,16 @@
 //! Replaces one hole of a log. The segment is rewritten beside the old one and renamed over it once it is
 //! synced, so no intact batch is ever at risk.
 
+mod install;
 mod prune;
 mod superseded;
 
+pub(super) use install::first_hole;
 pub(crate) use prune::Remaining;
 pub(crate) use superseded::Superseded;
 
 use std::io::IoSlice;
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,18 +19,16 @@ use wire::batch::{Batch, BatchBuilder, BatchHeader, Batches, NO_TIMESTAMP, Recor
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::compaction::INFLATED_BYTES_MAX;
-use super::damage::overlap;
 use super::epoch_rebuild::EpochRuns;
 use super::filler::Markers;
 use super::indexer::Indexer;
 use super::io::{self, DiskFile};
 use super::names::Kind;
 use super::roll::is_countable;
-use super::segment::Segment;
 use super::segment_view::SegmentView;
 use super::view::{Shared, View};
-use super::walk::{Bounds, Entry, Hole, Walk};
-use super::{AbortedTransaction, Damage, Log, LogConfig, aborted, filler, outcome};
+use super::walk::{Bounds, Hole, Walk};
+use super::{AbortedTransaction, Damage, LogConfig, aborted, filler, outcome};
 use crate::FileError;
 
 const COPY_BYTES: usize = 1 << 20;
@@ -58,140 +58,13 @@ pub(crate) struct Patch {
     /// Whether compaction has removed records from one of the source's batches.
     has_compacted_batch: bool,
     is_source_confirmed: bool,
+    /// Whether records are given up.
+    has_dropped: bool,
+    has_transactional_batch: bool,
     /// False if it only rewrites a segment, whose damage stays.
     repairs: bool,
     /// Set once the file is complete and synced.
     indexer: Option<Indexer>,
-}
-
-impl Log {
-    /// Starts on the first hole in `offsets`. If none is left, the range no longer counts as damaged.
-    pub(crate) fn begin_patch(
-        &mut self,
-        offsets: &Range<Offset>,
-        now_ms: i64,
-    ) -> Result<Option<Patch>, FileError> {
-        self.check_writable()?;
-        if self.shared.read().current_damage().find(offsets).is_none() {
-            return Ok(None);
-        }
-        self.save_damage()?;
-        if offsets.end > self.shared.read().active.base_offset {
-            self.roll(now_ms)?;
-        }
-        let start_offset = self.shared.read().start_offset;
-        let Some((old, hole)) = first_hole(&self.shared, &(offsets.start.max(start_offset)..offsets.end))?
-        else {
-            return self.clear_damage(offsets.clone()).map(|()| None);
-        };
-        self.new_patch(old, hole).map(Some)
-    }
-
-    fn new_patch(&self, old: SegmentView, hole: Hole) -> Result<Patch, FileError> {
-        let is_new_segment = hole.bytes.is_empty();
-        let base_offset = if is_new_segment { hole.offsets.start } else { old.segment.base_offset };
-        let behind = self.shared.read().damage.end_of_run(hole.offsets.end);
-        Ok(Patch {
-            gap_end: first_batch(&self.shared, behind)?.unwrap_or(behind),
-            file: temporary_file(&self.folder, base_offset)?,
-            shared: self.shared.clone(),
-            config: self.config.clone(),
-            position: if is_new_segment { 0 } else { hole.bytes.start },
-            next_offset: hole.offsets.start,
-            runs: EpochRuns::default(),
-            records: 0,
-            aborted: Vec::new(),
-            has_gap: false,
-            has_compacted_batch: false,
-            is_source_confirmed: false,
-            repairs: true,
-            indexer: None,
-            base_offset,
-            old,
-            hole,
-        })
-    }
-
-    /// Puts a finished patch into the log. False if the log changed meanwhile, and nothing was done.
-    pub(crate) fn install_patch(&mut self, patch: &mut Patch) -> Result<bool, FileError> {
-        self.check_writable()?;
-        let is_current = {
-            let view = self.shared.read();
-            patch.old.is_current(&view)
-                && view.segment_at(patch.old.segment.base_offset).1 == patch.old.bounds.offsets.end
-        };
-        let Some(indexer) = patch.indexer.take().filter(|_| is_current) else { return Ok(false) };
-        self.swap_in(patch, indexer)?;
-        if patch.repairs {
-            self.clear_damage(patch.hole.offsets.start..patch.next_offset)?;
-        }
-        self.assert_invariants();
-        Ok(true)
-    }
-
-    fn swap_in(&mut self, patch: &Patch, mut indexer: Indexer) -> Result<(), FileError> {
-        let (old, base_offset) = (&patch.old.segment, patch.base_offset);
-        let replaces = old.base_offset == base_offset;
-        if replaces {
-            old.hold_open()?;
-        }
-        // After a crash, missing indexes are rebuilt for whichever file has the name.
-        io::remove(&Kind::OffsetIndex.path(&self.folder, base_offset))?;
-        io::remove(&Kind::TimeIndex.path(&self.folder, base_offset))?;
-        io::rename(patch.file.path(), &Kind::Log.path(&self.folder, base_offset))?;
-        let new = Arc::new(Segment::open(
-            &self.folder,
-            base_offset,
-            replaces && old.transactions.file().is_some(),
-        )?);
-        let indexed = indexer.write(&new);
-        let mut view = self.shared.write();
-        let at = view.older.partition_point(|segment| segment.base_offset < base_offset);
-        view.older.splice(at..at + usize::from(replaces), [new.clone()]);
-        patch.runs.splice(&mut view.epochs);
-        view.trim_epochs();
-        drop(view);
-        self.epochs_changed = true;
-        indexed?;
-        if !replaces {
-            let mut moved = old.transactions.read_file()?;
-            moved.retain(|entry| (base_offset..patch.hole.offsets.end).contains(&entry.last_offset));
-            new.transactions.append(&moved)?;
-            old.transactions.truncate(base_offset)?;
-        }
-        new.transactions.insert_into_file(&patch.aborted)?;
-        new.sync_indexes()?;
-        // This also syncs the directory.
-        self.save_epochs()
-    }
-
-    /// Serves `offsets` again, after recomputing all that was derived without their records.
-    fn clear_damage(&mut self, offsets: Range<Offset>) -> Result<(), FileError> {
-        let (cleared, end_offset, segments) = {
-            let view = self.shared.read();
-            (view.damage.within(offsets.clone()), view.end_offset, view.segments_from(offsets.start))
-        };
-        if cleared.0.iter().any(|damage| damage.taints_producers) {
-            let transactions = self.reload_producers(offsets.start, end_offset)?;
-            self.shared.write().transactions = transactions;
-            for segment in &segments {
-                segment.transactions.invalidate();
-                self.ensure_snapshot(segment.base_offset)?;
-            }
-        }
-        // A hole at the end of a segment gets a segment of its own.
-        let before = self.shared.read().segment_at(offsets.start.plus(-1)).0;
-        for segment in segments.iter().chain([&before]).filter(|it| !it.transactions.aborts().is_complete) {
-            segment.transactions.invalidate();
-        }
-        let mut view = self.shared.write();
-        let later = view.damage.within(offsets.end..end_offset);
-        view.damage = view.damage.within(Offset(0)..offsets.start);
-        view.damage.0.extend(later.0);
-        drop(view);
-        self.shared.note_damage_change();
-        self.save_damage()
-    }
 }
 
 fn temporary_file(folder: &Path, base_offset: Offset) -> Result<DiskFile, FileError> {
@@ -204,34 +77,6 @@ fn retain(batch: &Batch, keeps: impl Fn(&Record) -> bool) -> Option<Bytes> {
     let mut builder = BatchBuilder::like(&batch.header);
     records.iter().filter(|record| keeps(record)).for_each(|record| builder.append_record(record));
     Some(builder.build())
-}
-
-/// The base offset of the first batch from `from` on, unless a hole comes first.
-fn first_batch(shared: &Shared, from: Offset) -> Result<Option<Offset>, FileError> {
-    for view in shared.views_from(from) {
-        let found = view.visit(shared, from, |verified| {
-            Ok::<_, FileError>(ControlFlow::Break(verified.ok().map(|(_, batch)| batch.header.base_offset)))
-        })?;
-        if let Some(found) = found {
-            return Ok(found);
-        }
-    }
-    Ok(None)
-}
-
-fn first_hole(shared: &Shared, offsets: &Range<Offset>) -> Result<Option<(SegmentView, Hole)>, FileError> {
-    for view in shared.views_from(offsets.start).take_while(|view| view.segment.base_offset < offsets.end) {
-        for entry in view.segment.walk_from(view.segment.log.get()?, &view.bounds, offsets.start)? {
-            match entry? {
-                Entry::Hole(hole) if overlap(&hole.offsets, offsets) => {
-                    return Ok(Some((view.clone(), hole)));
-                }
-                Entry::Batch(_, batch) if batch.header.base_offset >= offsets.end => break,
-                _ => {}
-            }
-        }
-    }
-    Ok(None)
 }
 
 impl Patch {
@@ -264,6 +109,12 @@ impl Patch {
                 return self.fill(wanted.end, header.max_timestamp_ms.max(0));
             }
             self.has_compacted_batch |= filler::is_compacted(header);
+            if filler::is_dropped(header) {
+                // The other replica has no marker for a transaction whose records it had compacted away.
+                let mut markers = self.plan_markers(header.next_offset())?;
+                markers.by_offset.retain(|_, (it, _)| matches!(it.outcome, outcome::Outcome::Aborted(_)));
+                self.write_markers(markers)?;
+            }
             if header.record_count == 0
                 && (header.base_offset < self.next_offset || header.next_offset() > wanted.end)
             {
@@ -369,7 +220,14 @@ impl Patch {
 
     /// Gives up the records before `offset`. Transactions that may have ended among them get a new marker.
     pub(crate) fn drop_until(&mut self, offset: Offset) -> Result<(), FileError> {
-        for (last_offset, (transaction, commits)) in self.plan_markers(offset)?.by_offset {
+        self.has_dropped |= offset.0 - self.next_offset.0 > 1;
+        self.write_markers(self.plan_markers(offset)?)?;
+        self.fill(offset.min(self.hole.offsets.end), NO_TIMESTAMP)
+    }
+
+    /// Gives up the records before each marker.
+    fn write_markers(&mut self, markers: Markers) -> Result<(), FileError> {
+        for (last_offset, (transaction, commits)) in markers.by_offset {
             self.fill(last_offset, NO_TIMESTAMP)?;
             self.write_stamped(transaction.marker(commits))?;
             let (producer_id, first_offset) = (transaction.id, transaction.first_offset);
@@ -388,7 +246,7 @@ impl Patch {
                 });
             }
         }
-        self.fill(offset.min(self.hole.offsets.end), NO_TIMESTAMP)
+        Ok(())
     }
 
     /// Whether the patch has the size of the hole. Compaction only removes records, so it then has the same ones.
@@ -396,6 +254,14 @@ impl Patch {
         !self.hole.bytes.is_empty()
             && self.position == self.hole.bytes.end
             && self.next_offset == self.hole.offsets.end
+    }
+
+    /// Whether it may have transactional batches that the log never had: markers in place of dropped records,
+    /// or records that compaction had removed here.
+    fn may_change_transactions(&self) -> bool {
+        let may_differ =
+            if self.hole.bytes.is_empty() { self.old.may_be_compacted } else { !self.is_exact() };
+        self.has_transactional_batch && (self.has_dropped || may_differ)
     }
 
     /// The offset after the batches so far.
@@ -453,6 +319,8 @@ impl Patch {
         self.next_offset = batch.header.next_offset();
         self.records += u64::from(batch.header.record_count.unsigned_abs());
         self.runs.add(&batch.header);
+        self.has_dropped |= filler::is_dropped(&batch.header);
+        self.has_transactional_batch |= batch.header.attributes.is_transactional();
         Ok(())
     }
 

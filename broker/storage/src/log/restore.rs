@@ -105,7 +105,13 @@ impl Log {
         let producers = self.producers.clone();
         let transactions = self.shared.read().transactions.clone();
         self.recover_in_place(now_ms)?;
-        if restored.lost.is_empty() && self.shared.read().end_offset == end_offset {
+        let intact_end = self.shared.read().end_offset;
+        if intact_end < end_offset {
+            // Recovery took these records for a torn tail, but they had been written.
+            self.shared.report(Damage::missing(&self.folder, intact_end..end_offset));
+            self.shared.read().active.transactions.invalidate();
+        }
+        if restored.lost.is_empty() && intact_end <= end_offset {
             // A snapshot has only each producer's last batch, and those before it may be sent again.
             self.producers = producers;
             self.shared.write().transactions = transactions;

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use wire::ids::Offset;
 
+use super::damage::Damage;
 use super::epochs::Epochs;
 use super::listing::Listing;
 use super::names::{DELETED, EPOCHS, Kind};
 use super::producers::Producers;
+use super::repair::first_hole;
 use super::roll::Tail;
 use super::segment::Segment;
 use super::transactions::Transactions;
@@ -16,7 +18,7 @@ use crate::FileError;
 
 impl Log {
     /// Cuts the log so that it ends at `offset`, or before it where `offset` lies inside of a batch; returns
-    /// the end. Takes no space.
+    /// the end. Takes no space, unless committed records directly before `offset` are damaged: those stay damage.
     ///
     /// # Errors
     /// When a file cannot be cut. The log then takes no more writes until it is opened again.
@@ -35,7 +37,36 @@ impl Log {
         if first_offset.is_none_or(|first_offset| offset < first_offset) {
             return self.truncate_fully_and_start_at(offset, now_ms).map(|()| offset);
         }
-        self.cut(offset, now_ms).inspect_err(|error| self.poison_after(error))
+        self.cut_behind_damage(offset, now_ms).inspect_err(|error| self.poison_after(error))
+    }
+
+    /// A replica that forgot committed records would stay in the ISR without them, and could be elected.
+    fn cut_behind_damage(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
+        let (committed, start_offset, mut epochs) = {
+            let view = self.shared.read();
+            (offset.min(view.high_watermark), view.start_offset, view.epochs.clone())
+        };
+        let last = committed.plus(-1)..committed;
+        let is_known = self.shared.read().damage.find(&last).is_some();
+        let is_damaged = committed > start_offset
+            && (is_known || first_hole(&self.shared, &last)?.is_some_and(|(_, hole)| !hole.bytes.is_empty()));
+
+        let end_offset = self.cut(offset, now_ms)?;
+        if !is_damaged || end_offset >= committed {
+            return Ok(end_offset);
+        }
+        self.shared.report(Damage::missing(&self.folder, end_offset..committed).tainting());
+        epochs.truncate(committed);
+        {
+            let mut view = self.shared.write();
+            view.epochs = epochs;
+            view.active.transactions.invalidate();
+            view.active.transactions.track_from(committed);
+        }
+        self.epochs_changed = true;
+        self.go_on_at(committed, now_ms)?;
+        self.shared.write().high_watermark = committed;
+        Ok(committed)
     }
 
     fn cut(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {

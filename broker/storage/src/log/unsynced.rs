@@ -103,7 +103,13 @@ impl Log {
             Err(error) if io::is_full(&error) => None,
             copied => copied?,
         };
-        let end = self.truncate_to(offset, now_ms)?;
+        let start = self.shared.read().start_offset;
+        let mut end = self.truncate_to(offset, now_ms)?;
+        if end < start {
+            // The checkpoint has the later start, and would hide new records before it.
+            self.truncate_fully_and_start_at(start, now_ms)?;
+            end = start;
+        }
 
         let mut markers = Vec::new();
         let epoch = self.reader().latest_epoch().map_or(epoch, |latest| latest.max(epoch));

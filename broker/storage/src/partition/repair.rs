@@ -91,6 +91,23 @@ impl PartitionLog {
         Ok(truncated)
     }
 
+    /// Empties a follower's log that ends at its leader's start with uncommitted records of an earlier leader.
+    /// They can no longer be compared, and a transaction that they open may never get a marker.
+    ///
+    /// # Errors
+    /// When the log cannot be truncated.
+    pub async fn truncate_incomparable(
+        &self,
+        leader_start: Offset,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<(), PartitionError> {
+        let end = self.end_offset();
+        if end == leader_start && self.high_watermark() < end && self.latest_epoch() < Some(leader_epoch) {
+            self.truncate_fully_and_start_at(end).await?;
+        }
+        Ok(())
+    }
+
     /// Truncates damage that no intact record follows, for a replica that then fetches those records again.
     ///
     /// # Errors

@@ -130,7 +130,7 @@ impl RemoteLog {
         copied.and(self.delete_abandoned(situation, progress).await)
     }
 
-    /// A full disk may have had no room for the snapshot that follows the offloaded records.
+    /// Damage or a full disk may have left the log without the snapshot that follows its offloaded records.
     async fn restore_producers(&self, situation: &Situation) -> Result<(), RemoteError> {
         if let Some(offset) = self.log.offset_without_snapshot().filter(|_| !situation.is_saturated)
             && let Some(producers) = self.producers_at(offset).await
@@ -243,6 +243,9 @@ impl RemoteLog {
     async fn offload(&self, unwanted_end: Offset, situation: &Situation) -> Result<(), RemoteError> {
         let local = self.local();
         let history = &local.history;
+        // The producers' state behind damage may be wrong until the repair, which a saturated directory cannot do.
+        let damage = self.log.damage().first().filter(|_| !situation.is_saturated).map(|it| it.offsets.start);
+        let unwanted_end = damage.map_or(unwanted_end, |start| start.min(unwanted_end));
         let end_with = |copied_end| local.offload_end(copied_end, unwanted_end, situation.is_saturated);
         let Some(wanted_end) = end_with(self.copied_end_of(&local)) else { return Ok(()) };
         let spans: Vec<_> = {
@@ -269,6 +272,7 @@ impl RemoteLog {
             self.tier.store.confirm_identity().await?;
             self.log.offload(end, history.epoch_at(end.plus(-1)), situation.is_urgent()).await?;
             tracing::info!(partition = %self.log.topic_partition(), local_start = %end, "deleted local records that are in remote storage");
+            self.restore_producers(situation).await?;
         }
         confirmed
     }

@@ -306,3 +306,142 @@ fn a_truncation_behind_a_damaged_commit_marker_hides_no_committed_record() {
     ];
     assert_eq!(super::cluster::run(&Sequence { setup, operations }, &mut Coverage::tracing()), Ok(()));
 }
+
+#[test]
+fn a_transaction_is_undecided_when_missing_segments_follow_a_damaged_batch() {
+    let aborted = Produce(Batch { producer: 2, commits: false, ..RECORD });
+    let damage = CorruptBatch { node: 0, choice: 30, zeroes: false };
+    let removal = RemoveSegments { node: 0, first: 1, count: 100, then: sequence::AfterRemoval::Restart };
+    passes(1, &[aborted, put(1), put(2), EndTransaction { producer: 2 }, damage, removal]);
+}
+
+#[test]
+fn a_later_abort_hides_no_transaction_whose_marker_went_with_the_last_segment() {
+    let committed = Batch { producer: 3, ..RECORD };
+    let end = EndTransaction { producer: 3 };
+    let removal = RemoveSegments { node: 1, first: 1, count: 2, then: sequence::AfterRemoval::Confirm };
+    passes(
+        2,
+        &[put(0), Produce(committed), end, removal, Produce(Batch { commits: false, ..committed }), end],
+    );
+}
+
+#[test]
+fn a_follower_that_truncates_behind_damage_is_not_elected_without_those_records() {
+    let damage = CorruptBatch { node: 0, choice: 0, zeroes: false };
+    let uncommitted = Produce(Batch { acks_all: false, ..RECORD });
+    let hand_over = Consume { node: 0, max_bytes: 10_000 };
+    passes(
+        2,
+        &[put(0), damage, uncommitted, hand_over, Fetch { node: 0, max_bytes: 10_000 }, Elect { node: 0 }],
+    );
+}
+
+#[test]
+fn a_marker_in_place_of_dropped_records_shows_no_later_aborted_record() {
+    let setup = Setup { replicas: 1, segment_bytes: 1080, ballast_bytes: 0, shares_disk: false };
+    let committed = Batch { producer: 2, ..RECORD };
+    let aborted = Produce(Batch { commits: false, ..committed });
+    let operations = vec![
+        Produce(committed),
+        EndTransaction { producer: 2 },
+        aborted,
+        CorruptBatch { node: 0, choice: 99, zeroes: false },
+        aborted,
+        CorruptBatch { node: 0, choice: 50, zeroes: true },
+        RemoveDerivedFile { node: 0, choice: 0 },
+    ];
+    assert_eq!(super::cluster::run(&Sequence { setup, operations }, &mut Coverage::tracing()), Ok(()));
+}
+
+#[test]
+fn a_repair_corrects_the_aborts_of_later_segments_that_have_no_snapshot() {
+    let remove = |count, then| RemoveSegments { node: 0, first: 0, count, then };
+    let open = [Produce(Batch { producer: 2, commits: false, ..RECORD }), put(0), put(1)];
+    let lose_snapshot = [remove(2, sequence::AfterRemoval::Restore), Produce(Batch { count: 3, ..RECORD })];
+    let lose_segment = [remove(1, sequence::AfterRemoval::Restart), EndTransaction { producer: 2 }];
+    let repair = [Scrub { node: 0 }, DropDamaged { node: 0, force: true }];
+    passes(2, &[&open[..], &lose_snapshot, &lose_segment, &repair].concat());
+}
+
+#[test]
+fn a_marker_that_another_replica_made_up_shows_no_later_aborted_record() {
+    let setup = Setup { replicas: 2, segment_bytes: 924, ballast_bytes: 0, shares_disk: false };
+    let aborted = Produce(Batch { producer: 2, commits: false, ..RECORD });
+    let operations = vec![
+        aborted,
+        Produce(Batch { producer: 3, ..RECORD }),
+        CorruptBatch { node: 0, choice: 96, zeroes: true },
+        Produce(Batch { producer: 2, count: 2, ..RECORD }),
+        put(1),
+        Stop { node: 0, how: sequence::Shutdown::Kill, restarts: true },
+        CorruptBatch { node: 1, choice: 26, zeroes: true },
+    ];
+    assert_eq!(super::cluster::run(&Sequence { setup, operations }, &mut Coverage::tracing()), Ok(()));
+}
+
+#[test]
+fn restored_files_with_a_damaged_last_batch_keep_its_producer() {
+    let idempotent = Produce(Batch { producer: 1, ..RECORD });
+    let damage = CorruptBatch { node: 0, choice: 99, zeroes: true };
+    let removal = RemoveSegments { node: 0, first: 1, count: 100, then: sequence::AfterRemoval::Restore };
+    passes(2, &[idempotent, put(0), idempotent, damage, removal, idempotent]);
+}
+
+#[test]
+fn a_dropped_abort_marker_stays_where_the_aborted_records_are_not_compacted() {
+    let setup = Setup { replicas: 2, segment_bytes: 174, ballast_bytes: 0, shares_disk: false };
+    let transaction = |commits| Produce(Batch { producer: 2, key: 9, commits, ..RECORD });
+    let mut operations = vec![COMPACTED, transaction(false), EndTransaction { producer: 2 }, put(1), put(2)];
+    operations.extend([transaction(true), COMPACT, SetCleanup(sequence::Cleanup::Delete)]);
+    operations.extend([(0, 0), (1, 25)].map(|(node, choice)| CorruptBatch { node, choice, zeroes: true }));
+    assert_eq!(super::cluster::run(&Sequence { setup, operations }, &mut Coverage::tracing()), Ok(()));
+}
+
+#[test]
+fn a_repair_that_replaces_an_uncommitted_record_learns_its_successors_producer() {
+    let uncommitted = Produce(Batch { producer: 3, acks_all: false, ..RECORD });
+    let diverge = [uncommitted, RemoveDisk { node: 0 }, ReturnDisk { node: 0 }];
+    let aborted = Produce(Batch { producer: 2, commits: false, ..RECORD });
+    let damage = CorruptBatch { node: 0, choice: 71, zeroes: false };
+    passes(
+        2,
+        &[&diverge[..], &[aborted, damage, Scrub { node: 0 }, DropDamaged { node: 0, force: false }]]
+            .concat(),
+    );
+}
+
+#[test]
+fn a_confirmed_removal_of_all_segments_leaves_no_transaction_open() {
+    let restart = Stop { node: 0, how: sequence::Shutdown::Clean, restarts: true };
+    let removal = RemoveSegments { node: 0, first: 0, count: 100, then: sequence::AfterRemoval::Confirm };
+    passes(
+        1,
+        &[Produce(Batch { producer: 2, ..RECORD }), restart, EndTransaction { producer: 2 }, removal, put(0)],
+    );
+}
+
+#[test]
+fn a_damaged_marker_is_repaired_before_it_is_offloaded() {
+    let removal = RemoveSegments { node: 1, first: 1, count: 1, then: sequence::AfterRemoval::Confirm };
+    let damaged = [put(0), Produce(Batch { producer: 2, ..RECORD }), EndTransaction { producer: 2 }, removal];
+    let tiering = SetTiering(sequence::Tiering { mode: tiered::Mode::Copy, local_bytes: Some(0) });
+    let offload = [0, 1].map(|node| Tier { node, is_short_of_space: false, steps: None });
+    passes(2, &[&damaged[..], &[tiering, put(1), put(2), put(3)], &offload].concat());
+}
+
+#[test]
+fn a_divergent_transaction_below_the_leaders_start_does_not_stay_open() {
+    let uncommitted = Produce(Batch { producer: 3, acks_all: false, ..RECORD });
+    let stop = Stop { node: 0, how: sequence::Shutdown::Clean, restarts: false };
+    passes(2, &[uncommitted, stop, put(0), DeleteRecords { percent: 100 }, CatchUp, put(1)]);
+}
+
+#[test]
+fn aborted_records_that_a_repair_brings_back_into_a_moved_log_stay_aborted() {
+    let aborted = Produce(Batch { producer: 3, commits: false, ..RECORD });
+    let written = [COMPACTED, aborted, aborted, aborted, EndTransaction { producer: 3 }];
+    let moved = [Compact { node: 1, steps: None }, put(1), Move { node: 1, steps: None }];
+    let removal = RemoveSegments { node: 1, first: 0, count: 2, then: sequence::AfterRemoval::Restart };
+    passes(2, &[&written[..], &moved, &[removal]].concat());
+}

@@ -9,6 +9,7 @@ use wire::ids::Offset;
 
 use super::Reclaimed;
 use crate::log::io::DiskFile;
+use crate::log::listing::Listing;
 use crate::log::names::{Kind, PARTIAL};
 use crate::log::presence::{Identity, Missing};
 use crate::log::restore::SegmentOutcome;
@@ -133,6 +134,11 @@ impl Log {
             self.start_at(end_offset)?;
             self.discard_files(first.base_offset, now_ms)?;
             DiskFile::create(Kind::Log.path(&self.folder, end_offset))?;
+            // An earlier snapshot has transactions open whose markers are gone now.
+            for offset in Listing::read(&self.folder)?.snapshots {
+                io::remove(&Kind::Snapshot.path(&self.folder, offset))?;
+            }
+            io::unless_full(self.producers.save(&self.folder, end_offset))?;
         }
         let outcome = |segment: &Segment, _, _: &mut Restored| {
             Ok(if missing.contains(segment) && !is_emptied {

@@ -139,12 +139,12 @@ fn a_transaction_whose_marker_a_power_loss_may_have_taken_is_aborted() {
 }
 
 #[test]
-fn a_truncation_into_damage_ends_at_an_intact_batch() {
+fn a_truncation_into_damage_keeps_the_committed_offsets_as_damage() {
     let (_replica, mut log) = zeroed(&Original::new(), &[2, 6, 7]);
-    assert_eq!(log.truncate_to(Offset(7), NOW_MS).unwrap(), Offset(6));
-    assert_eq!(append(&mut log, &["new"]).first_offset, Offset(6));
+    assert_eq!(log.truncate_to(Offset(7), NOW_MS).unwrap(), Offset(7));
+    assert_eq!(append(&mut log, &["new"]).first_offset, Offset(7));
     let log = reopen(log, false);
-    assert_eq!((log.reader().damage().len(), records(&log, 6)), (1, vec!["6=new".to_owned()]));
+    assert_eq!((log.reader().damage().len(), records(&log, 7)), (2, vec!["7=new".to_owned()]));
 }
 
 #[test]

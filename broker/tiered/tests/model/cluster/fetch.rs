@@ -133,6 +133,10 @@ impl Cluster<'_> {
         };
         let Some(batches) = found.as_ref().map(into_bytes) else { return Ok(()) };
 
+        let truncated = ready(log.truncate_incomparable(source.start_offset(), self.oracle.epoch));
+        if self.unless_impaired(node, truncated)?.is_none() {
+            return Ok(());
+        }
         let appended = match (batches.is_empty(), self.isr.contains(&node)) {
             (true, _) => Ok(()),
             (false, true) => ready(log.append_follower_from_reserve(batches, self.oracle.epoch)).map(drop),

@@ -138,12 +138,18 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Records that an operator gives up while a source is away count as lost.
+    /// Records that an operator gives up while a source is away count as lost. So do those that a source may have
+    /// deleted, or compacted away once the policy no longer explains its gaps.
     fn install(&mut self, prepared: Prepared, ignores_source: bool) -> Result<(), RepairError> {
         let mut dropped = Vec::new();
         let result = ready(prepared.install(&mut dropped));
         let offsets = dropped.iter().flat_map(|offsets| offsets.start.0..offsets.end.0);
-        self.oracle.allowed.lost.extend(offsets.filter(|_| ignores_source));
+        let was_compacted =
+            |offset: i64| !self.topic.config().compact && self.oracle.may_lack(offset..offset + 1);
+        let was_deleted = |offset: i64| offset < self.oracle.allowed.deletable;
+        let lost =
+            Vec::from_iter(offsets.filter(|it| ignores_source || was_deleted(*it) || was_compacted(*it)));
+        self.oracle.allowed.lost.extend(lost);
         result
     }
 

@@ -1,0 +1,209 @@
+//! Finds the hole that a patch is for, puts the finished patch into the log, and corrects what was derived
+//! without its records.
+
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+
+use wire::ids::Offset;
+
+use super::{Patch, temporary_file};
+use crate::FileError;
+use crate::log::damage::overlap;
+use crate::log::epoch_rebuild::EpochRuns;
+use crate::log::indexer::Indexer;
+use crate::log::names::Kind;
+use crate::log::producers::Producers;
+use crate::log::segment::Segment;
+use crate::log::segment_view::SegmentView;
+use crate::log::view::Shared;
+use crate::log::walk::{Entry, Hole};
+use crate::log::{Log, aborted, io};
+
+impl Log {
+    /// Starts on the first hole in `offsets`. If none is left, the range no longer counts as damaged.
+    pub(crate) fn begin_patch(
+        &mut self,
+        offsets: &Range<Offset>,
+        now_ms: i64,
+    ) -> Result<Option<Patch>, FileError> {
+        self.check_writable()?;
+        if self.shared.read().current_damage().find(offsets).is_none() {
+            return Ok(None);
+        }
+        self.save_damage()?;
+        if offsets.end > self.shared.read().active.base_offset {
+            self.roll(now_ms)?;
+        }
+        let start_offset = self.shared.read().start_offset;
+        let Some((old, hole)) = first_hole(&self.shared, &(offsets.start.max(start_offset)..offsets.end))?
+        else {
+            return self.clear_damage(offsets.clone(), false).map(|()| None);
+        };
+        self.new_patch(old, hole).map(Some)
+    }
+
+    pub(super) fn new_patch(&self, old: SegmentView, hole: Hole) -> Result<Patch, FileError> {
+        let is_new_segment = hole.bytes.is_empty();
+        let base_offset = if is_new_segment { hole.offsets.start } else { old.segment.base_offset };
+        let behind = self.shared.read().damage.end_of_run(hole.offsets.end);
+        Ok(Patch {
+            gap_end: first_batch(&self.shared, behind)?.unwrap_or(behind),
+            file: temporary_file(&self.folder, base_offset)?,
+            shared: self.shared.clone(),
+            config: self.config.clone(),
+            position: if is_new_segment { 0 } else { hole.bytes.start },
+            next_offset: hole.offsets.start,
+            runs: EpochRuns::default(),
+            records: 0,
+            aborted: Vec::new(),
+            has_gap: false,
+            has_compacted_batch: false,
+            is_source_confirmed: false,
+            has_dropped: false,
+            has_transactional_batch: false,
+            repairs: true,
+            indexer: None,
+            base_offset,
+            old,
+            hole,
+        })
+    }
+
+    /// Puts a finished patch into the log. False if the log changed meanwhile, and nothing was done.
+    pub(crate) fn install_patch(&mut self, patch: &mut Patch) -> Result<bool, FileError> {
+        self.check_writable()?;
+        let is_current = {
+            let view = self.shared.read();
+            patch.old.is_current(&view)
+                && view.segment_at(patch.old.segment.base_offset).1 == patch.old.bounds.offsets.end
+        };
+        let Some(indexer) = patch.indexer.take().filter(|_| is_current) else { return Ok(false) };
+        let epochs = self.shared.read().epochs.clone();
+        self.swap_in(patch, indexer)?;
+        if patch.repairs {
+            // With other epochs, a later leader's records have replaced uncommitted ones.
+            let changes_producers = patch.may_change_transactions() || self.shared.read().epochs != epochs;
+            self.clear_damage(patch.hole.offsets.start..patch.next_offset, changes_producers)?;
+        }
+        self.assert_invariants();
+        Ok(true)
+    }
+
+    fn swap_in(&mut self, patch: &Patch, mut indexer: Indexer) -> Result<(), FileError> {
+        let (old, base_offset) = (&patch.old.segment, patch.base_offset);
+        let replaces = old.base_offset == base_offset;
+        if replaces {
+            old.hold_open()?;
+        }
+        // After a crash, missing indexes are rebuilt for whichever file has the name.
+        io::remove(&Kind::OffsetIndex.path(&self.folder, base_offset))?;
+        io::remove(&Kind::TimeIndex.path(&self.folder, base_offset))?;
+        io::rename(patch.file.path(), &Kind::Log.path(&self.folder, base_offset))?;
+        let new = Arc::new(Segment::open(
+            &self.folder,
+            base_offset,
+            replaces && old.transactions.file().is_some(),
+        )?);
+        let indexed = indexer.write(&new);
+        let mut view = self.shared.write();
+        let at = view.older.partition_point(|segment| segment.base_offset < base_offset);
+        view.older.splice(at..at + usize::from(replaces), [new.clone()]);
+        patch.runs.splice(&mut view.epochs);
+        view.trim_epochs();
+        drop(view);
+        self.epochs_changed = true;
+        indexed?;
+        if !replaces {
+            let mut moved = old.transactions.read_file()?;
+            moved.retain(|entry| (base_offset..patch.hole.offsets.end).contains(&entry.last_offset));
+            new.transactions.append(&moved)?;
+            old.transactions.truncate(base_offset)?;
+        }
+        new.transactions.insert_into_file(&patch.aborted)?;
+        new.sync_indexes()?;
+        // This also syncs the directory.
+        self.save_epochs()
+    }
+
+    /// Serves `offsets` again, after recomputing all that was derived without their records.
+    fn clear_damage(&mut self, offsets: Range<Offset>, changes_producers: bool) -> Result<(), FileError> {
+        let (cleared, end_offset, segments) = {
+            let view = self.shared.read();
+            (view.damage.within(offsets.clone()), view.end_offset, view.segments_from(offsets.start))
+        };
+        let is_reloaded = changes_producers || cleared.0.iter().any(|damage| damage.taints_producers);
+        if is_reloaded {
+            let transactions = self.reload_producers(offsets.start, end_offset)?;
+            self.shared.write().transactions = transactions;
+            for segment in &segments {
+                segment.transactions.invalidate();
+                self.ensure_snapshot(segment.base_offset)?;
+            }
+        }
+        // A hole at the end of a segment gets a segment of its own.
+        let before = self.shared.read().segment_at(offsets.start.plus(-1)).0;
+        for segment in segments.iter().chain([&before]) {
+            // Without a snapshot, its entries were derived from a state that lacked the damaged records.
+            if !segment.transactions.aborts().is_complete
+                || segment.base_offset > offsets.start
+                    && Producers::load(&self.folder, segment.base_offset)?.is_none()
+            {
+                segment.transactions.invalidate();
+            }
+        }
+        let mut view = self.shared.write();
+        let later = view.damage.within(offsets.end..end_offset);
+        view.damage = view.damage.within(Offset(0)..offsets.start);
+        view.damage.0.extend(later.0);
+        drop(view);
+        self.shared.note_damage_change();
+        if is_reloaded {
+            self.rebuild_transaction_indexes(offsets.start)?;
+        }
+        self.save_damage()
+    }
+
+    /// These files are the witnesses of aborts in later damage, so they must not keep entries from a wrong state.
+    fn rebuild_transaction_indexes(&self, from: Offset) -> Result<(), FileError> {
+        for view in self.shared.views_from(from).filter(|view| view.segment.transactions.file().is_some()) {
+            if self.shared.read().damage.find(&(from..view.bounds.offsets.end)).is_some() {
+                break;
+            }
+            if aborted::recorded(&self.shared, &view)?.is_complete {
+                io::unless_full(view.segment.transactions.rebuild_file().map(drop))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The base offset of the first batch from `from` on, unless a hole comes first.
+fn first_batch(shared: &Shared, from: Offset) -> Result<Option<Offset>, FileError> {
+    for view in shared.views_from(from) {
+        let found = view.visit(shared, from, |verified| {
+            Ok::<_, FileError>(ControlFlow::Break(verified.ok().map(|(_, batch)| batch.header.base_offset)))
+        })?;
+        if let Some(found) = found {
+            return Ok(found);
+        }
+    }
+    Ok(None)
+}
+
+pub(in crate::log) fn first_hole(
+    shared: &Shared,
+    offsets: &Range<Offset>,
+) -> Result<Option<(SegmentView, Hole)>, FileError> {
+    for view in shared.views_from(offsets.start).take_while(|view| view.segment.base_offset < offsets.end) {
+        for entry in view.segment.walk_from(view.segment.log.get()?, &view.bounds, offsets.start)? {
+            match entry? {
+                Entry::Hole(hole) if overlap(&hole.offsets, offsets) => {
+                    return Ok(Some((view.clone(), hole)));
+                }
+                Entry::Batch(_, batch) if batch.header.base_offset >= offsets.end => break,
+                _ => {}
+            }
+        }
+    }
+    Ok(None)
+}
