@@ -34,17 +34,22 @@ pub(super) async fn handle(
         topics.into_iter().map(|topic| (topic.topic, topic.partitions.into_iter().collect())).collect()
     });
     let mut logs: HashMap<DirectoryId, Vec<Described>> = HashMap::new();
-    let (current, futures) = (broker.logs.partitions(), broker.logs.futures());
-    let current = current.into_iter().map(|log| (log.high_watermark().0 - log.end_offset().0, log, false));
-    let futures = futures.into_iter().filter_map(|log| {
-        let moving = broker.logs.get(log.topic_partition());
-        // A copy that has just taken its replica's place is no future any more.
-        let has_moved = moving.as_ref().is_some_and(|moving| moving.directory() == log.directory());
-        (!has_moved)
-            .then(|| (moving.map_or(0, |moving| moving.end_offset().0 - log.end_offset().0), log, true))
-    });
-    for (lag, log, is_future) in current.chain(futures).filter(|(_, log, _)| is_asked(&asked, log)) {
-        logs.entry(log.directory()).or_default().push(Described { log, lag: lag.max(0), is_future });
+    // The futures come first, and each log's directory is read once, so that a move that ends meanwhile shows
+    // either both logs or its result.
+    let futures: HashMap<_, _> =
+        broker.logs.futures().into_iter().map(|log| (log.topic_partition().clone(), log)).collect();
+    for log in broker.logs.partitions().into_iter().filter(|log| is_asked(&asked, log)) {
+        let directory = log.directory();
+        if let Some(future) = futures.get(log.topic_partition()).filter(|it| it.directory() != directory) {
+            let lag = (log.end_offset().0 - future.end_offset().0).max(0);
+            logs.entry(future.directory()).or_default().push(Described {
+                log: future.clone(),
+                lag,
+                is_future: true,
+            });
+        }
+        let lag = (log.high_watermark().0 - log.end_offset().0).max(0);
+        logs.entry(directory).or_default().push(Described { log, lag, is_future: false });
     }
     let describe = |directory: DirectoryStatus| {
         let logs = directory.id.and_then(|id| logs.remove(&id)).unwrap_or_default();
