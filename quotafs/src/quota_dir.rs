@@ -44,6 +44,7 @@ pub struct Builder {
     parent: Option<PathBuf>,
     seed: u64,
     model: Option<Model>,
+    copies_on_write: bool,
 }
 
 impl Builder {
@@ -68,6 +69,12 @@ impl Builder {
     /// All limits at once, for those that have no method of their own.
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
+        self
+    }
+
+    /// Refuse an overwrite unless as many blocks are free as it changes, as Btrfs and ZFS do.
+    pub fn copy_on_write(mut self) -> Self {
+        self.copies_on_write = true;
         self
     }
 
@@ -104,6 +111,7 @@ impl Builder {
         }
         let volume = Volume::open(&backing, self.limits, &mut |_| ())?;
         let volume = self.model.into_iter().fold(volume, Volume::with_model);
+        let volume = if self.copies_on_write { volume.with_copy_on_write() } else { volume };
         let faults = Faults::new(self.seed, self.model.is_some());
         let watched = Watched::mount(volume, faults, &mountpoint).map_err(failed("mount"))?;
         Ok(QuotaDir { watched, _directory: directory })

@@ -10,6 +10,7 @@
 mod command_line;
 mod conditions;
 mod conformance;
+mod copy_on_write;
 mod directories_with_limits;
 mod faults;
 mod full_like_tmpfs;

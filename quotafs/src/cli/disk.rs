@@ -20,6 +20,9 @@ pub(super) struct DiskOptions {
     quota: Option<Size>,
     #[command(flatten)]
     extra_limits: ExtraLimits,
+    /// Refuse an overwrite unless as many blocks are free as it changes, as Btrfs and ZFS do
+    #[arg(long)]
+    copy_on_write: bool,
     /// A file of faults, in effect from the start
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
@@ -38,6 +41,7 @@ pub(super) struct DiskOptions {
 pub(super) struct Disk {
     limits: Limits,
     model: Option<Model>,
+    copies_on_write: bool,
     pub(super) faults: Faults,
 }
 
@@ -54,7 +58,7 @@ impl DiskOptions {
         let model = self.model.or(is_tracked.then(Model::default));
         let faults = Faults::new(self.seed, model.is_some());
         faults.replace(rules).map_err(|error| usage(&error))?;
-        Ok(Disk { limits, model, faults })
+        Ok(Disk { limits, model, copies_on_write: self.copy_on_write, faults })
     }
 }
 
@@ -66,6 +70,7 @@ impl Disk {
 
     pub(super) fn open(&self, backing: &Path, progress: &mut dyn FnMut(u64)) -> Result<Volume, Failure> {
         let volume = Volume::open(backing, self.limits, progress).context("nothing was mounted")?;
+        let volume = if self.copies_on_write { volume.with_copy_on_write() } else { volume };
         Ok(self.model.into_iter().fold(volume, Volume::with_model))
     }
 }

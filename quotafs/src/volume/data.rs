@@ -18,7 +18,7 @@ use super::account::Charge;
 use super::handles::{Handle, Synchronous};
 use super::inode::by_descriptor;
 use super::{HandleId, InodeId, Result, Volume};
-use crate::quota::{BLOCK_BYTES, Extents, Grant, QuotaId, blocks_of, blocks_within};
+use crate::quota::{BLOCK_BYTES, Extents, Grant, QuotaId, Tree, blocks_of, blocks_within};
 
 /// Bytes that one step of a copy reads.
 const COPY_BYTES: usize = 1 << 20;
@@ -58,6 +58,19 @@ pub(crate) fn reopen_as_owner(descriptor: &OwnedFd, flags: OFlags) -> Result<Own
     chmod(&path, mode | Mode::RUSR | Mode::WUSR).map_err(|_| Errno::ACCESS)?;
     let opened = reopen(descriptor, flags);
     chmod(&path, mode).and(opened)
+}
+
+/// Blocks that are charged for the duration of one overwrite.
+struct Copies<'a> {
+    tree: &'a Tree,
+    quota: QuotaId,
+    blocks: u64,
+}
+
+impl Drop for Copies<'_> {
+    fn drop(&mut self) {
+        self.tree.release_blocks(self.quota, self.blocks);
+    }
 }
 
 impl Volume {
@@ -104,6 +117,7 @@ impl Volume {
         let blocks = blocks_of(offset, data.len() as u64);
         let charge = handle.inode.account.charge.upgradable_read();
         let missing: u64 = charge.extents.missing(blocks.clone()).map(|gap| gap.end - gap.start).sum();
+        let _copies = self.charge_copies(charge.quota, blocks.end - blocks.start - missing, privileged)?;
         if missing == 0 {
             let charge = RwLockUpgradableReadGuard::downgrade(charge);
             return self.write_to(&handle, &charge.extents, offset, data);
@@ -125,6 +139,21 @@ impl Volume {
         written
     }
 
+    /// Charge the new copies of `blocks` that are overwritten, until the write has freed the old ones.
+    fn charge_copies(&self, quota: QuotaId, blocks: u64, privileged: bool) -> Result<Option<Copies<'_>>> {
+        if !self.copies_on_write || blocks == 0 {
+            return Ok(None);
+        }
+        match self.charge_blocks(quota, blocks, privileged) {
+            Grant::All => Ok(Some(Copies { tree: &self.tree, quota, blocks })),
+            Grant::Refused(refusal) => Err(refusal),
+            Grant::Part(charged, refusal) => {
+                self.tree.release_blocks(quota, charged);
+                Err(refusal)
+            }
+        }
+    }
+
     fn write_to(&self, handle: &Handle, extents: &Extents, offset: u64, data: &[u8]) -> Result<usize> {
         self.before_change(&handle.inode, extents, offset, data.len() as u64)?;
         let written = pwrite(&handle.file, data, offset);
@@ -139,7 +168,7 @@ impl Volume {
     pub fn needs_space(&self, handle: HandleId, offset: u64, length: u64) -> Result<bool> {
         let handle = self.handles.get(handle)?;
         let charge = handle.inode.account.charge.read();
-        Ok(charge.extents.missing(blocks_of(offset, length)).next().is_some())
+        Ok(self.copies_on_write || charge.extents.missing(blocks_of(offset, length)).next().is_some())
     }
 
     /// Read at `offset` regardless of permissions, with zeros for holes.

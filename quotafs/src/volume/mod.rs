@@ -88,6 +88,8 @@ pub struct Volume {
     is_root: bool,
     /// Syncs do not reach the backing filesystem.
     is_disposable: bool,
+    /// An overwrite needs free blocks.
+    copies_on_write: bool,
 }
 
 /// An inode that the kernel is told of: counts as one lookup until it is [forgotten](Volume::forget).
@@ -135,6 +137,7 @@ impl Volume {
             operations: AtomicU64::new(0),
             is_root: rustix::process::geteuid().is_root(),
             is_disposable: false,
+            copies_on_write: false,
         })
     }
 
@@ -148,6 +151,12 @@ impl Volume {
     #[must_use]
     pub fn with_model(self, model: Model) -> Self {
         Self { record: Some(Record::new(model)), ..self }
+    }
+
+    /// Refuse an overwrite unless as many blocks are free as it changes, as Btrfs and ZFS do.
+    #[must_use]
+    pub fn with_copy_on_write(self) -> Self {
+        Self { copies_on_write: true, ..self }
     }
 
     /// Do not wait for the backing filesystem in syncs, because its content is thrown away.
