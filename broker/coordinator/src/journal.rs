@@ -101,6 +101,12 @@ pub trait CoordinatorShard: Send + 'static {
 
     /// Whether there is something for the broker to do besides writing.
     fn has_errands(&self) -> bool;
+
+    /// Whether space can be freed once the entry with this action is in the log. A full disk accepts such entries
+    /// for longer than others.
+    fn frees_space(_then: &Self::Then) -> bool {
+        false
+    }
 }
 
 /// The result of an append: the first offset once every in-sync replica has it, or an error.

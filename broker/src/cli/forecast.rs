@@ -7,7 +7,7 @@ use metadata::pressure::Level;
 use serde::Serialize;
 
 use super::log_dirs::bytes;
-use crate::pressure::report::{DirectoryPressure, Forecast, Watermarks};
+use crate::pressure::report::{DirectoryPressure, Forecast, InodePressure, Watermarks};
 
 /// The fields that a directory has in JSON while it is online or saturated.
 #[derive(Serialize)]
@@ -18,17 +18,20 @@ pub(super) struct JsonPressure<'a> {
     watermarks: Watermarks,
     reserved_bytes: u64,
     incoming: &'a [String],
+    inodes: Option<InodePressure>,
 }
 
 impl<'a> JsonPressure<'a> {
     pub(super) fn new(directory: &'a DirectoryPressure) -> Self {
-        let DirectoryPressure { forecast, level, watermarks, reserved_bytes, incoming, .. } = directory;
+        let DirectoryPressure { forecast, level, watermarks, reserved_bytes, incoming, inodes, .. } =
+            directory;
         Self {
             forecast,
             watermark_level: *level,
             watermarks: *watermarks,
             reserved_bytes: *reserved_bytes,
             incoming,
+            inodes: *inodes,
         }
     }
 }
@@ -45,6 +48,14 @@ pub(super) fn describe(directories: &[DirectoryPressure]) -> String {
         let fill = fill_bytes_per_second.map_or_else(|| "-".to_owned(), rate);
         let left = seconds_to_full.map_or_else(|| "-".to_owned(), time);
         let _ = writeln!(text, "{passed:<10} {fill:>13} {left:>13}  {}", directory.path.display());
+        if let Some(inodes) = directory.inodes.filter(|inodes| inodes.is_short) {
+            let left = inodes.seconds_to_full.map_or_else(|| "-".to_owned(), time);
+            let _ = writeln!(
+                text,
+                "{:<24} {left:>13}    inodes: {} of {} are free",
+                "", inodes.free, inodes.total
+            );
+        }
         for growing in growing_topics {
             let growth = rate(growing.bytes_per_second.cast_signed());
             let _ = writeln!(text, "{:<10} {growth:>13} {:>13}    topic {}", "", "", growing.topic);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use coordinator::journal::{Content, CoordinatorShard, Entry, Millis, Producer, Record};
-use storage::Origin;
+use storage::{Incoming, Origin};
 use wire::batch::{Batch, BatchBuilder, Marker, NO_SEQUENCE, RecordError};
 use wire::ids::Offset;
 
@@ -17,21 +17,38 @@ const INFLATED_BYTES_MAX: usize = 256 << 20;
 pub(super) struct PendingBatch<T> {
     pub(super) batch: Bytes,
     pub(super) origin: Origin,
+    /// Whether all its entries are ones after which space can be freed.
+    pub(super) frees_space: bool,
     /// Each with the place of its first record in the batch.
     pub(super) thens: Vec<(i64, T)>,
 }
 
-/// Puts entries into as few batches as their order and their transactions allow.
-pub(super) fn pack<T>(entries: Vec<Entry<T>>, now: Millis) -> Vec<PendingBatch<T>> {
+impl<T> PendingBatch<T> {
+    pub(super) fn incoming(&self) -> Incoming {
+        let incoming = Incoming::from(self.batch.clone());
+        if self.frees_space { incoming.freeing_space() } else { incoming }
+    }
+}
+
+/// Puts entries into as few batches as their order and their transactions allow. On a full disk, those that free
+/// space get batches of their own, so that they are not refused with the others.
+pub(super) fn pack<M: CoordinatorShard>(
+    entries: Vec<Entry<M::Then>>,
+    is_saturated: bool,
+    now: Millis,
+) -> Vec<PendingBatch<M::Then>> {
     let count = entries.len();
     let mut packs = Vec::new();
     let mut open = Open::new();
     for Entry { content, then } in entries {
         match content {
             Content::Records(None, records) => {
-                if open.builder.size_bytes() > BATCH_BYTES {
+                let are_tombstones = || records.iter().all(|record| record.value.is_none());
+                let frees_space = is_saturated && (M::frees_space(&then) || are_tombstones());
+                if open.builder.size_bytes() > BATCH_BYTES || open.frees_space != frees_space {
                     packs.extend(std::mem::replace(&mut open, Open::new()).close());
                 }
+                open.frees_space = frees_space;
                 open.add(&records, then, now);
             }
             Content::Records(Some(producer), records) => {
@@ -46,7 +63,7 @@ pub(super) fn pack<T>(entries: Vec<Entry<T>>, now: Millis) -> Vec<PendingBatch<T
                 packs.extend(std::mem::replace(&mut open, Open::new()).close());
                 let batch = BatchBuilder::marker(id, epoch, marker, now);
                 let origin = Origin::of_marker(is_of_next_epoch);
-                packs.push(PendingBatch { batch, origin, thens: vec![(0, then)] });
+                packs.push(PendingBatch { batch, origin, frees_space: true, thens: vec![(0, then)] });
             }
         }
     }
@@ -61,12 +78,13 @@ pub(super) fn pack<T>(entries: Vec<Entry<T>>, now: Millis) -> Vec<PendingBatch<T
 
 struct Open<T> {
     builder: BatchBuilder,
+    frees_space: bool,
     thens: Vec<(i64, T)>,
 }
 
 impl<T> Open<T> {
     fn new() -> Self {
-        Self { builder: BatchBuilder::new(Offset(0)), thens: Vec::new() }
+        Self { builder: BatchBuilder::new(Offset(0)), frees_space: false, thens: Vec::new() }
     }
 
     fn add(&mut self, records: &[Record], then: T, now: Millis) {
@@ -80,6 +98,7 @@ impl<T> Open<T> {
         (!self.thens.is_empty()).then(|| PendingBatch {
             batch: self.builder.build(),
             origin: Origin::Coordinator,
+            frees_space: self.frees_space,
             thens: self.thens,
         })
     }

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use coordinator::journal::{AppendError, Appended, CoordinatorShard};
 use kafka_protocol::ResponseError;
-use storage::Origin;
+use storage::{Incoming, Origin};
 use tokio::time::Instant;
 use wire::batch::{BatchError, Batches, RecordError};
 use wire::ids::LeaderEpoch;
@@ -72,7 +71,7 @@ pub(super) async fn write<M: CoordinatorShard>(
             if machine.deadline().is_some_and(|at| at <= now) {
                 machine.tick(now);
             }
-            (pack(machine.take_entries(), now), machine.has_errands())
+            (pack::<M>(machine.take_entries(), replica.log().is_saturated(), now), machine.has_errands())
         });
         if has_errands {
             shard.persister_requests.notify_one();
@@ -81,7 +80,7 @@ pub(super) async fn write<M: CoordinatorShard>(
             return;
         }
         // Polled, and so queued for the log, in this order.
-        let appends = packs.iter().map(|pack| append(replica, (pack.batch.clone(), pack.origin), epoch));
+        let appends = packs.iter().map(|pack| append(replica, pack.incoming(), pack.origin, epoch));
         let outcomes = join_all(appends).await;
         shard.with(|machine, now| {
             for (pack, outcome) in packs.into_iter().zip(outcomes) {
@@ -93,9 +92,9 @@ pub(super) async fn write<M: CoordinatorShard>(
     }
 }
 
-async fn append(replica: &Arc<Partition>, (batch, origin): (Bytes, Origin), epoch: LeaderEpoch) -> Appended {
+async fn append(replica: &Arc<Partition>, batch: Incoming, origin: Origin, epoch: LeaderEpoch) -> Appended {
     let acks = Acks::All(Instant::now() + WAIT_TIMEOUT);
-    let appended = replica.append_in(epoch, batch, origin, acks).await;
+    let appended = async { replica.queue_in(Some(epoch), batch, origin, acks).await?.await }.await;
     appended.map(|appended| appended.first_offset).map_err(|error| {
         tracing::debug!(partition = %replica.name(), %error, "cannot append coordinator records");
         match error.response_error() {

@@ -97,12 +97,13 @@ impl Coordinators {
             move |now| Groups::new(Arc::clone(&group_config), Arc::clone(&topics) as _, now),
             Box::new(move |led| share_tasks::run(led.shard, Arc::clone(&for_groups)).boxed()),
         );
+        let for_trimming = metadata.clone();
         let share_states = Shards::new(
             SHARE_STATE_TOPIC,
             Arc::clone(replicas),
             metadata.clone(),
             |_| ShareStates::default(),
-            Box::new(|led| share_tasks::cut_log(led.shard, led.replica).boxed()),
+            Box::new(move |led| share_tasks::trim_log(led.shard, led.replica, for_trimming.clone()).boxed()),
         );
         let transaction_config = Arc::new(config.transactions.clone());
         let features = metadata.clone();

@@ -1,15 +1,23 @@
 //! Background tasks of the group and share coordinators.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use coordinator::group::{Groups, PersisterOperation};
 use coordinator::share::ShareStates;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use metadata::MetadataImage;
+use tokio::sync::watch;
+use wire::ids::DirectoryId;
 
 use super::Persister;
 use super::shard::Shard;
+use crate::lifecycle::Metadata;
 use crate::replica::Partition;
+
+/// The pause between two trims on a full disk. Each syncs a file.
+const SHORT_TRIM_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Does what groups ask for, for as long as their coordinator leads.
 pub(super) async fn run(shard: Arc<Shard<Groups>>, persister: Arc<Persister>) {
@@ -39,13 +47,40 @@ pub(super) async fn run(shard: Arc<Shard<Groups>>, persister: Arc<Persister>) {
 }
 
 /// Deletes what the share states' log does not need any more.
-pub(super) async fn cut_log(shard: Arc<Shard<ShareStates>>, replica: Arc<Partition>) {
+pub(super) async fn trim_log(
+    shard: Arc<Shard<ShareStates>>,
+    replica: Arc<Partition>,
+    mut metadata: watch::Receiver<Metadata>,
+) {
+    let mut was_short = false;
     loop {
+        let is_short = has_saturated_replica(&replica, &metadata.borrow_and_update().image);
+        if is_short || was_short {
+            shard.step(|states, now| states.set_short_of_space(is_short, now));
+        }
+        was_short = is_short;
+
         if let Some(start) = shard.with(|states, _| states.take_redundant())
             && let Err(error) = replica.set_start_offset(start).await
         {
             tracing::debug!(partition = %replica.name(), %error, "cannot advance the start offset of the share state log");
         }
-        shard.persister_requests.notified().await;
+        if is_short {
+            tokio::time::sleep(SHORT_TRIM_INTERVAL).await;
+            continue;
+        }
+        tokio::select! {
+            () = shard.persister_requests.notified() => {}
+            // A saturated replica of an internal topic is assigned to its directory's reserve.
+            changed = metadata.changed() => if changed.is_err() { return },
+        }
     }
+}
+
+fn has_saturated_replica(replica: &Partition, image: &MetadataImage) -> bool {
+    let assigned = image.partition(replica.id().topic_id, replica.name().partition);
+    replica.log().is_saturated()
+        || assigned.is_some_and(|it| {
+            it.replicas.iter().filter_map(|id| it.directory_of(*id)).any(DirectoryId::is_reserve)
+        })
 }

@@ -86,6 +86,7 @@ impl Collector for BrokerCollector {
         encoder.gauge("stray_log_bytes", "Size of the stray logs", stray_bytes)?;
         self.broker.request_errors.encode(&mut encoder)?;
         super::replication::encode(&mut encoder, &self.broker)?;
+        super::producers::encode(&mut encoder, &self.broker)?;
         super::topics::encode(&mut encoder, &self.broker.replicas)?;
         encode_io_times(&mut encoder, &self.broker.logs.io_times())?;
         super::damage::encode(&mut encoder, &self.broker.logs)?;

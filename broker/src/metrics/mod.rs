@@ -12,6 +12,7 @@ mod exposition;
 mod http;
 mod pressure;
 mod process;
+mod producers;
 mod replication;
 mod tiering;
 mod topics;

@@ -11,7 +11,7 @@ use crate::pressure::report::DirectoryPressure;
 
 type Measure = (&'static str, &'static str, fn(&DirectoryPressure) -> Option<i64>);
 
-const GAUGES: [Measure; 4] = [
+const GAUGES: [Measure; 7] = [
     (
         "log_directory_fill_bytes_per_second",
         "Growth of the used space of a log directory's filesystem, by `path`; negative while it shrinks",
@@ -24,8 +24,23 @@ const GAUGES: [Measure; 4] = [
     ),
     (
         "log_directory_watermark_level",
-        "Highest watermark that a log directory has passed, by `path`: 0 none, 1 low, 2 high, 3 critical",
+        "Highest watermark that a log directory's bytes or inodes have passed, by `path`: 0 none, 1 low, 2 high, 3 critical",
         |directory| Some(directory.level as i64),
+    ),
+    (
+        "log_directory_total_inodes",
+        "Inodes of a log directory's filesystem, by `path`; absent where it has no fixed number",
+        |directory| directory.inodes?.total.try_into().ok(),
+    ),
+    (
+        "log_directory_free_inodes",
+        "Free inodes of a log directory's filesystem, by `path`; absent where it has no fixed number",
+        |directory| directory.inodes?.free.try_into().ok(),
+    ),
+    (
+        "log_directory_time_to_no_inodes_seconds",
+        "Estimated time until a log directory has no free inodes, by `path`; absent while their use does not grow",
+        |directory| directory.inodes?.seconds_to_full?.try_into().ok(),
     ),
     (
         "log_directory_reserved_bytes",

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY};
 
 use super::listeners::bind_all;
-use super::{ServedMetrics, StartError, advertised, directories};
+use super::{ServedMetrics, SharedBallast, StartError, advertised, directories};
 use crate::api::controller::{ControllerNode, ControllerSettings, PriorState, other_controllers};
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties, log_dirs, metadata_dir};
 use crate::lifecycle::AdvertisedListener;
@@ -76,6 +76,14 @@ pub(crate) fn quorum_folder(config: &BrokerConfig) -> PathBuf {
     metadata_dir(config).join(QUORUM_DIRECTORY)
 }
 
+/// The parts of a node that its controller uses, and its broker too.
+pub(super) struct Shared<'a> {
+    pub(super) admission: &'a Arc<Admission>,
+    pub(super) security: &'a Arc<NodeSecurity>,
+    pub(super) metrics: &'a ServedMetrics,
+    pub(super) ballast: &'a SharedBallast,
+}
+
 /// A controller that is served on its listeners.
 #[derive(Debug)]
 pub(super) struct RunningController {
@@ -91,10 +99,9 @@ impl RunningController {
         node: &NodeConfig,
         cluster_id: &str,
         properties: &Properties,
-        admission: &Arc<Admission>,
-        security: &Arc<NodeSecurity>,
-        metrics: &ServedMetrics,
+        shared: Shared<'_>,
     ) -> Result<Self, StartError> {
+        let Shared { admission, security, metrics, ballast } = shared;
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let listeners = bind_all(&node.controller_listeners, config, security, &levels).await?;
         let addresses: Vec<_> =
@@ -140,8 +147,14 @@ impl RunningController {
             own,
             properties: properties.clone(),
         };
-        let controller =
-            ControllerNode::start_with(config, settings, options, Some(Arc::clone(security))).await?;
+        let controller = ControllerNode::start_with(
+            config,
+            settings,
+            options,
+            Some(Arc::clone(security)),
+            Some(ballast.for_quorum()),
+        )
+        .await?;
         security.controller_credentials.follow(controller.images());
         let server = Arc::new(Server {
             metrics: metrics.add_controller(&controller),

@@ -1,5 +1,6 @@
 //! One node: starts the parts that its roles need, in order, and stops them the other way round.
 
+mod ballast;
 mod controller;
 mod health;
 mod known_directories;
@@ -38,9 +39,10 @@ use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
 use crate::share::Shares;
 use crate::telemetry::Telemetry;
 use crate::tiering::Tiering;
+use ballast::SharedBallast;
 pub use controller::InitialVotersError;
-use controller::RunningController;
 pub(crate) use controller::quorum_folder;
+use controller::{RunningController, Shared};
 use listeners::Listeners;
 use metrics::ServedMetrics;
 
@@ -145,18 +147,13 @@ impl Node {
         if !node.is_broker {
             metrics.add(AdmissionCollector(Arc::clone(&admission)));
         }
+        let ballast = SharedBallast::new(if node.is_broker { log_dirs(&config) } else { Vec::new() });
         let mut controller = None;
         if node.is_controller {
             metrics.starting("loading the metadata log");
-            let started = RunningController::start(
-                &config,
-                &node,
-                &cluster_id,
-                &properties,
-                &admission,
-                &security,
-                &metrics,
-            );
+            let shared =
+                Shared { admission: &admission, security: &security, metrics: &metrics, ballast: &ballast };
+            let started = RunningController::start(&config, &node, &cluster_id, &properties, shared);
             controller = Some(started.await?);
         }
         let mut addresses = controller.as_ref().map_or_else(Vec::new, |running| running.addresses().to_vec());
@@ -175,8 +172,15 @@ impl Node {
                 (is_first && !is_listed).then(|| if is_plaintext { address.to_string() } else { named() })
             });
             let controllers = node.controllers.iter().cloned().chain(own).collect();
-            let parts =
-                Parts { config, node, cluster_id: cluster_id.clone(), properties, controllers, security };
+            let parts = Parts {
+                config,
+                node,
+                cluster_id: cluster_id.clone(),
+                properties,
+                controllers,
+                security,
+                ballast,
+            };
             let (listening, running) = RunningBroker::start(parts, admission, &metrics).await?;
             addresses.splice(0..0, listening);
             broker = Some(running);
@@ -221,6 +225,7 @@ struct Parts {
     /// `host:port` of controllers.
     controllers: Vec<String>,
     security: Arc<NodeSecurity>,
+    ballast: SharedBallast,
 }
 
 impl RunningBroker {
@@ -229,7 +234,7 @@ impl RunningBroker {
         admission: Arc<Admission>,
         metrics: &ServedMetrics,
     ) -> Result<(Vec<(String, SocketAddr)>, Self), StartError> {
-        let Parts { config, node, cluster_id, properties, controllers, security } = parts;
+        let Parts { config, node, cluster_id, properties, controllers, security, ballast } = parts;
         if let Some(unknown) = not_a_directory(&config, &config.cordoned_log_dirs.join(",")) {
             return Err(ConfigError::new(
                 "cordoned.log.dirs",
@@ -245,7 +250,9 @@ impl RunningBroker {
         metrics.starting("loading the log directories");
         let storage = settings::storage(&config, &cluster_id, defaults.clone());
         let with_logs = settings::ballast_failure_with_logs(&properties, &storage);
+        ballast.begin_opening();
         let logs = LogManager::start_with(storage, with_logs).await?;
+        ballast.opened(&logs);
         known_directories::record(&directories(&config));
         logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
         logs.set_io_threads(settings::io_threads(&config, &levels));

@@ -1,10 +1,11 @@
 //! Log directories that are filling: forecasts, watermarks, and the actions that an operator has enabled.
 //!
-//! The decisions are made without I/O, in `trend`, `watermarks`, `throttle`, `moves::{plan, reservations}`
+//! The decisions are made without I/O, in `trend`, `watermarks`, `inodes`, `throttle`, `moves::{plan, reservations}`
 //! and `advice`. The other modules gather their inputs and carry them out.
 
 pub(crate) mod advice;
 mod early_deletion;
+mod inodes;
 mod monitor;
 mod moves;
 mod produce;
@@ -94,7 +95,8 @@ impl Pressure {
 
     /// The latest measurements.
     pub(crate) fn report(&self) -> PressureReport {
-        PressureReport { directories: self.directories.borrow().clone(), remote_storage: None }
+        let directories = self.directories.borrow().clone();
+        PressureReport { directories, remote_storage: None, is_return_held: self.logs.is_return_held() }
     }
 
     fn config(&self) -> Option<Arc<PressureConfig>> {

@@ -8,6 +8,7 @@ use storage::{DirectoryStatus, LogManager, State, Steering};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
+use super::inodes::InodeHistory;
 use super::report::DirectoryPressure;
 use super::trend::{TopicBytes, Trend, Usage};
 use super::watermarks::Watermarks;
@@ -23,6 +24,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 struct History {
     level: Level,
     trend: Trend,
+    inodes: InodeHistory,
+    was_short_of_inodes: bool,
     warned_at: Option<Instant>,
 }
 
@@ -85,7 +88,8 @@ impl History {
         let DirectoryStatus { total_bytes, usable_bytes, ballast_bytes, .. } = status;
         let (now, is_saturated) = (Instant::now(), status.state == State::Saturated);
         // The ratios are those that `df` shows.
-        let watermarks = Watermarks::new(config, total_bytes.saturating_sub(logs.privileged_bytes(id)));
+        let privileged_bytes = logs.privileged_bytes(id);
+        let watermarks = Watermarks::new(config, total_bytes.saturating_sub(privileged_bytes));
         // The space that the released ballast has left takes no records.
         let level = watermarks.level(self.level, if is_saturated { 0 } else { usable_bytes });
         // Releasing and rewriting the ballast is not growth.
@@ -97,7 +101,9 @@ impl History {
             forecast.seconds_to_full = Some(0);
         }
         let warning = Duration::from_millis(config.fill_warning_ms.unsigned_abs());
-        let is_full_soon = forecast.seconds_to_full.is_some_and(|left| Duration::from_secs(left) < warning);
+        let inodes = logs.inodes(id).map(|inodes| self.inodes.observe(config, inodes, is_saturated, now));
+        let is_soon = |left: Option<u64>| left.is_some_and(|left| Duration::from_secs(left) < warning);
+        let are_bytes_full_soon = is_soon(forecast.seconds_to_full);
         let exit_bytes = if level >= Level::High { watermarks.exit_bytes(Level::High) } else { 0 };
         let wanted_bytes = if is_saturated { exit_bytes + logs.return_bytes(id) } else { exit_bytes };
         let directory = DirectoryPressure {
@@ -107,25 +113,40 @@ impl History {
             is_cordoned: status.cordoned.unwrap_or_default(),
             total_bytes,
             usable_bytes,
-            level,
+            files_bytes: used_bytes.saturating_sub(privileged_bytes),
+            inodes,
+            level: inodes.map_or(level, |inodes| level.max(inodes.watermark_level)),
             watermarks,
             excess_bytes: wanted_bytes.saturating_sub(usable_bytes),
             forecast,
-            is_full_soon,
+            is_full_soon: are_bytes_full_soon || is_soon(inodes.and_then(|inodes| inodes.seconds_to_full)),
             ..DirectoryPressure::default()
         };
         // The storage logs saturation itself.
         if !is_saturated {
-            log_level_change(self.level, &directory);
-            self.warn_if_full_soon(&directory, now);
+            log_level_change(self.level, level, &directory);
+            self.warn_if_short_of_inodes(&directory);
+        }
+        if !is_saturated && are_bytes_full_soon {
+            self.warn_of_forecast(&directory, now);
         }
         self.level = level;
         directory
     }
 
-    fn warn_if_full_soon(&mut self, directory: &DirectoryPressure, now: Instant) {
+    fn warn_if_short_of_inodes(&mut self, directory: &DirectoryPressure) {
+        let was_short = std::mem::replace(&mut self.was_short_of_inodes, directory.is_short_of_inodes());
+        if let Some(inodes) = directory.inodes.filter(|inodes| inodes.is_short && !was_short) {
+            tracing::warn!(
+                path = %directory.path.display(), free_inodes = inodes.free, total_inodes = inodes.total,
+                "log directory is running out of inodes; `plimsoll log-dirs --advise` lists ways to free some"
+            );
+        }
+    }
+
+    fn warn_of_forecast(&mut self, directory: &DirectoryPressure, now: Instant) {
         let Some(left) = directory.forecast.seconds_to_full.map(Duration::from_secs) else { return };
-        if !directory.is_full_soon || self.warned_at.is_some_and(|at| now - at < WARNING_INTERVAL) {
+        if self.warned_at.is_some_and(|at| now - at < WARNING_INTERVAL) {
             return;
         }
         self.warned_at = Some(now);
@@ -140,8 +161,9 @@ impl History {
     }
 }
 
-fn log_level_change(previous: Level, directory: &DirectoryPressure) {
-    let (path, usable_bytes, level) = (directory.path.display(), directory.usable_bytes, directory.level);
+fn log_level_change(previous: Level, level: Level, directory: &DirectoryPressure) {
+    let path = directory.path.display();
+    let usable_bytes = directory.usable_bytes;
     if level > previous {
         tracing::warn!(
             %path, usable_bytes, watermark_free_bytes = directory.watermarks.entry_bytes(level),

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use wire::client::{CallError, Client};
 use wire::ids::DirectoryId;
 
+pub(crate) use super::inodes::InodePressure;
 pub(crate) use super::trend::Forecast;
 pub(crate) use super::watermarks::Watermarks;
 use crate::network::opaque_message;
@@ -37,6 +38,9 @@ pub(crate) struct PressureReport {
     /// Absent without tiered storage.
     #[serde(default)]
     pub(crate) remote_storage: Option<RemoteStorageReport>,
+    /// Whether `plimsoll hold return` keeps its directories saturated.
+    #[serde(default)]
+    pub(crate) is_return_held: bool,
 }
 
 /// The disk pressure of one log directory.
@@ -49,12 +53,19 @@ pub(crate) struct DirectoryPressure {
     pub(crate) is_cordoned: bool,
     pub(crate) total_bytes: u64,
     pub(crate) usable_bytes: u64,
+    /// The space that files take, without the ballast.
+    #[serde(default)]
+    pub(crate) files_bytes: u64,
+    /// Absent where the filesystem has no fixed number of them.
+    #[serde(default)]
+    pub(crate) inodes: Option<InodePressure>,
+    /// The higher one of its bytes and its inodes.
     pub(crate) level: Level,
     pub(crate) watermarks: Watermarks,
     /// The bytes to free until it is online and below the high watermark; 0 if it is both.
     pub(crate) excess_bytes: u64,
     pub(crate) forecast: Forecast,
-    /// Whether its time to full is below `log.dir.fill.warning.ms`.
+    /// Whether its time to full, in bytes or in inodes, is below `log.dir.fill.warning.ms`.
     pub(crate) is_full_soon: bool,
     /// The replicas on their way here that have room, such as `orders-0`.
     pub(crate) incoming: Vec<String>,
@@ -73,10 +84,15 @@ impl PressureReport {
 }
 
 impl DirectoryPressure {
+    pub(crate) fn is_short_of_inodes(&self) -> bool {
+        self.inodes.is_some_and(|inodes| inodes.is_short)
+    }
+
     /// The size of the replicas that it can take while `spare_bytes` stay free.
     pub(crate) fn room_bytes(&self, spare_bytes: u64) -> u64 {
         let room_bytes = self.usable_bytes.saturating_sub(self.reserved_bytes).saturating_sub(spare_bytes);
-        if self.is_saturated || self.is_cordoned { 0 } else { room_bytes }
+        let lacks_inodes = self.inodes.is_some_and(|inodes| inodes.watermark_level > Level::Normal);
+        if self.is_saturated || self.is_cordoned || lacks_inodes { 0 } else { room_bytes }
     }
 }
 

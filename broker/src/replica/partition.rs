@@ -285,7 +285,8 @@ impl Partition {
         self.queue_in(Some(epoch), batches.into(), origin, acks).await?.await
     }
 
-    async fn queue_in(
+    /// Queues an append, unless this replica leads in another epoch than `only`.
+    pub(crate) async fn queue_in(
         self: &Arc<Self>,
         only: Option<LeaderEpoch>,
         batches: Incoming,

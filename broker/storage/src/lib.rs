@@ -13,8 +13,9 @@ pub mod simulation;
 pub use clock::now_ms;
 pub use config::{BallastFailure, StorageConfig};
 pub use directory::{
-    DirectoryLock, DirectoryStatus, DirectoryUnavailable, Event, IoTimes, JobTimes, MetaProperties,
-    MetaPropertiesError, OpenDirectoryError, RestoreError, State, ballast_bytes, remove_ballast,
+    DirectoryLock, DirectoryStatus, DirectoryUnavailable, Event, Inodes, IoTimes, JobTimes, MetaProperties,
+    MetaPropertiesError, OpenDirectoryError, RestoreError, State, ballast_bytes, release_ballast,
+    remove_ballast,
 };
 pub use file::FileError;
 pub use log::{

@@ -33,6 +33,11 @@ pub trait Environment: Send + Sync {
 
     /// Called between two steps of long work, while that holds no lock.
     fn pause(&self);
+
+    /// Limits each step of a compaction, a split or a repair, so that a small log takes several.
+    fn step_bytes_max(&self) -> u64 {
+        u64::MAX
+    }
 }
 
 /// A change to a file, a directory or a remote object.

@@ -20,5 +20,6 @@ mod placement;
 mod power_loss;
 mod real_filesystems;
 mod relocation;
+mod reserve;
 mod slow_disk;
 mod support;

@@ -100,7 +100,7 @@ async fn tmpfs_fills_and_returns() {
 #[ignore = "needs root"]
 async fn used_up_inodes_are_a_full_disk() {
     // A log takes several: the last one may fail at any of them.
-    for inodes in 40..45 {
+    for inodes in 104..109 {
         let mount = Mount::tmpfs(&format!("size=48m,nr_inodes={inodes}"));
         let manager = start(&[&mount.path()]).await;
         let mut count = 0;
@@ -126,6 +126,13 @@ async fn soak_ext4_fills_and_returns() {
 #[ignore = "needs root"]
 async fn soak_xfs_fills_and_returns() {
     let mount = Mount::on_loop_device("mkfs.xfs", 320);
+    fills_and_returns(&mount.path(), &SIZES_BYTES).await;
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn soak_btrfs_fills_and_returns() {
+    let mount = Mount::on_loop_device("mkfs.btrfs", 320);
     fills_and_returns(&mount.path(), &SIZES_BYTES).await;
 }
 

@@ -7,7 +7,9 @@ pub(crate) use crate::wait::until;
 use broker::config::Properties;
 use broker::node::Node;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -72,7 +74,23 @@ impl Cluster {
 
     /// Formats a disk and starts a broker on it.
     pub(crate) async fn add_member(&mut self, id: i32, cluster_id: &str, extra: Vec<(&'static str, String)>) {
-        let disk = QuotaDir::builder().quota(ROOMY).build().unwrap();
+        self.add_member_on(QuotaDir::builder().quota(ROOMY).build().unwrap(), id, cluster_id, extra).await;
+    }
+
+    /// One broker on a disk of the caller's.
+    pub(crate) async fn start_on(disk: QuotaDir, extra: Vec<(&'static str, String)>) -> Self {
+        let mut cluster = Self { members: Vec::new(), controller: String::new() };
+        cluster.add_member_on(disk, 1, &uuid_to_string(random_uuid()), extra).await;
+        cluster
+    }
+
+    async fn add_member_on(
+        &mut self,
+        disk: QuotaDir,
+        id: i32,
+        cluster_id: &str,
+        extra: Vec<(&'static str, String)>,
+    ) {
         let (cluster_id, directory_id) = (cluster_id.to_owned(), Some(DirectoryId::random()));
         MetaProperties { cluster_id, node_id: BrokerId(id), directory_id }.write(disk.path()).unwrap();
         let extra = extra.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
@@ -152,6 +170,16 @@ impl Cluster {
     pub(crate) async fn create_topic(&self, name: &str, replicas: i16) {
         let topic = CreatableTopic::default().with_num_partitions(1).with_replication_factor(replicas);
         self.create(topic.with_name(topic_name(name))).await;
+    }
+
+    /// Creates a topic with one replica and these configs.
+    pub(crate) async fn create_topic_with(&self, name: &str, configs: &[(&'static str, &'static str)]) {
+        let config = |(key, value): &(&'static str, &'static str)| {
+            CreatableTopicConfig::default().with_name((*key).into()).with_value(Some((*value).into()))
+        };
+        let topic = CreatableTopic::default().with_num_partitions(1).with_replication_factor(1);
+        self.create(topic.with_name(topic_name(name)).with_configs(configs.iter().map(config).collect()))
+            .await;
     }
 
     /// Creates a topic on these brokers, led by the first.

@@ -3,17 +3,19 @@
 use quotafs::QuotaDir;
 use serde_json::{Value, json};
 
-use super::kafka_tools::execute;
+use super::kafka_tools::{alter_reassignment, execute};
 use super::support::*;
 use crate::cluster::{Cluster, until};
 
-const RISKS: [&str; 7] = [
+const RISKS: [&str; 9] = [
     "lossless",
     "superseded_records",
     "consumed_records",
+    "damaged_records",
     "removed_segments",
     "oldest_records",
     "all_records",
+    "stray_log",
     "whole_topic",
 ];
 
@@ -157,5 +159,35 @@ async fn tiering_frees_the_predicted_bytes_and_loses_nothing() {
     saturate(&cluster, 1, "t").await;
     assert_eq!(follow(&cluster, disk(&cluster, 1), "lossless", "t").await, json!([]));
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..32));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cancelling_the_reassignment_that_filled_a_directory_comes_first() {
+    let cluster = start(2).await;
+    write(&cluster, "t", &[2], 12).await;
+    leave_free(disk(&cluster, 1), 8 * MIB);
+    alter_reassignment(&cluster, "t", Some(&[1])).await;
+    until_directory(&cluster, 1, 0, "state", "saturated").await;
+
+    let cancel = option(&cluster, "lossless", "t").await;
+    assert_eq!(json(cluster.address(1), &["--advise"]).await["directories"][0]["options"][0], cancel);
+    assert!(cancel["description"].as_str().unwrap().starts_with("Cancel"), "{cancel}");
+    execute(&cluster, cancel["command"].as_str().unwrap()).await;
+    until_directory(&cluster, 1, 0, "state", "online").await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..48));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_programs_files_are_named() {
+    let cluster = start(1).await;
+    write(&cluster, "t", &[1], 1).await;
+    std::fs::write(disk(&cluster, 1).path().join("core"), vec![1; 40 * MIB as usize]).unwrap();
+    saturate(&cluster, 1, "t").await;
+    until("the files are named", async || {
+        stdout(log_dirs(cluster.address(1), &["--advise"]).await).contains("other programs' files")
+    })
+    .await;
     cluster.stop().await;
 }

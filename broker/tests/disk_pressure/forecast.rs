@@ -3,23 +3,15 @@
 use std::process::Stdio;
 
 use quotafs::QuotaDir;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
 use super::support::*;
 use crate::cluster::{Cluster, until};
 
-async fn scrape(address: &str) -> String {
-    let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), String::new());
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
-    stream.read_to_string(&mut response).await.unwrap();
-    response
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_and_the_metrics_name_the_five_fastest_topics() {
-    let metrics = format!("127.{}.{}.1:19405", rand::random_range(1..255), rand::random_range(0..255));
+    let metrics = metrics_address();
     // In so long a window, the rates hardly depend on the speed of the test.
     let extra = [("metrics.listener", metrics.clone()), ("log.dir.fill.window.ms", "120000".to_owned())];
     let cluster = Cluster::start_with(1, |_| extra.to_vec()).await;

@@ -50,6 +50,17 @@ pub(crate) async fn execute(cluster: &Cluster, command: &str) {
         ["reassign-partitions", _, _, "--execute", "--additional", "--reassignment-json-file", file] => {
             reassign(cluster, &only_partition(file)).await;
         }
+        [
+            "reassign-partitions",
+            _,
+            _,
+            "--cancel",
+            "--preserve-throttles",
+            "--reassignment-json-file",
+            file,
+        ] => {
+            alter_reassignment(cluster, &name(&only_partition(file)), None).await;
+        }
         _ => panic!("unknown command {words:?}"),
     }
 }
@@ -90,13 +101,19 @@ async fn delete_records(cluster: &Cluster, entry: &Value) {
     .await;
 }
 
-async fn reassign(cluster: &Cluster, entry: &Value) {
-    let brokers: Vec<i32> = serde_json::from_value(entry["replicas"].clone()).unwrap();
-    let partition =
-        ReassignablePartition::default().with_replicas(Some(brokers.iter().map(|id| (*id).into()).collect()));
-    let topic = ReassignableTopic::default().with_name(name(entry)).with_partitions(vec![partition]);
+/// Without `brokers`, it cancels the reassignment of a topic's only partition.
+pub(crate) async fn alter_reassignment(cluster: &Cluster, topic: &str, brokers: Option<&[i32]>) {
+    let replicas = brokers.map(|brokers| brokers.iter().map(|id| (*id).into()).collect());
+    let topic = ReassignableTopic::default()
+        .with_name(StrBytes::from_string(topic.to_owned()).into())
+        .with_partitions(vec![ReassignablePartition::default().with_replicas(replicas)]);
     let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
     assert_eq!(cluster.client(1).await.call(request).await.unwrap().responses[0].partitions[0].error_code, 0);
+}
+
+async fn reassign(cluster: &Cluster, entry: &Value) {
+    let brokers: Vec<i32> = serde_json::from_value(entry["replicas"].clone()).unwrap();
+    alter_reassignment(cluster, &name(entry), Some(&brokers)).await;
     let paths: Vec<String> = serde_json::from_value(entry["log_dirs"].clone()).unwrap();
     for (broker, path) in brokers.into_iter().zip(paths).filter(|(_, path)| path != "any") {
         until("the directory is accepted", async || {

@@ -1,9 +1,13 @@
 //! Log directories that are filling: forecasts, watermarks, their actions, and the advice.
 
 mod advice;
+mod any_full_state;
 mod ballast;
+mod coordinators;
+mod copy_on_write;
 mod early_deletion;
 mod forecast;
+mod inodes;
 mod kafka_tools;
 mod moves;
 mod removal;

@@ -9,9 +9,11 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::{FindCoordinatorRequest, OffsetCommitRequest};
 use kafka_protocol::protocol::StrBytes;
 use quotafs::QuotaDir;
+use quotafs::quota::Limits;
 use serde_json::Value;
 use storage::MetaProperties;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::process::Command;
 use wire::ids::{BrokerId, DirectoryId};
 
@@ -165,4 +167,46 @@ pub(crate) async fn commit(cluster: &Cluster, group: &str, topic: &str, offset: 
         }
     })
     .await;
+}
+
+/// A loopback address that no other test is likely to have.
+pub(crate) fn metrics_address() -> String {
+    format!("127.{}.{}.1:19405", rand::random_range(1..255), rand::random_range(0..255))
+}
+
+pub(crate) async fn scrape(address: &str) -> String {
+    let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), String::new());
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
+    stream.read_to_string(&mut response).await.unwrap();
+    response
+}
+
+/// The value of the first series whose name, after `plimsoll_`, begins with `name`.
+pub(crate) async fn metric(address: &str, name: &str) -> Option<f64> {
+    let metrics = scrape(address).await;
+    let line =
+        metrics.lines().find(|line| line.strip_prefix("plimsoll_").is_some_and(|it| it.starts_with(name)))?;
+    line.rsplit_once(' ')?.1.parse().ok()
+}
+
+pub(crate) fn leave_free_inodes(disk: &QuotaDir, inodes: u64) {
+    let inodes = Some(disk.status().unwrap().mount.used_inodes + inodes);
+    disk.volume().set_limits(Limits { inodes, ..disk.volume().limits() }).unwrap();
+}
+
+/// Creates a topic with one small record in each of its segments. Each record's key is its offset.
+pub(crate) async fn write_small_segments(cluster: &Cluster, topic: &str, segments: usize) {
+    cluster.create_topic_with(topic, &[("segment.ms", "1")]).await;
+    for offset in 0..segments {
+        tokio::time::sleep(std::time::Duration::from_millis(3)).await;
+        cluster.produce_until_accepted(topic, &offset.to_string(), 100).await;
+    }
+}
+
+/// Leaves broker 1 no inodes, and saturates it by a write to a topic of [`write_small_segments`].
+pub(crate) async fn use_up_inodes(cluster: &Cluster, topic: &str) {
+    leave_free_inodes(disk(cluster, 1), 0);
+    tokio::time::sleep(std::time::Duration::from_millis(3)).await;
+    cluster.produce(topic, "refused", 100).await.unwrap_err();
+    until_directory(cluster, 1, 0, "state", "saturated").await;
 }

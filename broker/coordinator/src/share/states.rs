@@ -18,13 +18,24 @@ use crate::journal::{Appended, Content, CoordinatorShard, Entry, Millis, Record,
 /// (`share.coordinator.snapshot.update.records.per.snapshot`).
 const CHANGES_MAX: u32 = 500;
 
-/// A snapshot that lies so many records back is written again, so that the log can be cut. With many
-/// snapshots it may lie further back, or they would be written again and again.
-const RECORDS_BEHIND_MAX: usize = 20_000;
-const RECORDS_BEHIND_PER_SNAPSHOT: usize = 4;
+/// The most snapshots that are renewed together. One at a time could not keep up with many share partitions.
+const RENEWALS_MAX: usize = 64;
 
-/// The log is cut by so many records at least.
-const RECORDS_CUT_MIN: i64 = 5_000;
+/// The obsolete records that the log may keep.
+#[derive(Clone, Copy, Debug)]
+struct Slack {
+    /// A snapshot that lies so many records back is written again, so that the log can be trimmed.
+    behind_max: usize,
+    /// With many snapshots it may lie further back, or they would be written again and again.
+    behind_per_snapshot: usize,
+    /// The log is trimmed by so many records at least.
+    trim_min: i64,
+}
+
+impl Slack {
+    const USUAL: Self = Self { behind_max: 20_000, behind_per_snapshot: 4, trim_min: 5_000 };
+    const SHORT_OF_SPACE: Self = Self { behind_max: 64, behind_per_snapshot: 2, trim_min: 32 };
+}
 
 type Answer<T> = Reply<Result<T, ResponseError>>;
 
@@ -92,6 +103,7 @@ pub struct ShareStates {
     end: Offset,
     /// Up to where the broker was told to cut it.
     cut: Offset,
+    is_short_of_space: bool,
     entries: Vec<Entry<PostCommit>>,
 }
 
@@ -164,6 +176,16 @@ impl ShareStates {
         is_due.then_some(self.cut)
     }
 
+    /// Says whether a replica of the log is on a full disk. The log then keeps few obsolete records.
+    pub fn set_short_of_space(&mut self, is_short: bool, now: Millis) {
+        self.is_short_of_space = is_short;
+        self.renew_oldest(now);
+    }
+
+    const fn slack(&self) -> Slack {
+        if self.is_short_of_space { Slack::SHORT_OF_SPACE } else { Slack::USUAL }
+    }
+
     fn redundant(&self) -> Offset {
         self.snapshots.first().map_or(self.end, |(at, _)| *at)
     }
@@ -208,14 +230,21 @@ impl ShareStates {
         (slot.state, slot.snapshot_at, slot.changes) = (state, at, 0);
     }
 
-    /// Writes the oldest snapshot again when it keeps too much of the log from being deleted.
+    /// Writes the oldest snapshots again when they keep too much of the log from being deleted.
     fn renew_oldest(&mut self, now: Millis) {
-        let Some((at, key)) = self.snapshots.first().cloned() else { return };
-        let behind_max = RECORDS_BEHIND_MAX.max(self.snapshots.len() * RECORDS_BEHIND_PER_SNAPSHOT);
-        if usize::try_from(self.end.0 - at.0).is_ok_and(|behind| behind > behind_max)
-            && let Some(slot) = self.slots.get_mut(&key).filter(|slot| !slot.writing)
-            && let Some(state) = slot.state.clone()
-        {
+        let slack = self.slack();
+        let behind_max = slack.behind_max.max(self.snapshots.len() * slack.behind_per_snapshot);
+        let is_old = |at: Offset| usize::try_from(self.end.0 - at.0).is_ok_and(|behind| behind > behind_max);
+        let old: Vec<_> = self
+            .snapshots
+            .iter()
+            .take(RENEWALS_MAX)
+            .take_while(|(at, _)| is_old(*at))
+            .map(|(_, key)| key.clone())
+            .collect();
+        for key in old {
+            let Some(slot) = self.slots.get_mut(&key).filter(|slot| !slot.writing) else { continue };
+            let Some(state) = slot.state.clone() else { continue };
             slot.writing = true;
             let record = slot.snapshot(&key, &state, now);
             self.push(&key, record, Step::Snapshot { state, reply: None });
@@ -390,12 +419,20 @@ impl CoordinatorShard for ShareStates {
             }
             Step::Update { value, answer } => self.updated(&key, &value, answer, outcome),
         }
+        // Before the waiting operations, or a busy share partition would never be renewed. After a refusal, the
+        // next write or the next call of `set_short_of_space` tries again.
+        if outcome.is_ok() {
+            self.renew_oldest(now);
+        }
         self.advance(&key, now);
-        self.renew_oldest(now);
     }
 
     fn has_errands(&self) -> bool {
-        self.redundant().0 - self.cut.0 >= RECORDS_CUT_MIN
+        self.redundant().0 - self.cut.0 >= self.slack().trim_min
+    }
+
+    fn frees_space(then: &PostCommit) -> bool {
+        matches!(then.1, Step::Snapshot { reply: None, .. } | Step::Deleted { .. })
     }
 }
 

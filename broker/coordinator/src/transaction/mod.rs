@@ -342,6 +342,11 @@ impl CoordinatorShard for Transactions {
     fn has_errands(&self) -> bool {
         !self.endings.is_empty()
     }
+
+    /// An open transaction holds back compaction, tiering and early deletion in its partitions.
+    fn frees_space(then: &PostCommit) -> bool {
+        then.next.as_ref().is_none_or(|next| matches!(next.status, Status::Prepare(_) | Status::Complete(_)))
+    }
 }
 
 /// The former name of [`PostCommit`].

@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 /// The usual size. The files grow beyond it with the metadata.
 pub(crate) const FILE_BYTES: u64 = 4 << 20;
 /// The free space from which the four files may grow. It leaves room for a default ballast.
-const AMPLE_BYTES: u64 = 20 * FILE_BYTES;
+pub(super) const AMPLE_BYTES: u64 = 20 * FILE_BYTES;
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The space that this user may take on the filesystem of `path`; 0 if that is unknown.

@@ -17,6 +17,7 @@ mod envelope;
 mod failure_detector;
 mod fetch;
 mod fetch_snapshot;
+mod full_disk;
 mod health;
 mod incremental_alter_configs;
 mod mutations;
@@ -56,6 +57,8 @@ pub(crate) use bootstrap_servers::other_controllers;
 pub(crate) use capacity::{FILE_BYTES, free_bytes};
 use contacts::Contacts;
 use describe_quorum::Observer;
+use full_disk::ReclaimingDisk;
+pub(crate) use full_disk::{RESERVE_FILE, ReleaseBallast};
 pub(crate) use prior_state::PriorState;
 use quorum_call::{Network, QuorumCallRequest, ReplicaKey};
 use rules::ConfigRules;
@@ -167,7 +170,7 @@ impl ControllerNode {
     /// # Errors
     /// When its log cannot be used.
     pub async fn start(config: &BrokerConfig, settings: ControllerSettings) -> Result<Arc<Self>, StartError> {
-        Self::start_with(config, settings, StartOptions::default(), None).await
+        Self::start_with(config, settings, StartOptions::default(), None, None).await
     }
 
     pub(crate) async fn start_with(
@@ -175,6 +178,7 @@ impl ControllerNode {
         settings: ControllerSettings,
         mut options: StartOptions,
         security: Option<Arc<NodeSecurity>>,
+        release_ballast: Option<ReleaseBallast>,
     ) -> Result<Arc<Self>, StartError> {
         let connector = security.as_ref().map(|security| security.to_controllers()).unwrap_or_default();
         let checkpoint = Checkpoint::beside(&settings.folder);
@@ -183,9 +187,10 @@ impl ControllerNode {
         let is_forced = options.first_producer_id.is_some();
         let election = milliseconds(config.controller_quorum_election_timeout_ms.into());
         let folder = Folder::new(&settings.folder);
+        let disk = ReclaimingDisk::new(folder.clone(), &settings.folder, release_ballast);
         let quorum = QuorumConfig {
             id: NodeId(config.node_id),
-            disk: Arc::new(folder.clone()),
+            disk: Arc::new(disk.clone()),
             file_bytes: capacity::file_bytes(&settings.folder),
             heartbeat: (election / HEARTBEATS).max(Duration::from_millis(10)),
             seed: rand::random(),
@@ -194,6 +199,9 @@ impl ControllerNode {
         let network = Network::new(config.node_id, &settings.cluster_id, connector.clone());
         let contacts = Arc::clone(&network.contacts);
         let member = Member::start_with(quorum, settings.voters, network, options).await?;
+        let filled = disk.clone();
+        // It panics on no path.
+        let _ = tokio::task::spawn_blocking(move || filled.fill_reserve()).await;
         let balance = milliseconds(config.leader_imbalance_check_interval_seconds.saturating_mul(1000));
         let controller = ControllerConfig {
             session_timeout: milliseconds(config.broker_session_timeout_ms.into()),
@@ -210,7 +218,7 @@ impl ControllerNode {
             Controller::start_with(Arc::clone(&member), Arc::new(rules), controller, first_records);
         let (cluster_id, observers) = (settings.cluster_id, Mutex::default());
         let stop = CancellationToken::new();
-        tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder)));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder, disk)));
         tokio::spawn(
             stop.clone().run_until_cancelled_owned(checkpoint::maintain(Arc::clone(&member), checkpoint)),
         );
@@ -283,15 +291,17 @@ impl std::fmt::Debug for ControllerNode {
     }
 }
 
-/// Restores the quorum's files if they are deleted.
-async fn guard(folder: Folder) {
+/// Restores the quorum's files if they are deleted, and its reserve if that was used.
+async fn guard(folder: Folder, disk: ReclaimingDisk) {
     const INTERVAL: Duration = Duration::from_secs(1);
     let mut is_logged = false;
     loop {
         tokio::time::sleep(INTERVAL).await;
         let folder = folder.clone();
+        let disk = disk.clone();
+        let restore = move || folder.restore().inspect(|_| disk.fill_reserve());
         // It panics on no path.
-        let Ok(restored) = tokio::task::spawn_blocking(move || folder.restore()).await else { return };
+        let Ok(restored) = tokio::task::spawn_blocking(restore).await else { return };
         match &restored {
             Ok(restored) if !restored.is_empty() => {
                 tracing::warn!(?restored, "rewrote quorum files that were deleted");

@@ -1,9 +1,10 @@
 //! The description and the bash command of each remedy.
 
 use serde_json::json;
+use wire::ids::BrokerId;
 
 use crate::cli::log_dirs::{bytes, quote};
-use crate::pressure::advice::{Action, Remedy, Risk};
+use crate::pressure::advice::{Action, Remedy, Risk, Target};
 
 pub(super) fn description(remedy: &Remedy) -> String {
     let topic = &remedy.topic;
@@ -14,6 +15,22 @@ pub(super) fn description(remedy: &Remedy) -> String {
                 quote(&target.path.to_string_lossy()),
                 target.broker
             )
+        }
+        Action::CancelMove { partition, .. } => {
+            format!("Cancel the move of {topic}-{partition} into this directory. Its present replicas stay.")
+        }
+        Action::ReleaseHold => {
+            "End `plimsoll hold`, which keeps this directory saturated even when it has space.".to_owned()
+        }
+        Action::DropDamaged { partition, offsets } => {
+            let ranges: Vec<_> = offsets.iter().map(|(first, last)| format!("{first} to {last}")).collect();
+            format!(
+                "Give up the damaged offsets {} of {topic}-{partition}, so that it is compacted.",
+                ranges.join(", ")
+            )
+        }
+        Action::DeleteStray(_) => {
+            format!("Delete a stray log of {topic}. It may be the only copy of its records.")
         }
         Action::Tier => format!("Move the records of {topic} to remote storage, where they stay readable."),
         Action::Compact { .. } => format!("Compact {topic} now. The last record of each key stays."),
@@ -46,16 +63,26 @@ pub(super) fn command(remedy: &Remedy, address: &str) -> String {
     };
     match &remedy.action {
         Action::Move { partition, target, replicas } => {
-            let directory =
-                |id| if id == target.broker { target.path.to_string_lossy() } else { "any".into() };
-            let log_dirs: Vec<_> = replicas.iter().copied().map(directory).collect();
-            let replicas: Vec<_> = replicas.iter().map(|id| id.0).collect();
-            let plan = file([
-                json!({"topic": topic, "partition": partition, "replicas": replicas, "log_dirs": log_dirs}),
-            ]);
+            let plan = reassignment(topic, *partition, target, replicas);
             format!(
                 "kafka-reassign-partitions --bootstrap-server {address} --execute --additional --reassignment-json-file {plan}"
             )
+        }
+        Action::CancelMove { partition, target, replicas } => {
+            let plan = reassignment(topic, *partition, target, replicas);
+            format!(
+                "kafka-reassign-partitions --bootstrap-server {address} --cancel --preserve-throttles --reassignment-json-file {plan}"
+            )
+        }
+        Action::ReleaseHold => format!("plimsoll hold --broker {address} --release"),
+        Action::DropDamaged { partition, .. } => {
+            format!(
+                "plimsoll log-dirs --broker {address} --drop-damaged={}",
+                quote(&format!("{topic}-{partition}"))
+            )
+        }
+        Action::DeleteStray(path) => {
+            format!("plimsoll log-dirs --broker {address} --delete-stray={}", quote(&path.to_string_lossy()))
         }
         Action::Tier => configure("remote.storage.enable=true,local.retention.bytes=0"),
         Action::Compact { has_lag: false } => configure("min.cleanable.dirty.ratio=0"),
@@ -86,6 +113,14 @@ pub(super) fn command(remedy: &Remedy, address: &str) -> String {
             )
         }
     }
+}
+
+/// The file for `kafka-reassign-partitions` that puts one replica into the `target` directory.
+fn reassignment(topic: &str, partition: i32, target: &Target, replicas: &[BrokerId]) -> String {
+    let directory = |id| if id == target.broker { target.path.to_string_lossy() } else { "any".into() };
+    let log_dirs: Vec<_> = replicas.iter().copied().map(directory).collect();
+    let replicas: Vec<_> = replicas.iter().map(|id| id.0).collect();
+    file([json!({"topic": topic, "partition": partition, "replicas": replicas, "log_dirs": log_dirs})])
 }
 
 /// A process substitution that supplies the JSON file of one of Kafka's tools.

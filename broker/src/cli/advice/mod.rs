@@ -2,6 +2,7 @@
 
 mod commands;
 mod groups;
+mod holders;
 mod output;
 mod snapshot;
 
@@ -23,7 +24,7 @@ pub(super) async fn advise(client: &Connection, address: &str, json: bool) -> an
         report.directories.iter().filter(|directory| is_short(directory, &pressure)).collect();
     let mut advice = BrokerAdvice { broker: report.broker, directories: Vec::new() };
     if !short.is_empty() {
-        let snapshot = snapshot::take(client, report.broker, &short).await?;
+        let snapshot = snapshot::take(client, &report, &pressure, &short).await?;
         for directory in short {
             let ranked = snapshot.advise(&directory.path, directory.state == "saturated");
             let measured = pressure.directories.iter().find(|measured| measured.path == directory.path);

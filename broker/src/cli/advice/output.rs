@@ -7,10 +7,11 @@ use serde::Serialize;
 
 use super::commands;
 use crate::api::broker::log_dirs::Directory;
+use crate::cli::forecast::time;
 use crate::cli::log_dirs::{bytes, quote};
 use crate::pressure::advice::groups::Unread;
 use crate::pressure::advice::{Advice, Note, Remedy, Risk};
-use crate::pressure::report::DirectoryPressure;
+use crate::pressure::report::{DirectoryPressure, InodePressure};
 
 /// The indentation of the lines below an option's size.
 const INDENT: &str = "               ";
@@ -29,6 +30,7 @@ pub(super) struct DirectoryAdvice {
     usable_bytes: u64,
     /// The bytes to free until it is online and below the high watermark.
     excess_bytes: Option<u64>,
+    inodes: Option<InodePressure>,
     options: Vec<Suggestion>,
     notes: Vec<String>,
 }
@@ -40,6 +42,10 @@ struct Suggestion {
     description: String,
     command: String,
     freed_bytes: u64,
+    freed_inodes: u64,
+    /// Whether the text shows them.
+    #[serde(skip)]
+    are_inodes_short: bool,
     is_lower_bound: bool,
     unread: Vec<Unread>,
     is_unread_incomplete: bool,
@@ -57,7 +63,9 @@ impl DirectoryAdvice {
             topic: remedy.topic.clone(),
             description: commands::description(remedy),
             command: commands::command(remedy, address),
-            freed_bytes: remedy.freed_bytes,
+            freed_bytes: remedy.freed.bytes,
+            freed_inodes: remedy.freed.inodes,
+            are_inodes_short: measured.is_some_and(DirectoryPressure::is_short_of_inodes),
             is_lower_bound: remedy.is_lower_bound,
             unread: remedy.unread.clone(),
             is_unread_incomplete: remedy.is_unread_incomplete,
@@ -68,13 +76,14 @@ impl DirectoryAdvice {
             total_bytes: directory.total_bytes,
             usable_bytes: directory.usable_bytes,
             excess_bytes: measured.map(|measured| measured.excess_bytes),
+            inodes: measured.and_then(|measured| measured.inodes),
             options: advice.remedies.iter().map(suggest).collect(),
-            notes: advice.notes.iter().map(explain).collect(),
+            notes: advice.notes.iter().map(|note| explain(note, address)).collect(),
         }
     }
 }
 
-fn explain(note: &Note) -> String {
+fn explain(note: &Note, address: &str) -> String {
     match note {
         Note::NoRoomElsewhere => {
             "No other directory of the cluster has room for a replica of this one.".to_owned()
@@ -92,6 +101,38 @@ fn explain(note: &Note) -> String {
             "Retention deletes whole segments, so it cannot free the older half of {topic}. Deleting records can, and \
              a smaller segment.bytes helps from now on."
         ),
+        Note::CleanerOff(topic) => format!("{topic} is not compacted, because log.cleaner.enable is false."),
+        Note::Damaged(partition) => format!(
+            "{partition} has damaged records. It is not compacted or split until they are repaired or given up; \
+             `plimsoll log-dirs` lists them."
+        ),
+        Note::OpenTransaction { partition, transaction, held_bytes } => format!(
+            "A transaction of producer {} in {partition} has been open for at least {}, and keeps {} from compaction \
+             and tiering. If it outlasts its timeout, it hangs, and this aborts it:\n  kafka-transactions \
+             --bootstrap-server {address} abort --topic={} --partition={} --start-offset={}",
+            transaction.producer_id,
+            time(transaction.age_s),
+            bytes(*held_bytes),
+            quote(partition.topic.as_str()),
+            partition.partition,
+            transaction.first_offset
+        ),
+        Note::Leaving(partition) => format!(
+            "{partition} is being reassigned to other brokers. Its space is freed when they have caught up."
+        ),
+        Note::Internal(topic, size_bytes) => format!(
+            "{topic} takes {}. A saturated directory frees its obsolete records by itself. The others go when their \
+             groups or transactional ids are deleted or expire.",
+            bytes(*size_bytes)
+        ),
+        Note::OtherFiles(size_bytes) => format!(
+            "About {} of the filesystem are not this broker's records. Look for other programs' files, snapshots \
+             and deleted segments that await file.delete.delay.ms.",
+            bytes(*size_bytes)
+        ),
+        Note::RemoteStorageFails(problem) => {
+            format!("Tiered storage may not free local segments: {}", problem.escape_debug())
+        }
     }
 }
 
@@ -100,6 +141,8 @@ const fn heading(risk: Risk) -> &'static str {
         Risk::Lossless => "Loses nothing",
         Risk::SupersededRecords => "Deletes superseded records, as the topic allows",
         Risk::ConsumedRecords => "Deletes consumed records",
+        Risk::DamagedRecords => "Gives up records that are damaged on every replica",
+        Risk::StrayLog => "DELETES A STRAY LOG",
         Risk::RemovedSegments => "Gives up files that were removed by hand",
         Risk::OldestRecords => "DELETES THE OLDEST RECORDS, read or not",
         Risk::AllRecords => "DELETES ALL RECORDS of some partitions",
@@ -118,6 +161,14 @@ impl fmt::Display for BrokerAdvice {
             writeln!(f, "{path} of broker {} is {state}: {usable} of {total} are free.", self.broker)?;
             if let Some(excess) = directory.excess_bytes.filter(|bytes| *bytes > 0) {
                 writeln!(f, "With {} more it is online and below its high watermark.", bytes(excess))?;
+            }
+            if let Some(inodes) = directory.inodes.filter(|inodes| inodes.is_short) {
+                writeln!(
+                    f,
+                    "It is short of inodes: {} of {} are free, and it needs {} more. Each segment takes three or four, \
+                     so a larger segment.bytes or segment.ms saves some.",
+                    inodes.free, inodes.total, inodes.excess
+                )?;
             }
             writeln!(
                 f,
@@ -142,6 +193,9 @@ impl fmt::Display for Suggestion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let freed = format!("{}{}", if self.is_lower_bound { ">" } else { "" }, bytes(self.freed_bytes));
         writeln!(f, "  {freed:>11}  {}", self.description)?;
+        if self.are_inodes_short && self.freed_inodes > 0 {
+            writeln!(f, "{INDENT}Frees {} inodes.", self.freed_inodes)?;
+        }
         for Unread { group, records } in &self.unread {
             // A group's name is any text that a client chose.
             let group = quote(&group.escape_debug().to_string());

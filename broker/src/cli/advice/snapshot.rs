@@ -12,25 +12,39 @@ use wire::client::Client;
 use wire::ids::{BrokerId, TopicPartition};
 use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
 
-use super::{SCARCE, groups};
-use crate::api::broker::log_dirs::{Directory, UsageQuery};
+use super::{SCARCE, groups, holders};
+use crate::api::broker::log_dirs::{Directory, Report, UsageQuery};
 use crate::cli::connection::Connection;
 use crate::coordinators::internal_topics::is_internal;
 use crate::pressure::advice::usage::ReplicaUsage;
-use crate::pressure::advice::{Snapshot, Target};
+use crate::pressure::advice::{Snapshot, TOPICS_MAX, Target};
 use crate::pressure::report::PressureReport;
 
-/// The number of topics that are considered in each directory.
-const TOPICS_MAX: usize = 5;
 /// The timeout of each step with another broker. The advice does without a broker that does not respond.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn take(client: &Connection, me: i32, short: &[&Directory]) -> anyhow::Result<Snapshot> {
+pub(super) async fn take(
+    client: &Connection,
+    report: &Report,
+    pressure: &PressureReport,
+    short: &[&Directory],
+) -> anyhow::Result<Snapshot> {
+    let me = report.broker;
     let metadata = client.call(MetadataRequest::default().with_topics(None)).await?;
     let mut described = client.call(DescribeLogDirsRequest::default()).await?.results;
+    let holders = holders::gather(client, &metadata, &described, pressure).await?;
     described.retain(|result| short.iter().any(|directory| directory.path == Path::new(&result.log_dir)));
-    let mut query = UsageQuery { topics: topics(&described, short), ..UsageQuery::default() };
-    let mut snapshot = from_metadata(&metadata, BrokerId(me), &query.topics);
+
+    let mut query = UsageQuery { topics: topics(&described, report, short), ..UsageQuery::default() };
+    if !holders.short_of_inodes.is_empty() {
+        let most_files =
+            UsageQuery { most_segments_in: holders.short_of_inodes.clone(), ..UsageQuery::default() };
+        query
+            .topics
+            .extend(most_files.send(client).await?.into_iter().flatten().map(|replica| replica.topic));
+    }
+    let mut snapshot = Snapshot { holders, ..from_metadata(&metadata, BrokerId(me), &query.topics) };
+
     let others = metadata.brokers.iter().filter(|broker| broker.node_id.0 != me).map(async |broker| {
         let client = client.connect_to(&broker.host, broker.port).await;
         Some((broker.node_id.0, client.ok()?))
@@ -51,15 +65,16 @@ pub(super) async fn take(client: &Connection, me: i32, short: &[&Directory]) -> 
     Ok(snapshot)
 }
 
-async fn within_timeout<T>(step: impl Future<Output = anyhow::Result<T>>) -> Option<T> {
+pub(super) async fn within_timeout<T>(step: impl Future<Output = anyhow::Result<T>>) -> Option<T> {
     timeout(TIMEOUT, step).await.ok()?.ok()
 }
 
-/// The largest topics of each directory, and those with removed files.
-fn topics(described: &[DescribeLogDirsResult], short: &[&Directory]) -> HashSet<String> {
-    let detached = short.iter().flat_map(|directory| &directory.detached);
+/// The largest topics of each directory, and those with removed files or damage.
+fn topics(described: &[DescribeLogDirsResult], report: &Report, short: &[&Directory]) -> HashSet<String> {
+    let detached = short.iter().flat_map(|directory| &directory.detached).map(|log| &log.partition);
+    let partitions = detached.chain(report.damaged.iter().map(|damaged| &damaged.partition));
     let mut topics: HashSet<_> =
-        detached.filter_map(|log| Some(log.partition.rsplit_once('-')?.0.to_owned())).collect();
+        partitions.filter_map(|name| Some(name.rsplit_once('-')?.0.to_owned())).collect();
     for directory in described {
         let mut largest: Vec<_> =
             directory.topics.iter().filter(|topic| !is_internal(topic.name.as_str())).collect();
@@ -153,6 +168,6 @@ fn sizes_only(
 }
 
 /// The protocol has -1 for an unknown size.
-fn size(bytes: i64) -> u64 {
+pub(super) fn size(bytes: i64) -> u64 {
     u64::try_from(bytes).unwrap_or_default()
 }

@@ -119,6 +119,8 @@ impl Transfer {
         }
         // Kafka has no use for the ballast, and may need its space.
         log_dirs.into_iter().try_for_each(storage::remove_ballast)?;
+        // Most filesystems have none, and Kafka ignores one that stays.
+        let _ = std::fs::remove_file(directory.quorum.join(crate::api::controller::RESERVE_FILE));
         Ok(Some(Handover::export(&directory.quorum, &files)?))
     }
 }

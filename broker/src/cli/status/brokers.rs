@@ -63,6 +63,7 @@ async fn add_directories(client: &Client, broker: &mut Broker) -> anyhow::Result
             fill_bytes_per_second: measured.forecast.fill_bytes_per_second,
             seconds_to_full: measured.forecast.seconds_to_full,
             full_soon: measured.is_full_soon,
+            inodes: measured.inodes,
         });
     }
     Ok(())

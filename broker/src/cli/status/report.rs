@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use metadata::pressure::Level;
 use serde::Serialize;
 
+use crate::pressure::report::InodePressure;
 use crate::tiering::RemoteStorageReport;
 
 #[derive(Debug, Default, Serialize)]
@@ -66,6 +67,8 @@ pub(super) struct Directory {
     pub(super) seconds_to_full: Option<u64>,
     /// Whether that is below `log.dir.fill.warning.ms`.
     pub(super) full_soon: bool,
+    /// Absent where the filesystem has no fixed number of them.
+    pub(super) inodes: Option<InodePressure>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -167,8 +170,12 @@ impl Report {
             problems
                 .extend(remote.map(|problem| format!("remote storage on broker {}: {problem}", broker.id)));
             problems.extend(broker.directories.iter().filter_map(|directory| {
+                let short = directory.inodes.filter(|inodes| inodes.is_short);
+                let inodes = short
+                    .map(|it| format!(": {} of {} inodes are free", it.free, it.total))
+                    .unwrap_or_default();
                 Some(format!(
-                    "{} on broker {} is {}",
+                    "{} on broker {} is {}{inodes}",
                     directory.path.display(),
                     broker.id,
                     directory.problem()?

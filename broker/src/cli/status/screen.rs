@@ -129,14 +129,9 @@ fn directories(brokers: &[Broker]) -> Table {
         let used = percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent}%"));
         let left = directory.seconds_to_full.filter(|_| directory.state == "online");
         let (left, path) = (left.map_or_else(|| "-".to_owned(), time), directory.path.to_string_lossy());
-        line([
-            &id.to_string(),
-            directory.problem().unwrap_or("online"),
-            &used,
-            &bytes(usable_bytes),
-            &left,
-            &path,
-        ])
+        let short = directory.inodes.filter(|inodes| inodes.is_short);
+        let free = short.map_or_else(|| bytes(usable_bytes), |inodes| format!("{} inodes", inodes.free));
+        line([&id.to_string(), directory.problem().unwrap_or("online"), &used, &free, &left, &path])
     });
     Table {
         header: line(["broker", "disk", "used", "free", "time to full", "directory"]),

@@ -1,6 +1,7 @@
 //! Ranks the ways to free space in one log directory, from harmless to destructive.
 
 pub(crate) mod groups;
+pub(crate) mod holders;
 pub(crate) mod superseded;
 #[cfg(test)]
 mod tests;
@@ -9,7 +10,7 @@ pub(crate) mod usage;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use wire::ids::{BrokerId, TopicPartition};
@@ -18,9 +19,12 @@ use super::moves::plan::Candidate;
 pub(crate) use super::moves::plan::{Target, Targets};
 use crate::coordinators::internal_topics::is_internal;
 use groups::{GroupOffsets, Unread};
+use holders::Holders;
 use topic::TopicAdvisor;
-use usage::ReplicaUsage;
+use usage::{Freed, OpenTransaction, ReplicaUsage};
 
+/// The number of topics that are considered in each directory, by size and by segments.
+pub(crate) const TOPICS_MAX: usize = 5;
 /// The most moves that are suggested.
 const MOVES_MAX: usize = 5;
 
@@ -33,6 +37,7 @@ pub(crate) struct Snapshot {
     /// Its `source` is the broker that the advice is for.
     pub(crate) targets: Targets,
     pub(crate) groups: GroupOffsets,
+    pub(crate) holders: Holders,
 }
 
 /// The harm that an option does, the least first.
@@ -42,9 +47,11 @@ pub(crate) enum Risk {
     Lossless,
     SupersededRecords,
     ConsumedRecords,
+    DamagedRecords,
     RemovedSegments,
     OldestRecords,
     AllRecords,
+    StrayLog,
     WholeTopic,
 }
 
@@ -57,6 +64,20 @@ pub(crate) enum Action {
         target: Target,
         replicas: Vec<BrokerId>,
     },
+    /// Cancels the move of a replica into the directory. `replicas` are the brokers that it was to have.
+    CancelMove {
+        partition: i32,
+        target: Target,
+        replicas: Vec<BrokerId>,
+    },
+    /// Ends `plimsoll hold`.
+    ReleaseHold,
+    /// `offsets` has the first and the last offset of each damaged range.
+    DropDamaged {
+        partition: i32,
+        offsets: Vec<(i64, i64)>,
+    },
+    DeleteStray(PathBuf),
     /// Enables tiered storage.
     Tier,
     Compact {
@@ -80,14 +101,14 @@ pub(crate) struct Remedy {
     pub(crate) risk: Risk,
     pub(crate) topic: String,
     pub(crate) action: Action,
-    pub(crate) freed_bytes: u64,
+    pub(crate) freed: Freed,
     pub(crate) is_lower_bound: bool,
     pub(crate) unread: Vec<Unread>,
     /// Whether other groups may lose records too, or these may lose more.
     pub(crate) is_unread_incomplete: bool,
 }
 
-/// The reason why an option that an operator would expect is not offered.
+/// Something that holds space, or the reason why an option that an operator would expect is not offered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Note {
     NoRoomElsewhere,
@@ -97,6 +118,23 @@ pub(crate) enum Note {
     NotRolled(String, u64),
     /// Retention deletes whole segments, and the topic's oldest are too large for a shorter one.
     LargeSegments(String),
+    /// `log.cleaner.enable` keeps the topic from being compacted.
+    CleanerOff(String),
+    Damaged(TopicPartition),
+    /// Compaction and tiering stop at the transaction's first record.
+    OpenTransaction {
+        partition: TopicPartition,
+        transaction: OpenTransaction,
+        held_bytes: u64,
+    },
+    /// The replica leaves the directory when its reassignment completes.
+    Leaving(TopicPartition),
+    /// The size of an internal topic that takes much of the directory.
+    Internal(String, u64),
+    /// The space of the filesystem that is not in the broker's logs.
+    OtherFiles(u64),
+    /// Local segments cannot be offloaded, for this reason.
+    RemoteStorageFails(String),
 }
 
 /// The advice for one directory.
@@ -112,12 +150,18 @@ impl Snapshot {
             replica.broker == self.targets.source.0 && replica.directory == directory
         };
         // Deleting from an internal topic would lose committed offsets and transactions.
-        let here: Vec<_> =
-            self.replicas.iter().filter(is_here).filter(|it| !is_internal(&it.topic)).collect();
+        let (internal, here): (Vec<_>, Vec<_>) =
+            self.replicas.iter().filter(is_here).partition(|it| is_internal(&it.topic));
         let mut advice = Advice { remedies: self.moves(directory, here.clone()), notes: Vec::new() };
         if advice.remedies.is_empty() {
             advice.notes.push(Note::NoRoomElsewhere);
         }
+        for replica in internal.into_iter().filter(|replica| !replica.damage.is_empty()) {
+            advice.notes.push(Note::Damaged(TopicPartition::new(&replica.topic, replica.partition)));
+            advice.remedies.extend(topic::drop_damaged(replica));
+        }
+        self.holders.advise(self.targets.source.0, directory, is_saturated, &mut advice);
+
         let mut topics = BTreeMap::<&str, Vec<_>>::new();
         for replica in here {
             topics.entry(&replica.topic).or_default().push(replica);
@@ -125,8 +169,15 @@ impl Snapshot {
         for (topic, here) in topics {
             TopicAdvisor { snapshot: self, topic, here, is_saturated }.advise(&mut advice);
         }
-        advice.remedies.retain(|remedy| remedy.freed_bytes > 0);
-        advice.remedies.sort_by_key(|it| (it.risk, !it.unread.is_empty(), Reverse(it.freed_bytes)));
+        let counts_inodes = self.holders.short_of_inodes.iter().any(|short| short == directory);
+        let gain = |remedy: &Remedy| if counts_inodes { remedy.freed.inodes } else { remedy.freed.bytes };
+        let is_useful = |it: &Remedy| it.freed != Freed::default() || it.action == Action::ReleaseHold;
+        advice.remedies.retain(is_useful);
+        // Undoing the cause comes before moving other replicas out of its way.
+        let is_undoing = |it: &Remedy| matches!(it.action, Action::CancelMove { .. } | Action::ReleaseHold);
+        advice
+            .remedies
+            .sort_by_key(|it| (it.risk, !is_undoing(it), !it.unread.is_empty(), Reverse(gain(it))));
         advice
     }
 
@@ -134,27 +185,30 @@ impl Snapshot {
     fn moves(&self, directory: &Path, mut here: Vec<&ReplicaUsage>) -> Vec<Remedy> {
         let (source, mut targets) = (self.targets.source, self.targets.leaving(directory));
         here.retain(|replica| {
-            !replica.is_detached() && (replica.segments.is_empty() || replica.size_bytes() > 0)
+            !replica.is_detached()
+                && (replica.segments.is_empty() || replica.size_bytes() > 0)
+                && replica.damage.is_empty()
+                && !self.holders.is_moving(&replica.topic, replica.partition)
         });
-        here.sort_by_key(|replica| Reverse(replica.disk_bytes()));
+        here.sort_by_key(|replica| Reverse(replica.space().bytes));
         let plan = |replica: &ReplicaUsage| {
             let partition = TopicPartition::new(&replica.topic, replica.partition);
             let replicas = self.assignments.get(&partition)?.clone();
             let candidate =
-                Candidate { partition, bytes: replica.disk_bytes().max(replica.size_bytes()), replicas };
+                Candidate { partition, bytes: replica.space().bytes.max(replica.size_bytes()), replicas };
             let target = targets.reserve(&candidate)?;
             let replicas =
                 candidate.replicas.iter().map(|id| if *id == source { target.broker } else { *id }).collect();
             let action = Action::Move { partition: replica.partition, target, replicas };
-            Some(Remedy::new(Risk::Lossless, &replica.topic, action, replica.disk_bytes()))
+            Some(Remedy::new(Risk::Lossless, &replica.topic, action, replica.space()))
         };
         here.into_iter().filter_map(plan).take(MOVES_MAX).collect()
     }
 }
 
 impl Remedy {
-    fn new(risk: Risk, topic: &str, action: Action, freed_bytes: u64) -> Self {
+    fn new(risk: Risk, topic: &str, action: Action, freed: Freed) -> Self {
         let (topic, unread) = (topic.to_owned(), Vec::new());
-        Self { risk, topic, action, freed_bytes, is_lower_bound: false, unread, is_unread_incomplete: false }
+        Self { risk, topic, action, freed, is_lower_bound: false, unread, is_unread_incomplete: false }
     }
 }

@@ -11,6 +11,7 @@ fn replica(broker: i32, topic: &str, partition: i32, segments: i64) -> ReplicaUs
         next_offset: index * 100,
         size_bytes: 10 * MIB,
         disk_bytes: 10 * MIB,
+        inodes: 3,
         is_removed: false,
     };
     ReplicaUsage {
@@ -35,7 +36,7 @@ fn snapshot(replicas: Vec<ReplicaUsage>) -> Snapshot {
 fn summary(snapshot: &Snapshot, is_saturated: bool) -> Vec<(Risk, u64, Vec<u64>)> {
     let remedies = snapshot.advise(Path::new("/d"), is_saturated).remedies.into_iter();
     remedies
-        .map(|it| (it.risk, it.freed_bytes / MIB, it.unread.iter().map(|it| it.records).collect()))
+        .map(|it| (it.risk, it.freed.bytes / MIB, it.unread.iter().map(|it| it.records).collect()))
         .collect()
 }
 

@@ -2,7 +2,9 @@
 
 use std::collections::HashSet;
 
-use super::usage::{Cut, ReplicaUsage};
+use wire::ids::TopicPartition;
+
+use super::usage::{Cut, Freed, ReplicaUsage, SegmentUsage};
 use super::{Action, Advice, Note, Remedy, Risk, Snapshot};
 
 pub(super) struct TopicAdvisor<'a> {
@@ -19,9 +21,12 @@ impl<'a> TopicAdvisor<'a> {
         if first.can_tier {
             advice.remedies.push(self.tier());
         }
-        if first.compacts {
+        if first.compacts && first.is_cleaner_off {
+            advice.notes.push(Note::CleanerOff(self.topic.to_owned()));
+        } else if first.compacts {
             self.compact(advice, first.has_compaction_lag);
         }
+        self.here.iter().for_each(|replica| self.name_obstacles(replica, advice));
         if first.compacts && !first.deletes {
             advice.notes.push(Note::OnlyCompacted(self.topic.to_owned()));
         }
@@ -35,33 +40,64 @@ impl<'a> TopicAdvisor<'a> {
         }
         if first.deletes || first.compacts {
             let retain = self.retain(!first.deletes);
-            if retain.freed_bytes == 0 && first.deletes && self.here.iter().any(|it| it.size_bytes() > 0) {
+            if retain.freed.bytes == 0 && first.deletes && self.here.iter().any(|it| it.size_bytes() > 0) {
                 advice.notes.push(Note::LargeSegments(self.topic.to_owned()));
             }
             advice.remedies.push(retain);
         }
         advice.remedies.extend(self.here.iter().map(|replica| self.confirm_removal(replica)));
-        let freed_bytes = self.here.iter().map(|replica| replica.disk_bytes()).sum();
-        let deletion = Remedy::new(Risk::WholeTopic, self.topic, Action::DeleteTopic, freed_bytes);
+        let freed = self.here.iter().map(|replica| replica.space()).sum();
+        let deletion = Remedy::new(Risk::WholeTopic, self.topic, Action::DeleteTopic, freed);
         advice.remedies.push(self.on_every_broker(deletion, |replica| Some(replica.high_watermark)));
+    }
+
+    /// Names what keeps compaction or tiering from freeing a replica's space.
+    fn name_obstacles(&self, replica: &ReplicaUsage, advice: &mut Advice) {
+        let partition = TopicPartition::new(self.topic, replica.partition);
+        if let Some(transaction) = replica.open_transaction.filter(|_| replica.compacts || replica.is_tiered)
+        {
+            let held_bytes = replica.bytes_behind(transaction.first_offset);
+            advice.notes.push(Note::OpenTransaction {
+                partition: partition.clone(),
+                transaction,
+                held_bytes,
+            });
+        }
+        if replica.damage.is_empty() {
+            return;
+        }
+        advice.notes.push(Note::Damaged(partition));
+        advice.remedies.extend(drop_damaged(replica));
     }
 
     /// A saturated directory also offloads the active segments.
     fn tier(&self) -> Remedy {
         let offloaded = |replica: &&ReplicaUsage| {
             let active = replica.segments.last()?;
-            replica.cut_while(|segment| self.is_saturated || segment != active)
+            let stable_offset = replica.open_transaction.map_or(i64::MAX, |open| open.first_offset);
+            replica.cut_while(|segment| {
+                (self.is_saturated || segment != active) && segment.next_offset <= stable_offset
+            })
         };
         let attached = self.here.iter().filter(|replica| !replica.is_detached());
-        let freed_bytes = attached.filter_map(offloaded).map(|cut| cut.freed_bytes).sum();
-        Remedy::new(Risk::Lossless, self.topic, Action::Tier, freed_bytes)
+        let freed = attached.filter_map(offloaded).map(|cut| cut.freed).sum();
+        Remedy::new(Risk::Lossless, self.topic, Action::Tier, freed)
     }
 
     fn compact(&self, advice: &mut Advice, has_lag: bool) {
-        let gains = || self.here.iter().filter_map(|replica| replica.compaction);
+        let gains = || {
+            self.here
+                .iter()
+                .filter(|replica| replica.damage.is_empty())
+                .filter_map(|replica| replica.compaction)
+        };
         let freed_bytes = gains().map(|gain| gain.bytes).sum();
-        let remedy =
-            Remedy::new(Risk::SupersededRecords, self.topic, Action::Compact { has_lag }, freed_bytes);
+        let remedy = Remedy::new(
+            Risk::SupersededRecords,
+            self.topic,
+            Action::Compact { has_lag },
+            Freed::bytes(freed_bytes),
+        );
         advice.remedies.push(Remedy { is_lower_bound: gains().any(|gain| gain.is_lower_bound), ..remedy });
         let active = self.here.iter().filter_map(|replica| replica.segments.last());
         let active_bytes = active.map(|segment| segment.size_bytes).sum();
@@ -78,31 +114,26 @@ impl<'a> TopicAdvisor<'a> {
         };
         let cuts: Vec<(&ReplicaUsage, Cut)> = attached.filter_map(cut).collect();
         let offsets = cuts.iter().map(|(replica, cut)| (replica.partition, cut.start_offset)).collect();
-        let freed_bytes = cuts.iter().map(|(_, cut)| cut.freed_bytes).sum();
-        let remedy = Remedy::new(risk, self.topic, Action::DeleteRecords(offsets), freed_bytes);
+        let freed = cuts.iter().map(|(_, cut)| cut.freed).sum();
+        let remedy = Remedy::new(risk, self.topic, Action::DeleteRecords(offsets), freed);
         self.with_losses(remedy, cuts.iter().map(|(replica, cut)| (*replica, cut.start_offset)))
     }
 
     /// `retention.bytes` at half of the largest replica. Unlike a time, a size has a predictable effect.
     fn retain(&self, is_only_compacted: bool) -> Remedy {
         let bytes = self.here.iter().map(|replica| replica.size_bytes()).max().unwrap_or_default() / 2;
-        let freed_bytes =
-            self.here.iter().filter_map(|it| it.cut_to_size(bytes)).map(|cut| cut.freed_bytes).sum();
-        let remedy = Remedy::new(
-            Risk::OldestRecords,
-            self.topic,
-            Action::Retain { bytes, is_only_compacted },
-            freed_bytes,
-        );
+        let freed = self.here.iter().filter_map(|it| it.cut_to_size(bytes)).map(|cut| cut.freed).sum();
+        let remedy =
+            Remedy::new(Risk::OldestRecords, self.topic, Action::Retain { bytes, is_only_compacted }, freed);
         self.on_every_broker(remedy, |replica| Some(replica.cut_to_size(bytes)?.start_offset))
     }
 
     fn confirm_removal(&self, replica: &ReplicaUsage) -> Remedy {
         let removed = || replica.segments.iter().filter(|segment| segment.is_removed);
-        let freed_bytes = removed().map(|segment| segment.disk_bytes).sum();
+        let freed = removed().map(SegmentUsage::space).sum();
         let action = Action::ConfirmRemoval { partition: replica.partition };
         let last = removed().next_back().map(|segment| (replica, segment.next_offset));
-        self.with_losses(Remedy::new(Risk::RemovedSegments, self.topic, action, freed_bytes), last)
+        self.with_losses(Remedy::new(Risk::RemovedSegments, self.topic, action, freed), last)
     }
 
     /// Adds the losses of a remedy that also applies to the topic's partitions in other directories.
@@ -125,4 +156,13 @@ impl<'a> TopicAdvisor<'a> {
         let groups = &self.snapshot.groups;
         Remedy { unread: groups.unread(cuts), is_unread_incomplete: groups.is_incomplete, ..remedy }
     }
+}
+
+/// Giving up unrepairable records lets compaction continue. Its gain counts as freed.
+pub(super) fn drop_damaged(replica: &ReplicaUsage) -> Option<Remedy> {
+    let gain = replica.compaction.filter(|_| replica.damage.iter().any(|damage| damage.is_unrepairable))?;
+    let offsets = replica.damage.iter().map(|damage| (damage.first_offset, damage.end_offset - 1)).collect();
+    let action = Action::DropDamaged { partition: replica.partition, offsets };
+    let remedy = Remedy::new(Risk::DamagedRecords, &replica.topic, action, Freed::bytes(gain.bytes));
+    Some(Remedy { is_lower_bound: gain.is_lower_bound, ..remedy })
 }

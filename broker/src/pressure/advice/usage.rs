@@ -33,6 +33,38 @@ pub(crate) struct ReplicaUsage {
     /// For some offsets, the size of the records that precede each in its segment.
     pub(crate) positions: Vec<(i64, u64)>,
     pub(crate) compaction: Option<CompactionGain>,
+    #[serde(default)]
+    pub(crate) other_inodes: u64,
+    /// The size of the records that a split can move out of a segment. Earlier releases state no limit.
+    #[serde(default)]
+    pub(crate) split_bytes_max: Option<u64>,
+    /// Whether `log.cleaner.enable` is off.
+    #[serde(default)]
+    pub(crate) is_cleaner_off: bool,
+    #[serde(default)]
+    pub(crate) is_tiered: bool,
+    /// The damaged ranges, in order.
+    #[serde(default)]
+    pub(crate) damage: Vec<DamagedRange>,
+    #[serde(default)]
+    pub(crate) open_transaction: Option<OpenTransaction>,
+}
+
+/// Damaged records, which stop the compaction and the splitting of their log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DamagedRange {
+    pub(crate) first_offset: i64,
+    pub(crate) end_offset: i64,
+    pub(crate) is_unrepairable: bool,
+}
+
+/// The oldest open transaction of a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OpenTransaction {
+    pub(crate) producer_id: i64,
+    pub(crate) first_offset: i64,
+    /// The time for which the broker has seen it.
+    pub(crate) age_s: u64,
 }
 
 /// The space of one segment.
@@ -43,6 +75,8 @@ pub(crate) struct SegmentUsage {
     pub(crate) size_bytes: u64,
     /// The space that deleting it frees.
     pub(crate) disk_bytes: u64,
+    #[serde(default)]
+    pub(crate) inodes: u64,
     /// Whether its file was removed under the running broker.
     pub(crate) is_removed: bool,
 }
@@ -55,11 +89,39 @@ pub(crate) struct CompactionGain {
     pub(crate) is_lower_bound: bool,
 }
 
+/// An amount of space.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Freed {
+    pub(crate) bytes: u64,
+    pub(crate) inodes: u64,
+}
+
+impl Freed {
+    pub(super) const fn bytes(bytes: u64) -> Self {
+        Self { bytes, inodes: 0 }
+    }
+}
+
+impl std::iter::Sum for Freed {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, it| Self {
+            bytes: sum.bytes + it.bytes,
+            inodes: sum.inodes + it.inodes,
+        })
+    }
+}
+
 /// The deletion of a replica's oldest records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Cut {
     pub(super) start_offset: i64,
-    pub(super) freed_bytes: u64,
+    pub(super) freed: Freed,
+}
+
+impl SegmentUsage {
+    pub(super) const fn space(&self) -> Freed {
+        Freed { bytes: self.disk_bytes, inodes: self.inodes }
+    }
 }
 
 impl ReplicaUsage {
@@ -67,8 +129,19 @@ impl ReplicaUsage {
         self.segments.iter().map(|segment| segment.size_bytes).sum()
     }
 
-    pub(super) fn disk_bytes(&self) -> u64 {
-        self.other_bytes + self.segments.iter().map(|segment| segment.disk_bytes).sum::<u64>()
+    /// The space that deleting it frees.
+    pub(super) fn space(&self) -> Freed {
+        let other = Freed { bytes: self.other_bytes, inodes: self.other_inodes };
+        self.segments.iter().map(SegmentUsage::space).chain([other]).sum()
+    }
+
+    /// The size of the segments that end behind `offset`.
+    pub(super) fn bytes_behind(&self, offset: i64) -> u64 {
+        self.segments
+            .iter()
+            .filter(|segment| segment.next_offset > offset)
+            .map(|segment| segment.size_bytes)
+            .sum()
     }
 
     pub(super) fn is_detached(&self) -> bool {
@@ -81,8 +154,8 @@ impl ReplicaUsage {
         let deleted =
             segments.take_while(|segment| segment.next_offset <= self.high_watermark && is_deleted(segment));
         deleted.fold(None, |cut: Option<Cut>, segment| {
-            let freed_bytes = cut.map_or(0, |cut| cut.freed_bytes) + segment.disk_bytes;
-            Some(Cut { start_offset: segment.next_offset, freed_bytes })
+            let freed = cut.map(|cut| cut.freed).into_iter().chain([segment.space()]).sum();
+            Some(Cut { start_offset: segment.next_offset, freed })
         })
     }
 
@@ -100,8 +173,11 @@ impl ReplicaUsage {
         self.cut_while(|segment| segment.next_offset <= offset).or_else(|| {
             let (_, freed_bytes) = *self.positions.iter().find(|(known, _)| *known == offset)?;
             let kept_bytes = self.segments.first()?.size_bytes.saturating_sub(freed_bytes);
-            let is_trimmed = freed_bytes >= TRIM_BYTES_MIN.max(kept_bytes / TRIM_COPY_RATIO_MAX);
-            (is_saturated && is_trimmed).then_some(Cut { start_offset: offset, freed_bytes })
+            let is_trimmed = freed_bytes >= TRIM_BYTES_MIN.max(kept_bytes / TRIM_COPY_RATIO_MAX)
+                && self.split_bytes_max.is_none_or(|bytes_max| kept_bytes <= bytes_max)
+                && self.damage.iter().all(|damage| damage.end_offset <= offset);
+            (is_saturated && is_trimmed)
+                .then_some(Cut { start_offset: offset, freed: Freed::bytes(freed_bytes) })
         })
     }
 }

@@ -122,12 +122,13 @@ impl ReplicaManager {
         let mut attempt =
             self.attempt(partition, if decides { Unsupplied::DropUnsynced } else { Unsupplied::Keep });
         let name = partition.name();
+        let mut outcome = Ok(());
         let is_awaited = |source: Option<BrokerId>| {
             source
                 .is_none_or(|id| assignment.as_ref().is_some_and(|it| electable(it).any(|other| other == id)))
         };
 
-        for Damage { offsets, .. } in partition.log().damage() {
+        for Damage { offsets, .. } in partition.log().damage_in_repair_order() {
             let dropped_before = attempt.repairer.dropped().len();
             let result = attempt.repairer.repair(&offsets).await;
             let dropped = attempt.repairer.dropped().get(dropped_before..).unwrap_or_default();
@@ -143,7 +144,8 @@ impl ReplicaManager {
                 Ok(()) => {
                     tracing::info!(partition = %name, first_offset, last_offset, "repaired damaged records")
                 }
-                Err(RepairError::Log(error)) => return Err(error),
+                // A lack of room for one range does not keep the others from being tried.
+                Err(RepairError::Log(error)) => outcome = outcome.and(Err(error)),
                 Err(_) if attempt.unreachable().any(is_awaited) => {}
                 Err(_) if partition.log().mark_unrepairable(&offsets) => tracing::error!(
                     partition = %name, first_offset, last_offset, unreachable = ?attempt.unreachable_names(),
@@ -153,7 +155,7 @@ impl ReplicaManager {
                 Err(_) => {}
             }
         }
-        Ok(())
+        outcome
     }
 
     /// Repairs what the other copies can supply and drops the rest. Returns the dropped ranges, also on failure.
@@ -165,7 +167,7 @@ impl ReplicaManager {
         let mut attempt =
             self.attempt(partition, if force { Unsupplied::ForceDrop } else { Unsupplied::Drop });
         let mut result = Ok(());
-        for damage in partition.log().damage() {
+        for damage in partition.log().damage_in_repair_order() {
             result = result.and(attempt.repairer.repair(&damage.offsets).await);
         }
         log_dropped(
@@ -178,7 +180,9 @@ impl ReplicaManager {
             RepairError::Undecidable(_) => DropError::Undecidable(error),
             error => DropError::Other(error),
         });
-        (attempt.repairer.dropped().to_vec(), result)
+        let mut dropped = attempt.repairer.dropped().to_vec();
+        dropped.sort_by_key(|offsets| offsets.start);
+        (dropped, result)
     }
 
     fn attempt<'a>(&self, partition: &'a Partition, unsupplied: Unsupplied) -> Attempt<'a> {

@@ -1,13 +1,15 @@
 //! Space held back in every log directory for administration on a full disk, as the KIP asks.
 //!
-//! One file is both the ballast and the marker of a saturated directory. Letting go of it is a rename and a
-//! cut, which need no space at all, so that the marker can always be set:
+//! One file is both the ballast and the marker of a saturated directory. Releasing it is a rename and a
+//! truncation, so the marker needs no inode or block:
 //!
 //! | file | meaning |
 //! |---|---|
 //! | `.plimsoll_ballast` | the directory was online; the file's blocks are the ballast |
 //! | `.plimsoll_saturated` | the directory is saturated; the file is empty |
+//! | `.plimsoll_ballast_inode_NN` | empty files, which hold inodes while the directory is online |
 
+mod inodes;
 mod scale;
 pub(super) mod substitute;
 
@@ -19,9 +21,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::space::Space;
 use crate::FileError;
 use crate::log::io::{self, DiskFile};
 use crate::log::presence::Identity;
+
+pub(super) use inodes::RESERVE_INODE;
 
 const BALLAST: &str = ".plimsoll_ballast";
 const MARKER: &str = ".plimsoll_saturated";
@@ -53,8 +58,10 @@ pub fn ballast_bytes(directory: &Path, beside: &Path) -> u64 {
 /// # Errors
 /// When the directory cannot be written.
 pub fn remove_ballast(directory: &Path) -> Result<(), FileError> {
-    io::remove(&directory.join(BALLAST))?;
-    Ballast::new(directory, 0).unmark()
+    let ballast = Ballast::new(directory, 0);
+    io::remove(&ballast.path())?;
+    ballast.release_inodes()?;
+    ballast.unmark()
 }
 
 impl Ballast {
@@ -95,9 +102,10 @@ impl Ballast {
     /// written of it is removed again.
     pub(super) fn hold(&self) -> Result<(), FileError> {
         let size_bytes = self.size_bytes();
+        self.hold_inodes()?;
         if self.held_bytes() != size_bytes || size_bytes == 0 {
             let written = DiskFile::create(self.path()).and_then(|file| write(&file, 0, size_bytes));
-            written.inspect_err(|_| drop(io::remove(&self.path())))?;
+            written.inspect_err(|_| drop(io::remove(&self.path()).and(self.release_inodes())))?;
         }
         io::sync_folder(&self.directory)
     }
@@ -111,14 +119,26 @@ impl Ballast {
 
     /// Gives the ballast's space back, and leaves the marker.
     pub(super) fn release(&self) -> Result<(), FileError> {
+        self.release_inodes()?;
         match io::rename(&self.path(), &self.marker()) {
+            Ok(()) => io::truncate(&self.marker())?,
             Err(error) if io::is_not_found(&error) => drop(DiskFile::create(self.marker())?),
-            renamed => {
-                renamed?;
-                DiskFile::open(self.marker())?.truncate(0)?;
+            // A copy-on-write filesystem needs space for a rename.
+            Err(error) if io::is_full(&error) => {
+                io::truncate(&self.path())?;
+                self.publish_freed();
+                io::rename(&self.path(), &self.marker())?;
             }
+            Err(error) => return Err(error),
         }
+        self.publish_freed();
         io::sync_folder(&self.directory)
+    }
+
+    fn publish_freed(&self) {
+        if let Ok(space) = Space::of(&self.directory) {
+            space.publish_freed(&self.directory);
+        }
     }
 
     /// Whether someone has removed it.

@@ -7,7 +7,7 @@ use parking_lot::MutexGuard;
 use rustix::io::Errno;
 
 use super::space::{self, Space};
-use super::{DirectoryStatus, DirectoryUnavailable, Event, LogDirectory, ReserveUse, State};
+use super::{DirectoryStatus, DirectoryUnavailable, Event, Inodes, LogDirectory, ReserveUse, State, sharing};
 use crate::FileError;
 use crate::log::io;
 
@@ -87,8 +87,8 @@ impl LogDirectory {
                 return Err(DirectoryUnavailable { path, state, reason });
             }
             let event = self.event_of(&error);
-            // There may be room again already: two directories on one filesystem fill together, and the first
-            // gives its ballast back. Then the next attempt succeeds, or all of them show that the filesystem
+            // There may be room again already: two writes fail together, and the first
+            // has the ballast released. Then the next attempt succeeds, or all of them show that the filesystem
             // lies. Only a sync that succeeds after one that failed shows nothing.
             let may_be_over = event == Event::Failed
                 && error.operation != io::SYNC
@@ -103,11 +103,41 @@ impl LogDirectory {
 
     /// Changes the state after an I/O error, if that is due, and gives the ballast back to a full disk.
     pub(super) fn handle_error(&self, event: Event, error: &FileError) {
+        if event == Event::NoSpace {
+            self.saturate(&error.to_string());
+        } else {
+            self.enter(&self.changing(), event, Some(&error.to_string()));
+        }
+    }
+
+    /// Saturates an online directory, and those that share its space. Returns whether it was online.
+    pub(crate) fn saturate(&self, cause: &str) -> bool {
+        if self.state() != State::Online {
+            return false;
+        }
+        let lacks_inodes = self.look().is_some_and(|space| space.lacks_inodes());
+        let reason =
+            if lacks_inodes { format!("its filesystem has no free inodes: {cause}") } else { cause.into() };
+        let mut sharers = self.sharers(State::Online);
+        if self.enter(&self.changing(), Event::NoSpace, Some(&reason)).is_none() {
+            return false;
+        }
+
+        // All refuse their producers before any releases space.
+        let reason = sharing::shared_reason(&self.path);
+        sharers.retain(|other| other.enter(&other.changing(), Event::NoSpace, Some(&reason)).is_some());
+        let all = || sharers.iter().map(Arc::as_ref).chain([self]);
+        all().for_each(Self::release_ballast);
+        all().for_each(Self::count_shared_reserve);
+        true
+    }
+
+    fn release_ballast(&self) {
         let changing = self.changing();
-        if self.enter(&changing, event, Some(&error.to_string())) != Some(State::Saturated) {
+        if self.state() != State::Saturated {
             return;
         }
-        match self.ballast.release() {
+        match self.stall.activity.track(|| self.ballast.release()) {
             Ok(()) => {}
             // With no ballast there may be no room for the marker either. A restart then finds the disk full
             // by itself.
@@ -145,6 +175,7 @@ impl LogDirectory {
         }
         debug_assert!(before != State::Offline, "only a restart brings an offline directory back");
         self.reserve.reset();
+        self.sharing.reset();
         self.state.store(state as u8, Ordering::Release);
         self.is_impaired.store(state != State::Online, Ordering::Relaxed);
         let reason: Option<Arc<str>> = reason.map(Into::into);
@@ -190,6 +221,7 @@ impl LogDirectory {
         let (space, ballast_bytes) =
             self.stall.activity.track(|| (Space::of(&self.path), self.ballast.held_bytes()));
         let space = space.ok()?;
+        *self.space.lock() = space;
         self.statuses.send_if_modified(|all| {
             if let Some(status) = all.get_mut(self.index) {
                 status.total_bytes = space.total_bytes;
@@ -200,6 +232,24 @@ impl LogDirectory {
             false
         });
         Some(space)
+    }
+
+    /// The space at the last [`look`](Self::look).
+    pub(crate) fn last_space(&self) -> Space {
+        *self.space.lock()
+    }
+
+    /// `None` where the filesystem has no fixed number of them.
+    pub(crate) fn inodes(&self) -> Option<Inodes> {
+        let space = self.last_space();
+        let ballast = if self.state() == State::Online { self.ballast.inodes() } else { 0 };
+        let needed_to_return = self.whole_of(self.own_return_inodes());
+        Some(Inodes { total: space.total_inodes, free: space.free_inodes?, ballast, needed_to_return })
+    }
+
+    /// Makes the filesystem report the space that was freed.
+    pub(crate) fn publish_freed_space(&self) {
+        self.stall.activity.track(|| self.last_space().publish_freed(&self.path));
     }
 
     /// Whether it takes no new replicas.

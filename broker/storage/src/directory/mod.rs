@@ -12,6 +12,7 @@ mod metadata_files;
 mod open;
 mod relief;
 mod reserve;
+mod sharing;
 mod space;
 mod stall;
 mod state;
@@ -21,7 +22,7 @@ mod tests;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{oneshot, watch};
@@ -42,8 +43,10 @@ pub use metadata_files::RestoreError;
 pub use open::OpenDirectoryError;
 pub(crate) use relief::ReturnBackoff;
 pub(crate) use reserve::ReserveUse;
+pub(crate) use sharing::link_neighbors;
+pub use sharing::release_ballast;
 pub use state::{Event, State};
-pub use status::{DirectoryStatus, DirectoryUnavailable};
+pub use status::{DirectoryStatus, DirectoryUnavailable, Inodes};
 
 /// The status of every log directory, each at its directory's index.
 pub(crate) type Statuses = watch::Sender<Vec<DirectoryStatus>>;
@@ -74,8 +77,9 @@ pub(crate) struct LogDirectory {
     pub(crate) is_return_held: AtomicBool,
     /// Whether a log with a `flush.ms` may have unsynced records. Otherwise no log is checked for that.
     pub(crate) has_timed_flush: AtomicBool,
-    /// The free space that only a privileged user can allocate.
-    pub(crate) privileged_bytes: AtomicU64,
+    /// The space as it was last seen.
+    space: Mutex<space::Space>,
+    sharing: sharing::Sharing,
     changing: Mutex<()>,
     /// Its `meta.properties`, as long as a new directory that is full has no room for it.
     unwritten: Mutex<Option<MetaProperties>>,

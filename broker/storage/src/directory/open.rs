@@ -7,11 +7,12 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize};
 use parking_lot::Mutex;
 use wire::ids::{BrokerId, DirectoryId};
 
-use super::ballast::Ballast;
+use super::ballast::{self, Ballast};
 use super::io_pool::{IoPool, pool_size};
 use super::lock::DirectoryLock;
 use super::meta_properties::append_id;
 use super::metadata_files::MetadataFiles;
+use super::sharing::Sharing;
 use super::space::{self, Space};
 use super::stall::Stall;
 use super::{DirectoryStatus, Event, LogDirectory, MetaProperties, MetaPropertiesError, State, Statuses};
@@ -108,7 +109,8 @@ impl LogDirectory {
             is_closing: AtomicBool::new(false),
             is_return_held: AtomicBool::new(false),
             has_timed_flush: AtomicBool::new(false),
-            privileged_bytes: 0.into(),
+            space: Mutex::default(),
+            sharing: Sharing::of(path),
             changing: Mutex::new(()),
             unwritten: Mutex::new(unwritten),
             ballast,
@@ -124,7 +126,6 @@ impl LogDirectory {
             restoring: Mutex::new(()),
         };
         directory.look();
-        directory.measure_privileged_space();
         Ok(directory)
     }
 }
@@ -241,17 +242,22 @@ fn hold_ballast(
     ballast: &Ballast,
 ) -> Result<Option<String>, PrepareError> {
     if ballast.is_marked_saturated()? {
-        ballast.release()?;
+        io::unless_full(ballast.release())?;
         tracing::warn!(path = %path.display(), "log directory was full when the broker stopped, and starts saturated");
         return Ok(Some("it was full when the broker stopped".to_owned()));
     }
     let Err(error) = ballast.hold() else { return Ok(None) };
+    let lacks_inodes = error.operation == ballast::RESERVE_INODE;
+    if lacks_inodes && io::is_full(&error) && config.ballast_startup_failure == BallastFailure::Shutdown {
+        tracing::error!(path = %path.display(), "the filesystem has too few free inodes for the ballast");
+    }
     match refuse(path, ballast, error) {
         PrepareError::Fatal(_) if config.ballast_startup_failure == BallastFailure::Saturate => {
-            tracing::warn!(path = %path.display(), "log directory has no room for its ballast, and starts saturated");
+            let room = if lacks_inodes { "too few inodes" } else { "no room" };
+            tracing::warn!(path = %path.display(), "log directory has {room} for its ballast, and starts saturated");
             // Where there is no room for the marker, the next start finds the disk full by itself.
             let _ = ballast.mark_missing();
-            Ok(Some("there was no room for its ballast at start-up".to_owned()))
+            Ok(Some(format!("it had {room} for its ballast at start-up")))
         }
         refusal => Err(refusal),
     }

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::health::is_from_disk;
-use super::space::{MARGIN_BYTES, Space};
+use super::space::{INODES_MIN, MARGIN_BYTES, Space};
 use super::{Event, LogDirectory, State};
 use crate::FileError;
 
@@ -65,7 +65,21 @@ fn return_margin_bytes(ballast_bytes: u64) -> u64 {
 impl LogDirectory {
     /// The free bytes that a saturated directory needs to come back online.
     pub(crate) fn return_bytes(&self) -> u64 {
+        self.whole_of(self.own_return_bytes())
+    }
+
+    fn own_return_bytes(&self) -> u64 {
         self.ballast.size_bytes() + return_margin_bytes(self.ballast.size_bytes())
+    }
+
+    pub(super) fn own_return_inodes(&self) -> u64 {
+        self.ballast.inodes() + INODES_MIN.max(self.ballast.inodes() / 2)
+    }
+
+    /// Whether it could come back online if it had `space` to itself.
+    pub(super) fn has_room_alone(&self, space: &Space) -> bool {
+        space.writable_bytes >= self.own_return_bytes()
+            && space.free_inodes.is_none_or(|free| free >= self.own_return_inodes())
     }
 
     /// Writes `meta.properties` if there was no room for it at start-up.
@@ -92,7 +106,10 @@ impl LogDirectory {
         if self.state() != State::Saturated || is_held || !backoff.allows(now) {
             return false;
         }
-        if space.lacks(self.return_bytes() - MARGIN_BYTES) {
+        let mut own = space;
+        own.writable_bytes = self.own_part(space.writable_bytes);
+        own.free_inodes = space.free_inodes.map(|free| self.own_part(free));
+        if !self.has_room_alone(&own) {
             return false;
         }
         // The marker goes last: a crash until then finds the directory saturated.

@@ -1,13 +1,15 @@
 //! The reserve: the space that a saturated directory's ballast has released, and the writes that may use it.
 //!
 //! Each use stops at its own level of free space, so a less important one cannot starve a more important one.
-//! The last eighth is left to deletion.
+//! The last eighth is left to deletion. The storage crate's README shows that nothing which frees space waits
+//! for space that a less important use can take.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::ballast::substitute::KEPT_BYTES_MAX;
 use super::space::Space;
 use super::{Access, DirectoryUnavailable, LogDirectory, State};
+use crate::log::SplitBudget;
 
 /// The space left to deletion, however small the ballast is.
 const SHARE_BYTES_MIN: u64 = 256 << 10;
@@ -15,16 +17,25 @@ const LIMITED_SHARE_BYTES_MIN: u64 = 1 << 10;
 
 /// The inodes left to deletion, which replaces small files.
 const INODES_MIN: u64 = 8;
+/// The inodes left to rolls and to compaction, which free space for the coordinators.
+const STEP_INODES: u64 = 24;
+/// The files of a segment without aborted transactions, and a producer snapshot.
+const SEGMENT_INODES: u64 = 4;
 
 /// A write that a saturated directory accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReserveUse {
     /// Producers' records that a follower needs to be in sync.
     CatchUp,
-    /// The records and logs of the internal topics.
+    /// The logs of the internal topics.
+    NewLog,
+    /// The records that a coordinator writes.
     Coordination,
-    /// Transaction markers. An open transaction keeps compaction from freeing space.
-    Marker,
+    /// The records of an internal topic that the leader has accepted.
+    Replication,
+    /// The records after which space can be freed: transaction markers and decisions, tombstones, and snapshots
+    /// of share state.
+    Completion,
 }
 
 /// The free space at which each use stops.
@@ -46,14 +57,20 @@ impl Levels {
     const fn floor_bytes(self, purpose: ReserveUse) -> u64 {
         match purpose {
             ReserveUse::CatchUp => 5 * self.share_bytes,
-            ReserveUse::Coordination => 3 * self.share_bytes + self.share_bytes / 4,
-            ReserveUse::Marker => 3 * self.share_bytes,
+            ReserveUse::NewLog | ReserveUse::Coordination => 3 * self.share_bytes + self.share_bytes / 4,
+            ReserveUse::Replication => 3 * self.share_bytes + self.share_bytes / 8,
+            ReserveUse::Completion => 3 * self.share_bytes,
         }
     }
 
     /// Appends continue during a step, down to three shares. A step of two shares so leaves deletion its own.
     fn step_bytes(self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(self.share_bytes).min(2 * self.share_bytes)
+    }
+
+    /// The space that a split may hold until its gain is made. What is left is enough for its last step.
+    fn overhead_bytes(self, free_bytes: u64) -> u64 {
+        free_bytes.saturating_sub(4 * self.share_bytes).max(self.share_bytes / 4)
     }
 }
 
@@ -102,8 +119,8 @@ impl LogDirectory {
         let space = self.stall.activity.track(|| Space::of(&self.path));
         space
             .ok()
-            .filter(|space| space.free_inodes.is_none_or(|free| free >= inodes_min))
-            .map_or(0, |space| space.writable_bytes)
+            .filter(|space| space.free_inodes.is_none_or(|free| self.own_part(free) >= inodes_min))
+            .map_or(0, |space| self.own_part(space.writable_bytes))
     }
 
     fn reserve_bytes(&self, inodes_min: u64) -> u64 {
@@ -118,8 +135,12 @@ impl LogDirectory {
             return Ok(());
         }
         let is_set_aside = purpose != ReserveUse::CatchUp && self.ballast.substitute_bytes() > bytes;
-        // A coordinator's append needs an inode only if it begins a segment.
-        let inodes_min = if purpose == ReserveUse::CatchUp { INODES_MIN } else { 0 };
+        let inodes_min = match purpose {
+            ReserveUse::CatchUp => STEP_INODES,
+            ReserveUse::NewLog if self.ballast.limited_reserve_bytes().is_none() => STEP_INODES,
+            // An append needs inodes only if it begins a segment.
+            _ => 0,
+        };
         if is_set_aside || self.reserve_bytes(inodes_min) >= self.levels().floor_bytes(purpose) + bytes {
             self.reserve.used_bytes.fetch_add(bytes, Ordering::Relaxed);
             if bytes > 0 && self.ballast.limited_reserve_bytes().is_some() {
@@ -151,7 +172,7 @@ impl LogDirectory {
         self.reserve_bytes(INODES_MIN) < self.levels().floor_bytes(ReserveUse::CatchUp)
     }
 
-    /// The space that one step of a compaction or a split may take now.
+    /// The space that one step of a compaction, a split or a repair may take now.
     pub(crate) fn step_bytes(&self) -> u64 {
         let levels = self.levels();
         let free_bytes = self.free_bytes(INODES_MIN);
@@ -160,7 +181,29 @@ impl LogDirectory {
             step_bytes == 0 || step_bytes + levels.share_bytes <= free_bytes,
             "a step takes the space that is left to deletion"
         );
-        step_bytes
+        let step_bytes =
+            if self.state() == State::Online { step_bytes.max(free_bytes / 2) } else { step_bytes };
+        crate::simulation::current()
+            .map_or(step_bytes, |environment| step_bytes.min(environment.step_bytes_max()))
+    }
+
+    /// The size of the records in one step. The rest of its space is for their indexes.
+    pub(crate) fn step_record_bytes(&self) -> u64 {
+        self.step_bytes() / 4 * 3
+    }
+
+    /// The limits of a split that begins now.
+    pub(crate) fn split_budget(&self) -> SplitBudget {
+        let space = self.look().unwrap_or_default();
+        let spare_inodes = space.free_inodes.map(|free| self.own_part(free).saturating_sub(2 * INODES_MIN));
+        let pieces_max = spare_inodes.map_or(u64::MAX, |spare| (spare / SEGMENT_INODES).max(1));
+        SplitBudget {
+            // Each piece adds files, and the next one must still fit.
+            piece_bytes: self.step_record_bytes() / 8 * 7,
+            pieces_max: if space.frees_on_truncation() { pieces_max } else { 1 },
+            overhead_bytes: self.levels().overhead_bytes(self.own_part(space.writable_bytes)),
+            block_bytes: space.block_bytes,
+        }
     }
 }
 
@@ -172,9 +215,14 @@ mod tests {
     fn appends_and_a_step_together_leave_deletion_its_share() {
         for ballast_bytes in [0, 1 << 20, 40 << 20, 1 << 30] {
             let levels = Levels::of(ballast_bytes);
-            let after_appends = levels.floor_bytes(ReserveUse::Marker);
-            assert!(levels.floor_bytes(ReserveUse::Coordination) > after_appends);
-            assert!(levels.floor_bytes(ReserveUse::CatchUp) > levels.floor_bytes(ReserveUse::Coordination));
+            let after_appends = levels.floor_bytes(ReserveUse::Completion);
+            let uses = [
+                ReserveUse::Completion,
+                ReserveUse::Replication,
+                ReserveUse::Coordination,
+                ReserveUse::CatchUp,
+            ];
+            assert!(uses.map(|purpose| levels.floor_bytes(purpose)).is_sorted_by(|a, b| a < b));
             assert!(after_appends - levels.step_bytes(u64::MAX) >= levels.share_bytes);
             assert!(levels.step_bytes(after_appends) > 0, "compaction can refill a used reserve");
             assert_eq!(levels.step_bytes(levels.share_bytes), 0);

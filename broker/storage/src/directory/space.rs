@@ -2,12 +2,11 @@
 
 use std::path::Path;
 use std::sync::LazyLock;
-use std::sync::atomic::Ordering;
 
-use rustix::fs::{FsWord, StatFs};
+use rustix::fs::{FsWord, Mode, OFlags, StatFs};
 use rustix::io::Errno;
 
-use super::{Event, LogDirectory};
+use super::Event;
 use crate::FileError;
 use crate::log::io;
 
@@ -17,9 +16,12 @@ pub(super) const MARGIN_BYTES: u64 = 1024 * 1024;
 
 /// Fewer free inodes than this count as none: an operation that makes several files gives back those that it
 /// got when it fails at the last.
-const INODES_MIN: u64 = 16;
+pub(super) const INODES_MIN: u64 = 16;
 
 const EXT4_SUPER_MAGIC: FsWord = 0xEF53;
+const FUSE_SUPER_MAGIC: FsWord = 0x6573_5546;
+const BTRFS_SUPER_MAGIC: FsWord = 0x9123_683E;
+const ZFS_SUPER_MAGIC: FsWord = 0x2FC1_2FC1;
 /// Not even root gets the last 2% of ext4's blocks, up to this number.
 const EXT4_INTERNAL_BLOCKS_MAX: u64 = 4096;
 
@@ -36,10 +38,16 @@ pub(crate) struct Space {
     pub(crate) total_bytes: u64,
     /// What `df` shows as available.
     pub(crate) usable_bytes: u64,
-    /// What this process can allocate. For root it includes the reserved blocks of ext4.
+    /// What this process can allocate. For root it includes the reserved blocks.
     pub(crate) writable_bytes: u64,
+    /// The free space that only a privileged user can allocate.
+    pub(crate) privileged_bytes: u64,
+    /// The unit of allocation.
+    pub(crate) block_bytes: u64,
+    pub(crate) total_inodes: u64,
     /// `None` where the filesystem has no fixed number of inodes.
     pub(crate) free_inodes: Option<u64>,
+    kind: FsWord,
 }
 
 impl Space {
@@ -47,12 +55,13 @@ impl Space {
     pub(super) fn of(path: &Path) -> Result<Self, FileError> {
         if let Some(environment) = crate::simulation::current() {
             let (usable_bytes, free_inodes) = environment.free_space(path);
-            let free_inodes = Some(free_inodes);
             return Ok(Self {
                 total_bytes: usable_bytes,
                 usable_bytes,
                 writable_bytes: usable_bytes,
-                free_inodes,
+                total_inodes: free_inodes,
+                free_inodes: Some(free_inodes),
+                ..Self::default()
             });
         }
         let stat = rustix::fs::statfs(path);
@@ -62,33 +71,58 @@ impl Space {
 
     fn seen_by(stat: &StatFs, is_root: bool) -> Self {
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize as u64);
-        let mut writable_blocks = stat.f_bavail;
-        if is_root && stat.f_type == EXT4_SUPER_MAGIC {
-            let internal_blocks = (stat.f_blocks / 50).min(EXT4_INTERNAL_BLOCKS_MAX);
-            writable_blocks = writable_blocks.max(stat.f_bfree.saturating_sub(internal_blocks));
-        }
+        let root_blocks = match stat.f_type {
+            EXT4_SUPER_MAGIC => {
+                stat.f_bfree.saturating_sub((stat.f_blocks / 50).min(EXT4_INTERNAL_BLOCKS_MAX))
+            }
+            FUSE_SUPER_MAGIC => stat.f_bfree,
+            _ => 0,
+        };
         Self {
             total_bytes: bytes(stat.f_blocks),
             usable_bytes: bytes(stat.f_bavail),
-            writable_bytes: bytes(writable_blocks),
+            writable_bytes: bytes(if is_root { root_blocks.max(stat.f_bavail) } else { stat.f_bavail }),
+            privileged_bytes: bytes(stat.f_bfree.saturating_sub(stat.f_bavail)),
+            block_bytes: bytes(1),
+            total_inodes: stat.f_files,
             free_inodes: (stat.f_files > 0).then_some(stat.f_ffree),
+            kind: stat.f_type,
         }
     }
 
     /// Whether an operation that needs `needed_bytes` may fail for lack of space.
     pub(super) fn lacks(&self, needed_bytes: u64) -> bool {
-        self.free_inodes.is_some_and(|free| free < INODES_MIN)
-            || self.writable_bytes < needed_bytes.saturating_add(MARGIN_BYTES)
+        self.lacks_inodes() || self.writable_bytes < needed_bytes.saturating_add(MARGIN_BYTES)
     }
-}
 
-impl LogDirectory {
-    /// Measures the reserved blocks of the filesystem, which change only when it is resized or tuned.
-    pub(crate) fn measure_privileged_space(&self) {
-        if let Ok(stat) = self.stall.activity.track(|| rustix::fs::statvfs(&self.path)) {
-            let bytes = stat.f_bfree.saturating_sub(stat.f_bavail).saturating_mul(stat.f_frsize);
-            self.privileged_bytes.store(bytes, Ordering::Relaxed);
+    pub(super) fn lacks_inodes(&self) -> bool {
+        self.free_inodes.is_some_and(|free| free < INODES_MIN)
+    }
+
+    /// Whether truncating a file frees its end. Btrfs keeps an extent, of up to 128 MiB, while any of it is used.
+    pub(super) fn frees_on_truncation(&self) -> bool {
+        self.kind != BTRFS_SUPER_MAGIC
+    }
+
+    /// Whether subvolumes or datasets with different device numbers may draw on the same space.
+    pub(super) fn may_share_pool_with(&self, other: &Self) -> bool {
+        self.kind == other.kind && [BTRFS_SUPER_MAGIC, ZFS_SUPER_MAGIC].contains(&self.kind)
+    }
+
+    /// Makes `statfs` show the space that was freed. Btrfs does so only after its next transaction commit.
+    pub(super) fn publish_freed(&self, path: &Path) {
+        if self.kind == BTRFS_SUPER_MAGIC
+            && let Ok(directory) = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
+        {
+            // An error may concern any program's file. Each log learns of its own from its next sync.
+            let _ = rustix::fs::syncfs(directory);
         }
+    }
+
+    /// Whether ENOSPC is plausible. A user may be unable to use reserved blocks for reasons that are unknown here,
+    /// and Btrfs can run out of room for metadata while it reports room for data.
+    fn explains_enospc(&self, needed_bytes: u64) -> bool {
+        self.kind == BTRFS_SUPER_MAGIC || self.usable_bytes < needed_bytes.saturating_add(MARGIN_BYTES)
     }
 }
 
@@ -104,6 +138,7 @@ pub(super) fn event_of(error: &FileError, space: Result<Space, FileError>) -> Ev
         _ if error.operation == io::SYNC => Event::Failed,
         (Some(Errno::DQUOT), _) => Event::NoSpace,
         (Some(Errno::ROFS), _) => Event::Failed,
+        (Some(Errno::NOSPC), Ok(space)) if space.explains_enospc(error.needed_bytes) => Event::NoSpace,
         (_, Ok(space)) if takes_space && space.lacks(error.needed_bytes) => Event::NoSpace,
         _ => Event::Failed,
     }
@@ -128,6 +163,7 @@ mod tests {
                 usable_bytes,
                 writable_bytes: usable_bytes,
                 free_inodes: Some(inodes),
+                ..Space::default()
             }),
         )
     }

@@ -99,3 +99,17 @@ impl DirectoryUnavailable {
         Self { path: path.to_owned(), state: State::Offline, reason }
     }
 }
+
+/// The inodes of a log directory's filesystem, as last seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Inodes {
+    /// The number that the filesystem can have.
+    pub total: u64,
+    /// The number that are not in use.
+    pub free: u64,
+    /// The number that the ballast holds: 0 while saturated.
+    pub ballast: u64,
+    /// The free number that a saturated directory needs to come back online.
+    pub needed_to_return: u64,
+}

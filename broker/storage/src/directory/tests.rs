@@ -114,7 +114,7 @@ fn a_full_directory_of_an_older_kafka_gets_its_id() {
 
 #[test]
 fn used_up_inodes_saturate() {
-    let disk = QuotaDir::builder().quota(32 * MIB).inodes(16).build().unwrap();
+    let disk = QuotaDir::builder().quota(32 * MIB).inodes(100).build().unwrap();
     let directory = open(disk.path(), &config(BallastFailure::Shutdown)).unwrap();
     while write(&directory, &format!("file-{}", disk.path().read_dir().unwrap().count()), 0).is_ok() {}
     assert_eq!(directory.state(), State::Saturated);

@@ -15,6 +15,7 @@ pub struct Incoming {
     pub(super) request_batches: usize,
     pub(super) first_sequence_max: Option<i32>,
     pub(super) rejected: Option<RejectedRecords>,
+    pub(super) frees_space: bool,
 }
 
 /// Receives the records that caused a batch to be refused (KIP-467).
@@ -30,6 +31,7 @@ impl Incoming {
             request_batches: 1,
             first_sequence_max: None,
             rejected: None,
+            frees_space: false,
         }
     }
 
@@ -44,6 +46,14 @@ impl Incoming {
     #[must_use]
     pub const fn starting_by(mut self, sequence: i32) -> Self {
         self.first_sequence_max = Some(sequence);
+        self
+    }
+
+    /// Marks a coordinator's batches as ones after which space can be freed. A saturated directory accepts them
+    /// for longer than others.
+    #[must_use]
+    pub const fn freeing_space(mut self) -> Self {
+        self.frees_space = true;
         self
     }
 

@@ -4,6 +4,7 @@
 
 use std::io::IoSlice;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use rustix::buffer::spare_capacity;
@@ -182,7 +183,7 @@ impl DiskFile {
         }
     }
 
-    /// Cuts the file; this frees space and never needs any.
+    /// Truncates the file.
     pub(crate) fn truncate(&self, size_bytes: u64) -> Result<(), FileError> {
         let cut = check_change("truncate", &self.path, Change::Metadata)
             .and_then(|()| rustix::fs::ftruncate(&self.descriptor, size_bytes));
@@ -242,11 +243,25 @@ pub(crate) fn truncate(path: &Path) -> Result<(), FileError> {
     DiskFile::open(path.to_owned())?.truncate(0)
 }
 
+/// Empties a file, unless another name leads to its data, as in a backup made of hard links.
+pub(crate) fn release_space(path: &Path) -> Result<(), FileError> {
+    let file = path.symlink_metadata().map_err(FileError::of("stat", path))?;
+    if file.is_file() && file.nlink() == 1 { truncate(path) } else { Ok(()) }
+}
+
 /// Removes a file; one that is not there is fine.
 pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
     match check_change("remove", path, Change::Metadata).and_then(|()| rustix::fs::unlink(path)) {
         Ok(()) | Err(Errno::NOENT) => Ok(()),
         Err(errno) => Err(error("remove", path, errno)),
+    }
+}
+
+/// Removes a file that nothing refers to any more. A copy-on-write filesystem may need its space for that.
+pub(crate) fn remove_to_free(path: &Path) -> Result<(), FileError> {
+    match remove(path) {
+        Err(error) if is_full(&error) => release_space(path).and_then(|()| remove(path)),
+        removed => removed,
     }
 }
 

@@ -65,13 +65,13 @@ mod window;
 
 pub use append::{AppendError, Appended, Origin};
 pub use compaction::{Compacted, Compaction, CompactionError};
-pub(crate) use compaction::{Relief, ReliefPolicy, Split, Step, TombstoneHold};
+pub(crate) use compaction::{Relief, ReliefPolicy, Split, SplitBudget, Step, TombstoneHold};
 pub use config::{ConfigError, LogConfig};
 pub use damage::Damage;
 pub(crate) use filler::without_dropped;
 pub use history::{History, LocalSegment};
 pub use incoming::{Incoming, RejectedRecords};
-pub(crate) use names::{is_log_file, with_unique_suffix};
+pub(crate) use names::{PARTITION_METADATA, is_log_file, with_unique_suffix};
 pub(crate) use offload::has_remote_records;
 pub use open::{LastStop, OpenError};
 pub(crate) use producers::Producers;
@@ -139,6 +139,8 @@ pub struct Log {
     rolled: Option<Offset>,
     /// From the recovery point to the end of the log, as they were when it was opened.
     recovered: Range<Offset>,
+    /// The end of the last compaction. After one that passed an open transaction, it is beyond the clean part.
+    compacted_until: Offset,
     /// The errno of the write that could not be undone.
     poisoned: Option<i32>,
 }
@@ -150,9 +152,10 @@ impl Incoming {
         self.batches.len()
     }
 
-    /// Whether the first batch is a control batch.
-    pub(crate) fn is_control(&self) -> bool {
-        BatchHeader::parse(&self.batches).is_ok_and(|header| header.attributes.is_control())
+    /// Whether they are a transaction marker, or are [said](Self::freeing_space) to free space.
+    pub(crate) fn frees_space(&self) -> bool {
+        self.frees_space
+            || BatchHeader::parse(&self.batches).is_ok_and(|header| header.attributes.is_control())
     }
 }
 
@@ -196,6 +199,10 @@ impl Log {
     /// The producers that are known, for `DescribeProducers`.
     pub fn active_producers(&self) -> impl Iterator<Item = (ProducerId, &Producer)> {
         self.producers.iter()
+    }
+
+    pub(crate) fn producer_count(&self) -> usize {
+        self.producers.len()
     }
 
     /// Notes that this replica leads in `epoch`: what follows is its own.

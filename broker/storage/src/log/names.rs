@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use wire::ids::Offset;
 
 pub(super) const EPOCHS: &str = "leader-epoch-checkpoint";
-pub(super) const PARTITION_METADATA: &str = "partition.metadata";
+pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 pub(super) const DELETED: &str = ".deleted";
 /// Written by compaction, not yet valid.
 pub(super) const CLEANED: &str = ".cleaned";

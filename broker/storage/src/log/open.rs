@@ -182,6 +182,7 @@ impl Log {
             has_forgotten_producers,
             rolled,
             recovered,
+            compacted_until: Offset(0),
             poisoned: None,
         };
         log.adopt_segments(has_foreign_gaps)?;

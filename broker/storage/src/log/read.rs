@@ -101,6 +101,19 @@ impl LogReader {
         view.transactions.last_stable_offset(view.high_watermark).max(view.start_offset)
     }
 
+    /// The first offset of the oldest transaction that has no marker.
+    pub(crate) fn first_open_transaction(&self) -> Option<Offset> {
+        self.0.read().transactions.open().next()
+    }
+
+    pub(crate) fn largest_segment_bytes(&self) -> u64 {
+        self.0.read().segments().map(|segment| segment.size_bytes()).max().unwrap_or(0)
+    }
+
+    pub(crate) fn segment_count(&self) -> usize {
+        self.0.read().older.len() + 1
+    }
+
     /// The bytes in all segments.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {

@@ -1,6 +1,7 @@
 //! Replaces one hole of a log. The segment is rewritten beside the old one and renamed over it once it is
 //! synced, so no intact batch is ever at risk.
 
+mod in_place;
 mod install;
 mod prune;
 mod superseded;

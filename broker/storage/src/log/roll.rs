@@ -11,6 +11,9 @@ use super::segment::Segment;
 use super::{Log, LogConfig};
 use crate::FileError;
 
+/// A producer snapshot up to this size takes one block, as every file does.
+pub(super) const SMALL_SNAPSHOT_BYTES: u64 = 4096;
+
 /// The writer's state of the active segment.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tail {
@@ -120,8 +123,25 @@ impl Log {
         self.roll_at(end_offset, now_ms)
     }
 
+    /// As [`roll`](Self::roll), for work that is to free space. A large producer snapshot could cost more than
+    /// that frees, and recovery can start from an earlier one.
+    pub(super) fn roll_sparingly(&mut self, now_ms: i64) -> Result<(), FileError> {
+        self.check_writable()?;
+        let end_offset = self.shared.read().end_offset;
+        self.begin_segment(end_offset, self.producers.snapshot_bytes() <= SMALL_SNAPSHOT_BYTES, now_ms)
+    }
+
     /// As [`roll`](Self::roll), with a gap up to `base_offset`, where the log continues.
     pub(super) fn roll_at(&mut self, base_offset: Offset, now_ms: i64) -> Result<(), FileError> {
+        self.begin_segment(base_offset, true, now_ms)
+    }
+
+    fn begin_segment(
+        &mut self,
+        base_offset: Offset,
+        has_snapshot: bool,
+        now_ms: i64,
+    ) -> Result<(), FileError> {
         let (active, end_offset) = {
             let view = self.shared.read();
             (view.active.clone(), view.end_offset)
@@ -134,7 +154,9 @@ impl Log {
             self.flush()?;
         }
         self.finish_indexes()?;
-        self.save_producers(base_offset)?;
+        if has_snapshot {
+            self.save_producers(base_offset)?;
+        }
         if self.config.preallocate {
             // Release the space that the previous segment reserved but did not use.
             active.log.get()?.truncate(active.size_bytes())?;

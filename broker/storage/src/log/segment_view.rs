@@ -61,6 +61,11 @@ impl SegmentView {
         self.generation != Some(view.generation) || self.cuts != self.segment.cuts()
     }
 
+    /// Whether the log was not truncated between this view and an `earlier` one.
+    pub(super) fn has_generation_of(&self, earlier: &Self) -> bool {
+        self.generation.is_some() && self.generation == earlier.generation
+    }
+
     /// Whether the segment is still part of the log, with the same batches.
     pub(super) fn is_current(&self, view: &View) -> bool {
         !self.is_truncated(view) && Arc::ptr_eq(&view.segment_at(self.segment.base_offset).0, &self.segment)

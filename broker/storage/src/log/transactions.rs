@@ -35,6 +35,13 @@ impl Transactions {
         self.0.iter().filter(|(_, marker)| marker.is_none()).map(|(first_offset, _)| *first_offset)
     }
 
+    /// The first offset of a transaction whose marker is not replicated yet, at most the high watermark.
+    pub(super) fn first_unreplicated(&self, high_watermark: Offset) -> Offset {
+        let unreplicated =
+            self.0.iter().find(|(_, marker)| marker.is_some_and(|marker| marker >= high_watermark));
+        unreplicated.map_or(high_watermark, |(first_offset, _)| high_watermark.min(*first_offset))
+    }
+
     /// Forgets the ended transactions whose markers every in-sync replica has.
     pub(super) fn replicated_up_to(&mut self, high_watermark: Offset) {
         self.0.retain(|_, marker| marker.is_none_or(|marker| marker >= high_watermark));

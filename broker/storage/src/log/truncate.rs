@@ -225,6 +225,8 @@ impl Log {
         let deleted = kind.path_with(&self.folder, offset, DELETED);
         match io::rename(&kind.path(&self.folder, offset), &deleted) {
             Err(error) if io::is_not_found(&error) => {}
+            // A copy-on-write filesystem needs space for a rename.
+            Err(error) if io::is_full(&error) => io::remove(&kind.path(&self.folder, offset))?,
             result => {
                 result?;
                 self.deleted.push((deleted, now_ms));
@@ -239,7 +241,7 @@ impl Log {
     /// When a file cannot be removed; it is tried again next time.
     pub fn remove_deleted(&mut self, before_ms: i64) -> Result<(), FileError> {
         while let Some((path, _)) = self.deleted.first().filter(|(_, deleted_ms)| *deleted_ms <= before_ms) {
-            io::remove(path)?;
+            io::remove_to_free(path)?;
             self.deleted.remove(0);
         }
         Ok(())

@@ -12,11 +12,11 @@ use wire::ids::{TopicId, TopicPartition};
 use super::LogManager;
 use super::logs::Logs;
 use super::maintenance::Mailbox;
+use crate::PartitionLog;
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State};
-use crate::log::{Compaction, CompactionError};
+use crate::log::Compaction;
 use crate::partition::Partition;
-use crate::{FileError, PartitionLog};
 
 /// For the keys of one compaction: Kafka's `log.cleaner.dedupe.buffer.size`.
 const KEYS_BYTES_MAX: usize = 128 << 20;
@@ -108,7 +108,7 @@ impl Compactor {
             return Outcome::Interrupted;
         }
         let write = || compaction.run(KEYS_BYTES_MAX, &self.directory.is_impaired);
-        let mut result = match self.attempt(place, Access::Append, write) {
+        let mut result = match place.beside_writer(Access::Append, write) {
             Ok(written) => written,
             Err(error) => {
                 tracing::error!(%partition, %error, "the log is not compacted until it is repaired");
@@ -125,29 +125,6 @@ impl Compactor {
         }
         tracing::info!(%partition, before_bytes, after_bytes = log.size_bytes(), "compacted a log");
         Outcome::Compacted
-    }
-
-    /// Reads the log and writes new segments beside it. `None` when the directory takes no more, or the log was
-    /// deleted or moved meanwhile: its files are gone then, and no disk has failed. An error is damage.
-    fn attempt<T>(
-        &self,
-        place: &Partition,
-        access: Access,
-        work: impl FnOnce() -> Result<T, CompactionError>,
-    ) -> Result<Option<T>, CompactionError> {
-        let mut work = Some(work);
-        let sorted = || -> Result<_, FileError> {
-            match work.take().map(|work| work()) {
-                Some(Err(CompactionError::File(_))) if place.is_closed() => Ok(Ok(None)),
-                Some(Err(CompactionError::File(error))) => Err(error),
-                Some(Ok(done)) => Ok(Ok(Some(done))),
-                Some(Err(damaged @ (CompactionError::Damaged { .. } | CompactionError::Inconsistent(_)))) => {
-                    Ok(Err(damaged))
-                }
-                Some(Err(CompactionError::Stopped)) | None => Ok(Ok(None)),
-            }
-        };
-        self.directory.attempt(access, sorted).unwrap_or(Ok(None))
     }
 }
 

@@ -111,7 +111,7 @@ impl LogManager {
         }
         // The first consumer group needs its offsets topic even if every disk is full.
         let access = match name.topic.is_internal() {
-            true => Access::Reserve(ReserveUse::Coordination, NEW_LOG_BYTES),
+            true => Access::Reserve(ReserveUse::NewLog, NEW_LOG_BYTES),
             false => Access::Append,
         };
         let directory = self.choose(name, access, placement)?;

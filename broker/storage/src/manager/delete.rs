@@ -1,7 +1,6 @@
 //! Deleting a replica's log.
 
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +10,7 @@ use wire::ids::TopicPartition;
 use super::LogManager;
 use super::directory_kind::DirectoryKind;
 use crate::directory::{Access, State};
-use crate::log::io;
+use crate::log::{PARTITION_METADATA, io};
 use crate::{DirectoryUnavailable, FileError};
 
 impl LogManager {
@@ -34,6 +33,10 @@ impl LogManager {
                 match io::rename(&path, &folder) {
                     // Someone has removed it by hand.
                     Err(error) if io::is_not_found(&error) => {}
+                    // A copy-on-write filesystem needs space for a rename, and the ballast has not helped.
+                    Err(error) if io::is_full(&error) && doomed.directory.state() == State::Saturated => {
+                        remove_folder(&path)?;
+                    }
                     renamed => renamed?,
                 }
                 io::sync_folder(&doomed.directory.path)?;
@@ -71,15 +74,14 @@ impl LogManager {
 /// would keep their space allocated.
 pub(super) fn remove_folder(path: &Path) -> Result<(), FileError> {
     let is_gone = |error: &FileError| error.source.kind() == ErrorKind::NotFound;
-    match io::list(path) {
+    let names = match io::list(path) {
         Err(error) if is_gone(&error) => return Ok(()),
-        names => names?.iter().try_for_each(|name| release_space(&path.join(name)))?,
-    }
+        names => names?,
+    };
+    // After a crash, the topic id shows that the rest may be deleted too.
+    let files: Vec<_> =
+        names.iter().filter(|name| *name != PARTITION_METADATA).map(|name| path.join(name)).collect();
+    files.iter().try_for_each(|file| io::release_space(file))?;
+    files.iter().filter(|file| file.is_file()).try_for_each(|file| io::remove(file))?;
     std::fs::remove_dir_all(path).map_err(FileError::of("remove", path))
-}
-
-/// Truncates a file, unless another name leads to its data, as in a backup made of hard links.
-fn release_space(path: &Path) -> Result<(), FileError> {
-    let file = path.symlink_metadata().map_err(FileError::of("stat", path))?;
-    if file.is_file() && file.nlink() == 1 { io::truncate(path) } else { Ok(()) }
 }

@@ -97,7 +97,6 @@ impl FileWatcher {
             self.check_metadata_files(state);
         }
         if changed_paths.all {
-            self.directory.measure_privileged_space();
             state.files_left = self.files_max();
         }
         let current = self.logs.current.within(&self.directory);

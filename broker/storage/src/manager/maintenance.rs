@@ -233,7 +233,11 @@ impl Work {
         let state = self.directory.state();
         let has_just_filled =
             std::mem::replace(&mut rounds.seen, state) != state && state == State::Saturated;
+        if state == State::Saturated {
+            self.directory.publish_freed_space();
+        }
         let Some(space) = self.directory.look().filter(|_| state != State::Offline) else { return };
+        self.directory.follow_sharers(&space);
         if state == State::Saturated || rounds.retention.has_passed() {
             self.retain(state);
         }
@@ -296,6 +300,7 @@ impl Work {
         self.logs.strays.refresh(&self.directory);
         for log in self.current() {
             log.place().reader().sweep_tail_cache();
+            log.place().observe_open_transaction();
             self.with(&log, |log| {
                 let delay_ms = if state == State::Saturated { 0 } else { log.config().file_delete_delay_ms };
                 log.remove_deleted(now_ms().saturating_sub(delay_ms))

@@ -34,7 +34,7 @@ use tokio::sync::watch;
 use wire::ids::{BrokerEpoch, DirectoryId, TopicPartition};
 
 use crate::directory::{LogDirectory, State, Statuses};
-use crate::{DirectoryStatus, IoTimes, PartitionLog};
+use crate::{DirectoryStatus, Inodes, IoTimes, PartitionLog};
 pub use check::check;
 use create::InProgress;
 pub use create::{CreateError, Placement, Steering};
@@ -146,7 +146,28 @@ impl LogManager {
     /// The part of a directory's total size that is free, but only for a privileged user.
     #[must_use]
     pub fn privileged_bytes(&self, directory: DirectoryId) -> u64 {
-        self.directory(directory).map_or(0, |directory| directory.privileged_bytes.load(Ordering::Relaxed))
+        self.directory(directory).map_or(0, |directory| directory.last_space().privileged_bytes)
+    }
+
+    /// The inodes of a directory's filesystem, if it has a fixed number of them.
+    #[must_use]
+    pub fn inodes(&self, directory: DirectoryId) -> Option<Inodes> {
+        self.directory(directory)?.inodes()
+    }
+
+    /// Saturates the directories whose ballast holds space that a write to `path` has lacked. It waits for their
+    /// disks. Returns whether any was online.
+    pub fn release_ballast_for(&self, path: &Path, cause: &str) -> bool {
+        let online = self.directories.iter().filter(|directory| directory.state() == State::Online);
+        online
+            .filter(|directory| directory.shares_space_with(path))
+            .any(|directory| directory.saturate(cause))
+    }
+
+    /// Whether full directories are kept from returning.
+    #[must_use]
+    pub fn is_return_held(&self) -> bool {
+        self.directories.iter().any(|directory| directory.is_return_held.load(Ordering::Relaxed))
     }
 
     /// Keeps full directories from returning although they have space, or lets them.

@@ -11,7 +11,7 @@ use super::maintenance::MaintenanceWorker;
 use super::relocate::Moves;
 use super::spare::holds_logs;
 use super::{LogManager, parallel};
-use crate::directory::{Access, LogDirectory, OpenDirectoryError, State, Statuses};
+use crate::directory::{Access, LogDirectory, OpenDirectoryError, State, Statuses, link_neighbors};
 use crate::log::partition_metadata;
 use crate::{BallastFailure, DirectoryStatus, History, PartitionLog, StorageConfig};
 
@@ -75,6 +75,7 @@ impl LogManager {
                 statuses.borrow().iter().filter_map(|status| status.reason.clone()).collect();
             return Err(StartError::AllOffline(reasons.join("; ")));
         }
+        link_neighbors(&directories);
         let load = |directory: Arc<LogDirectory>| {
             let config = Arc::clone(&config);
             move || load(&directory, &config.defaults, config.recovery_threads)

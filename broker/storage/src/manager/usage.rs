@@ -18,6 +18,8 @@ pub struct LogUsage {
     pub segments: Vec<SegmentUsage>,
     /// The space of its directory and of the files that belong to no segment.
     pub other_bytes: u64,
+    /// The inodes of those.
+    pub other_inodes: u64,
 }
 
 /// The disk space of a segment.
@@ -30,6 +32,8 @@ pub struct SegmentUsage {
     pub size_bytes: u64,
     /// The space that deleting it frees.
     pub disk_bytes: u64,
+    /// The inodes that deleting it frees.
+    pub inodes: u64,
     /// Whether its file was removed or replaced under the running broker.
     pub is_removed: bool,
 }
@@ -51,6 +55,15 @@ impl PartitionLog {
     /// When its directory is offline or stalled.
     pub async fn usage(&self) -> Result<LogUsage, PartitionError> {
         self.administer(|log| log.usage()).await
+    }
+
+    /// The size of the records that its saturated directory can move out of a segment, to free the rest of it.
+    ///
+    /// # Errors
+    /// When its directory is offline or stalled.
+    pub async fn split_bytes_max(&self) -> Result<u64, PartitionError> {
+        let directory = Arc::clone(&self.place().directory);
+        self.administer(move |_| Ok(directory.split_budget().moved_bytes_max())).await
     }
 
     /// The size of the batches that precede `offset` in its segment.

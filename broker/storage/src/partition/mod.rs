@@ -13,6 +13,7 @@ mod repair;
 mod repairer;
 mod reserve;
 mod stall;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod tiering;

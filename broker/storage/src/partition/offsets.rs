@@ -1,5 +1,8 @@
 //! A log's offsets, read without I/O.
 
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::PartitionLog;
@@ -32,6 +35,24 @@ impl PartitionLog {
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
         self.at().reader.last_stable_offset()
+    }
+
+    /// The time for which its oldest open transaction has been the oldest, as far as this process has seen.
+    #[must_use]
+    pub fn open_transaction_age(&self) -> Option<Duration> {
+        self.at().observe_open_transaction()
+    }
+
+    /// The number of producer ids that it has state for.
+    #[must_use]
+    pub fn producer_count(&self) -> usize {
+        self.at().producer_count.load(Ordering::Relaxed)
+    }
+
+    /// The number of its local segments.
+    #[must_use]
+    pub fn segment_count(&self) -> usize {
+        self.at().reader.segment_count()
     }
 
     /// The size of its records on disk.

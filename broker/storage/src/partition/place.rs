@@ -2,7 +2,8 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use wire::ids::Offset;
@@ -27,6 +28,10 @@ pub(crate) struct Partition {
     pub(super) condition: Kept,
     /// Set before the files go, so that a reader who misses one knows why.
     is_closed: AtomicBool,
+    /// A copy that can be read without the log's lock.
+    pub(super) producer_count: AtomicUsize,
+    /// The last stable offset while a transaction holds it back, and when that was first seen.
+    held_back: Mutex<Option<(Offset, Instant)>>,
 }
 
 impl Partition {
@@ -36,6 +41,8 @@ impl Partition {
             placement_guard: Mutex::new(Some(PlacementGuard::take(&directory))),
             directory,
             reader: log.reader(),
+            producer_count: AtomicUsize::new(log.producer_count()),
+            held_back: Mutex::default(),
             log: Mutex::new(Some(log)),
             queue: Queue::default(),
             condition: Kept::default(),
@@ -89,8 +96,19 @@ impl Partition {
             )
         });
         note_timed_flush(&self.directory, log);
+        self.producer_count.store(log.producer_count(), Ordering::Relaxed);
         self.announce_damage();
         result?
+    }
+
+    /// The time for which the same open transaction has been seen to hold back the last stable offset.
+    pub(crate) fn observe_open_transaction(&self) -> Option<Duration> {
+        let mut held_back = self.held_back.lock();
+        let first_open = self.reader.first_open_transaction();
+        if held_back.map(|(offset, _)| offset) != first_open {
+            *held_back = first_open.map(|offset| (offset, Instant::now()));
+        }
+        held_back.map(|(_, since)| since.elapsed())
     }
 
     /// Notifies the directory's watchers if damage was found or repaired.

@@ -1,5 +1,7 @@
 //! The damage of a partition's log, and the steps of its repair.
 
+mod room;
+
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -8,10 +10,11 @@ use tokio::sync::oneshot;
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::{Partition, PartitionError, PartitionLog};
+use crate::FileError;
 use crate::clock::now_ms;
 use crate::directory::{Access, State};
 use crate::log::{Damage, Log, Patch, Truncated};
-use crate::{DirectoryUnavailable, FileError};
+use room::no_room;
 
 /// The repair of one hole. Nothing in the log changes before [`install`](Self::install).
 #[derive(Debug)]
@@ -26,6 +29,20 @@ impl PartitionLog {
     #[must_use]
     pub fn damage(&self) -> Vec<Damage> {
         self.at().reader.damage()
+    }
+
+    /// The damaged ranges in the order in which to repair them. Where there is no room for a copy of a segment, it
+    /// is split behind a hole, which later damage in it would prevent. The last range then comes first.
+    #[must_use]
+    pub fn damage_in_repair_order(&self) -> Vec<Damage> {
+        let mut damage = self.damage();
+        let place = self.place();
+        if place.directory.state() == State::Saturated
+            || place.directory.last_space().writable_bytes < place.reader.largest_segment_bytes()
+        {
+            damage.reverse();
+        }
+        damage
     }
 
     /// The number of damaged ranges found since the log was opened, repaired ones included.
@@ -43,7 +60,7 @@ impl PartitionLog {
     /// Starts to repair the first hole in `offsets`; `None` once the range is intact.
     ///
     /// # Errors
-    /// When the directory takes no records, or has no room for a second copy of the segment.
+    /// When the directory is offline, or has no room for a new file.
     pub async fn begin_repair(&self, offsets: Range<Offset>) -> Result<Option<Repair>, PartitionError> {
         self.begin_patch(move |log| log.begin_patch(&offsets, now_ms())).await
     }
@@ -56,14 +73,14 @@ impl PartitionLog {
         let directory = Arc::clone(&place.directory);
         let begin = move |log: &mut Log| {
             let patch = begin(log)?;
-            let needed_bytes = patch.as_ref().map_or(0, Patch::needed_bytes);
-            if directory.look().is_some_and(|space| space.writable_bytes < needed_bytes) {
-                let reason = format!("the repair needs {needed_bytes} free bytes").into();
-                return Ok(Err(DirectoryUnavailable { reason, ..directory.unavailable() }));
+            match patch.as_ref().filter(|patch| !patch.repairs()).map(Patch::needed_bytes) {
+                Some(needed_bytes) if needed_bytes > directory.copy_bytes_max() => {
+                    Ok(Err(no_room(&directory, needed_bytes)))
+                }
+                _ => Ok::<_, FileError>(Ok(patch)),
             }
-            Ok::<_, FileError>(Ok(patch))
         };
-        let patch = self.write(Access::Append, begin).await??;
+        let patch = self.write(Access::Administer, begin).await??;
         Ok(patch.map(|patch| Repair { place, patch: Some(patch) }))
     }
 
@@ -150,7 +167,14 @@ impl Repair {
     /// # Errors
     /// When they cannot be written.
     pub async fn add(&mut self, batches: Bytes, committed: Offset) -> Result<(), PartitionError> {
-        self.write(move |patch| patch.add(batches.clone(), committed)).await
+        let directory = Arc::clone(&self.place.directory);
+        let add = move |patch: &mut Patch| {
+            patch.add(batches.clone(), committed)?;
+            let is_too_large =
+                directory.state() == State::Saturated && patch.size_bytes() > directory.step_bytes();
+            Ok(if is_too_large { Err(no_room(&directory, patch.size_bytes())) } else { Ok(()) })
+        };
+        Ok(self.write(add).await??)
     }
 
     /// Gives up the wanted records before `offset`. Only an operator may decide that.
@@ -164,11 +188,14 @@ impl Repair {
     /// Makes the repair part of the log. False if it is too incomplete, or the log changed meanwhile.
     ///
     /// # Errors
-    /// When the new segment cannot be written.
+    /// When the new segment cannot be written, or there is no room for it.
     pub async fn install(mut self) -> Result<bool, PartitionError> {
+        if !self.run(Partition::make_room_for).await? {
+            return Ok(false);
+        }
         self.write(Patch::finish).await?;
         self.run(|place, patch| {
-            place.with(place.log().as_mut(), Access::Append, |log| log.install_patch(patch))
+            place.with(place.log().as_mut(), Access::Administer, |log| log.install_patch(patch))
         })
         .await
     }
@@ -191,7 +218,7 @@ impl Repair {
                 Err(_) if place.is_closed() => Ok(Err(PartitionError::Closed)),
                 done => done.map(Ok),
             };
-            place.directory.attempt(Access::Append, attempt)?
+            place.directory.attempt(Access::Administer, attempt)?
         })
         .await
     }

@@ -44,9 +44,9 @@ impl PartitionLog {
         let are_markers =
             || Batches::new(batches.clone()).flatten().all(|batch| batch.header.attributes.is_control());
         let purpose = if are_markers() {
-            ReserveUse::Marker
+            ReserveUse::Completion
         } else if self.0.name.topic.is_internal() {
-            ReserveUse::Coordination
+            ReserveUse::Replication
         } else {
             ReserveUse::CatchUp
         };
@@ -59,7 +59,8 @@ impl PartitionLog {
 pub(super) fn leader_access(batches: &Incoming, origin: Origin) -> Access {
     match origin {
         Origin::Coordinator | Origin::NextEpoch => {
-            let purpose = if batches.is_control() { ReserveUse::Marker } else { ReserveUse::Coordination };
+            let purpose =
+                if batches.frees_space() { ReserveUse::Completion } else { ReserveUse::Coordination };
             Access::Reserve(purpose, batches.size_bytes() as u64)
         }
         Origin::Client | Origin::Replication => Access::Append,

@@ -29,8 +29,6 @@ pub(crate) enum Kind {
     Refused,
     /// A saturated directory refuses a coordinator's write that its reserve exists for.
     ReserveUnavailable,
-    /// The same, after producers have written to another directory on its filesystem.
-    ReserveShared,
     /// Records that nothing has damaged are reported as damaged.
     FalseDamage,
     /// Remote records that nothing has damaged cannot be read.

@@ -4,7 +4,6 @@
 mod cluster;
 mod coverage;
 mod failure;
-mod known_failures;
 mod machine;
 mod oracle;
 mod random;
@@ -16,7 +15,6 @@ use std::ops::Range;
 
 use coverage::Coverage;
 use failure::{Failure, Kind};
-use known_failures::{NEIGHBOR_TAKES_RESERVE, is_listed};
 use sequence::{Sequence, generate, shrink};
 
 /// The seeds of every CI run.
@@ -37,17 +35,13 @@ fn shrunk(seed: u64, failure: Failure) -> (Sequence, Failure) {
     (sequence, last)
 }
 
-/// Runs the seeds, which must pass or meet a listed fault. Of the failures of each kind, `shrunk_max` are shrunk.
+/// Runs the seeds, which must pass. Of the failures of each kind, `shrunk_max` are shrunk.
 fn check_seeds(seeds: impl Iterator<Item = u64>, shrunk_max: u64) -> Coverage {
     let mut coverage = Coverage::default();
     let mut failed = BTreeMap::<Kind, Vec<u64>>::new();
-    let mut listed = 0;
     for seed in seeds {
         match cluster::run(&generate(seed), &mut coverage) {
             Ok(()) => {}
-            Err(failure) if failure.kind == Kind::ReserveShared && is_listed(NEIGHBOR_TAKES_RESERVE) => {
-                listed += 1
-            }
             Err(failure) => {
                 println!("seed {seed}: {failure}");
                 let same_kind = failed.entry(failure.kind).or_default();
@@ -60,19 +54,18 @@ fn check_seeds(seeds: impl Iterator<Item = u64>, shrunk_max: u64) -> Coverage {
         }
     }
 
-    println!("{listed} sequences ended at a fault in {}", known_failures::PATH);
     println!("{coverage}");
     assert!(failed.is_empty(), "these seeds fail, and MODEL_SEED replays one: {failed:?}");
     coverage
 }
 
 #[test]
-fn fixed_seeds_pass_unless_they_are_listed() {
+fn fixed_seeds_pass() {
     let coverage = check_seeds(CI_SEEDS, 1);
     assert_eq!(coverage.gaps(), [""; 0], "these never took effect, or were never met");
 }
 
-/// Shrinking and the list of seeds depend on it.
+/// Shrinking depends on it.
 #[test]
 fn a_seed_does_the_same_in_every_run() {
     let run = || {
@@ -85,7 +78,7 @@ fn a_seed_does_the_same_in_every_run() {
 
 /// With `MODEL_SEED`, it shrinks that seed if it fails, and prints the state after each operation.
 #[test]
-fn soak_random_seeds_pass_unless_they_are_listed() {
+fn soak_random_seeds_pass() {
     if let Some(seed) = variable("MODEL_SEED") {
         let failure = cluster::run(&generate(seed), &mut Coverage::default()).err();
         let sequence = failure.map_or_else(|| generate(seed), |failure| shrunk(seed, failure).0);

@@ -2,14 +2,13 @@
 //! change to the generator.
 
 use super::coverage::Coverage;
-use super::failure::Kind;
-use super::known_failures::{self, NEIGHBOR_TAKES_RESERVE, is_listed};
 use super::sequence::Operation::{self, *};
 use super::sequence::{self, Batch, Sequence, Setup};
 
 /// A segment holds two batches of one record.
 fn passes(replicas: usize, operations: &[Operation]) {
-    let setup = Setup { replicas, segment_bytes: 174, ballast_bytes: 0, shares_disk: false };
+    let setup =
+        Setup { replicas, segment_bytes: 174, ballast_bytes: 0, shares_disk: false, has_small_steps: false };
     let sequence = Sequence { setup, operations: operations.to_vec() };
     assert_eq!(super::cluster::run(&sequence, &mut Coverage::tracing()), Ok(()));
 }
@@ -223,12 +222,13 @@ fn a_moved_log_knows_a_transaction_whose_start_was_damaged_after_it_was_copied()
 }
 
 #[test]
-fn a_neighbor_takes_the_reserve_only_while_that_is_listed() {
+fn a_neighbor_does_not_take_the_reserve() {
     let setup = Setup {
         replicas: 1,
         segment_bytes: 174,
         ballast_bytes: sequence::AMPLE_BALLAST_BYTES,
         shares_disk: true,
+        has_small_steps: false,
     };
     let commit = CommitOffsets { node: 0 };
     let operations = vec![
@@ -238,9 +238,7 @@ fn a_neighbor_takes_the_reserve_only_while_that_is_listed() {
         ProduceToNeighbor { node: 0, kib: 1024 },
         commit,
     ];
-    let result = super::cluster::run(&Sequence { setup, operations }, &mut Coverage::tracing());
-    let expected = is_listed(NEIGHBOR_TAKES_RESERVE).then_some(Kind::ReserveShared);
-    assert_eq!(result.err().map(|failure| failure.kind), expected, "see {}", known_failures::PATH);
+    assert_eq!(super::cluster::run(&Sequence { setup, operations }, &mut Coverage::tracing()), Ok(()));
 }
 
 #[test]
@@ -260,7 +258,13 @@ fn a_damaged_last_offset_in_an_empty_batch_does_not_move_the_end() {
 
 #[test]
 fn producers_are_restored_from_the_store_if_a_full_disk_took_no_snapshot() {
-    let setup = Setup { replicas: 1, segment_bytes: 1500, ballast_bytes: 0, shares_disk: true };
+    let setup = Setup {
+        replicas: 1,
+        segment_bytes: 1500,
+        ballast_bytes: 0,
+        shares_disk: true,
+        has_small_steps: false,
+    };
     let large = Batch { value_bytes: Some(400), ..RECORD };
     let operations = vec![
         FillDisk { node: 0, free_bytes: Some(1000) },
@@ -293,7 +297,13 @@ fn a_moved_log_keeps_the_start_of_an_epoch_whose_first_records_are_compacted() {
 fn a_truncation_behind_a_damaged_commit_marker_hides_no_committed_record() {
     let committed = Batch { producer: 3, count: 3, acks_all: false, ..RECORD };
     let aborted = Batch { commits: false, acks_all: true, ..committed };
-    let setup = Setup { replicas: 2, segment_bytes: 924, ballast_bytes: 0, shares_disk: false };
+    let setup = Setup {
+        replicas: 2,
+        segment_bytes: 924,
+        ballast_bytes: 0,
+        shares_disk: false,
+        has_small_steps: false,
+    };
     let operations = vec![
         Produce(committed),
         put(1),
@@ -339,7 +349,13 @@ fn a_follower_that_truncates_behind_damage_is_not_elected_without_those_records(
 
 #[test]
 fn a_marker_in_place_of_dropped_records_shows_no_later_aborted_record() {
-    let setup = Setup { replicas: 1, segment_bytes: 1080, ballast_bytes: 0, shares_disk: false };
+    let setup = Setup {
+        replicas: 1,
+        segment_bytes: 1080,
+        ballast_bytes: 0,
+        shares_disk: false,
+        has_small_steps: false,
+    };
     let committed = Batch { producer: 2, ..RECORD };
     let aborted = Produce(Batch { commits: false, ..committed });
     let operations = vec![
@@ -366,7 +382,13 @@ fn a_repair_corrects_the_aborts_of_later_segments_that_have_no_snapshot() {
 
 #[test]
 fn a_marker_that_another_replica_made_up_shows_no_later_aborted_record() {
-    let setup = Setup { replicas: 2, segment_bytes: 924, ballast_bytes: 0, shares_disk: false };
+    let setup = Setup {
+        replicas: 2,
+        segment_bytes: 924,
+        ballast_bytes: 0,
+        shares_disk: false,
+        has_small_steps: false,
+    };
     let aborted = Produce(Batch { producer: 2, commits: false, ..RECORD });
     let operations = vec![
         aborted,
@@ -390,7 +412,13 @@ fn restored_files_with_a_damaged_last_batch_keep_its_producer() {
 
 #[test]
 fn a_dropped_abort_marker_stays_where_the_aborted_records_are_not_compacted() {
-    let setup = Setup { replicas: 2, segment_bytes: 174, ballast_bytes: 0, shares_disk: false };
+    let setup = Setup {
+        replicas: 2,
+        segment_bytes: 174,
+        ballast_bytes: 0,
+        shares_disk: false,
+        has_small_steps: false,
+    };
     let transaction = |commits| Produce(Batch { producer: 2, key: 9, commits, ..RECORD });
     let mut operations = vec![COMPACTED, transaction(false), EndTransaction { producer: 2 }, put(1), put(2)];
     operations.extend([transaction(true), COMPACT, SetCleanup(sequence::Cleanup::Delete)]);

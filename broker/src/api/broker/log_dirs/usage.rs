@@ -1,5 +1,6 @@
 //! Measures the replicas of some topics, for `plimsoll log-dirs --advise`.
 
+use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,8 +17,11 @@ use super::to_json;
 use crate::api::broker::Broker;
 use crate::config::is_tiered;
 use crate::network::{RequestContext, opaque_message};
+use crate::pressure::advice::TOPICS_MAX;
 use crate::pressure::advice::superseded::Superseded;
-use crate::pressure::advice::usage::{CompactionGain, ReplicaUsage, SegmentUsage};
+use crate::pressure::advice::usage::{
+    CompactionGain, DamagedRange, OpenTransaction, ReplicaUsage, SegmentUsage,
+};
 
 /// The most bytes that one request reads to estimate the gain of compaction.
 const READ_BYTES_MAX: u64 = 4 << 30;
@@ -42,6 +46,9 @@ impl Request for UsageRequest {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct UsageQuery {
     pub(crate) topics: HashSet<String>,
+    /// The directories whose topics with the most segments are measured too.
+    #[serde(default)]
+    pub(crate) most_segments_in: Vec<PathBuf>,
     /// The directories in which the gain of compaction is estimated.
     pub(crate) estimate_in: Vec<PathBuf>,
     /// An offset whose position is wanted, by partition, such as `orders-0`.
@@ -76,7 +83,11 @@ async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
     let (directories, mut replicas, mut budget_bytes) =
         (broker.logs.directories(), Vec::new(), READ_BYTES_MAX);
     let mut logs = broker.logs.partitions();
-    logs.retain(|log| query.topics.contains(log.topic_partition().topic.as_str()));
+    let mut topics = query.topics.clone();
+    for directory in directories.iter().filter(|directory| query.most_segments_in.contains(&directory.path)) {
+        topics.extend(with_most_segments(logs.iter().filter(|log| Some(log.directory()) == directory.id)));
+    }
+    logs.retain(|log| topics.contains(log.topic_partition().topic.as_str()));
     logs.sort_by_key(PartitionLog::size_bytes);
     for log in logs {
         let Some(directory) = directories.iter().find(|it| it.id == Some(log.directory())) else { continue };
@@ -91,6 +102,24 @@ async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
         replicas.push(replica);
     }
     replicas
+}
+
+fn with_most_segments<'a>(logs: impl Iterator<Item = &'a PartitionLog>) -> Vec<String> {
+    let mut counts = HashMap::<_, usize>::new();
+    for log in logs.filter(|log| !log.topic_partition().topic.is_internal()) {
+        *counts.entry(&log.topic_partition().topic).or_default() += log.segment_count();
+    }
+    let mut counts = Vec::from_iter(counts);
+    counts.sort_by_key(|(topic, count)| (Reverse(*count), *topic));
+    counts.into_iter().take(TOPICS_MAX).map(|(topic, _)| topic.to_string()).collect()
+}
+
+async fn open_transaction(log: &PartitionLog) -> Option<OpenTransaction> {
+    let age_s = log.open_transaction_age()?.as_secs();
+    let producers = log.active_producers().await.ok()?;
+    let (first_offset, id) =
+        producers.iter().filter_map(|(id, it)| Some((it.transaction_start?, *id))).min()?;
+    Some(OpenTransaction { producer_id: id.0, first_offset: first_offset.0, age_s })
 }
 
 /// A log that cannot be measured is left out: no advice for it would work.
@@ -115,8 +144,15 @@ async fn measure(
         next_offset: segment.offsets.end.0,
         size_bytes: segment.size_bytes,
         disk_bytes: segment.disk_bytes,
+        inodes: segment.inodes,
         is_removed: segment.is_removed,
     });
+    let damage = log.damage().into_iter().map(|damage| DamagedRange {
+        first_offset: damage.offsets.start.0,
+        end_offset: damage.offsets.end.0,
+        is_unrepairable: damage.is_unrepairable,
+    });
+    let is_tiered = is_tiered(&broker.image(), &name.topic);
     Some(ReplicaUsage {
         broker: broker.node_id.0,
         directory: directory.path.clone(),
@@ -125,17 +161,23 @@ async fn measure(
         deletes: config.delete,
         compacts: config.compact,
         has_compaction_lag: config.min_compaction_lag_ms > 0,
-        can_tier: broker.tiering.is_some() && !config.compact && !is_tiered(&broker.image(), &name.topic),
+        can_tier: broker.tiering.is_some() && !config.compact && !is_tiered,
         start_offset: log.start_offset().0,
         high_watermark: log.high_watermark().0,
         segments: segments.collect(),
         other_bytes: usage.other_bytes,
         positions,
         compaction: None,
+        other_inodes: usage.other_inodes,
+        split_bytes_max: log.split_bytes_max().await.ok(),
+        is_cleaner_off: !broker.config.log_cleaner_enable,
+        is_tiered,
+        damage: damage.collect(),
+        open_transaction: open_transaction(log).await,
     })
 }
 
-/// Reads the decided records before `end`, as far as the budget goes.
+/// Reads the intact, decided records before `end`, as far as the budget goes.
 async fn estimate_compaction(
     log: &PartitionLog,
     end: Offset,
@@ -144,7 +186,10 @@ async fn estimate_compaction(
     let (mut next, end, mut superseded) =
         (log.local_start_offset(), end.min(log.last_stable_offset()), Superseded::default());
     while next < end && *budget_bytes > 0 {
-        let records = log.read(next, CHUNK_BYTES, end, true).await.ok()?;
+        let Ok(records) = log.read(next, CHUNK_BYTES, end, true).await else {
+            next = log.damage().into_iter().find(|damage| damage.offsets.contains(&next))?.offsets.end;
+            continue;
+        };
         next = if records.end_offset() > next { records.end_offset() } else { end };
         let batches = records.into_bytes();
         *budget_bytes = budget_bytes.saturating_sub(batches.len() as u64);

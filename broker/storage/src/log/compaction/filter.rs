@@ -42,7 +42,7 @@ impl Filter<'_> {
             return self.apply_marker(batch);
         }
         let aborted = self.transactions.is_aborted(header);
-        if header.base_offset >= self.end_offset {
+        if header.base_offset >= self.end_offset || self.transactions.is_open(header) {
             return (Some(batch.bytes.clone()), None);
         }
         let kept = if aborted { Ok(None) } else { self.filter(batch) };

@@ -19,9 +19,10 @@ pub(super) use filter::INFLATED_BYTES_MAX;
 pub(crate) use hold::TombstoneHold;
 pub(super) use keys::Keys;
 pub(crate) use relief::{Relief, ReliefPolicy};
-pub(crate) use split::Split;
+pub(super) use split::truncate_segment;
+pub(crate) use split::{Split, SplitBudget};
 pub(crate) use steps::Step;
-pub(super) use swap::finish_interrupted;
+pub(super) use swap::{complete as complete_swap, finish_interrupted};
 pub(super) use upgrade::upgrade;
 
 use std::ops::ControlFlow;
@@ -40,7 +41,7 @@ use super::{AbortedTransaction, Damage, Log, LogConfig, aborted};
 use crate::FileError;
 use filter::{Filter, LastOfProducers};
 use output::Output;
-use transactions::Transactions;
+use transactions::{Open, Transactions};
 
 /// The compactable part of a log.
 #[derive(Debug)]
@@ -53,6 +54,10 @@ pub struct Compaction {
     /// Before it, every key is unique.
     first_dirty: Offset,
     end_offset: Offset,
+    /// The offset up to which it can make every key unique.
+    clean_end: Offset,
+    /// The open transactions that it passes.
+    open: Open,
     last_of_producers: LastOfProducers,
     aborted: Vec<AbortedTransaction>,
     now_ms: i64,
@@ -73,6 +78,9 @@ enum Extent {
     WholeSegments,
     /// The last stable offset. The rest of its segment is copied unchanged.
     UpToStable,
+    /// As that, but the records of open transactions are passed and kept. A `read_committed` consumer could then
+    /// miss a key for a while, so this is only for a coordinator's log, which is replayed to its end.
+    PastOpenTransactions,
 }
 
 /// A new segment, and those that it takes the place of.
@@ -88,6 +96,8 @@ struct Group {
 pub struct Compacted {
     groups: Vec<Group>,
     end_offset: Offset,
+    /// Before it, every key is now unique.
+    clean_end: Offset,
     /// A repair since the plan may have brought back records that these segments no longer delete.
     damage_count: u64,
 }
@@ -135,12 +145,23 @@ impl Log {
         self.plan(Extent::WholeSegments, now_ms)
     }
 
+    /// The offset from which records neither change nor supersede others.
+    fn compactable_end(&self, extent: Extent) -> Offset {
+        let view = self.shared.read();
+        match extent {
+            Extent::WholeSegments | Extent::UpToStable => {
+                view.transactions.last_stable_offset(view.high_watermark)
+            }
+            Extent::PastOpenTransactions => view.transactions.first_unreplicated(view.high_watermark),
+        }
+    }
+
     fn plan(&self, extent: Extent, now_ms: i64) -> Result<Option<Compaction>, FileError> {
-        let (older, all, stable, first_dirty) = {
+        let stable = self.compactable_end(extent);
+        let (older, all, first_dirty) = {
             let view = self.shared.read();
-            let stable = view.transactions.last_stable_offset(view.high_watermark);
             let all: Vec<_> = view.segments().cloned().collect();
-            (view.older.clone(), all, stable, view.first_dirty.max(view.start_offset))
+            (view.older.clone(), all, view.first_dirty.max(view.start_offset))
         };
         let mut segments = Vec::new();
         let mut end_offset = first_dirty;
@@ -153,7 +174,7 @@ impl Log {
                 break;
             }
             if next_offset > stable {
-                if extent == Extent::UpToStable && stable > first_dirty.max(segment.base_offset) {
+                if extent != Extent::WholeSegments && stable > first_dirty.max(segment.base_offset) {
                     dirty_bytes += bytes_before(&segment, stable)?;
                     end_offset = stable;
                     segments.push(segment);
@@ -179,12 +200,20 @@ impl Log {
         let dirty_ratio = dirty_bytes as f64 / (clean_bytes + dirty_bytes) as f64;
         let overdue = oldest_dirty_ms
             .is_some_and(|oldest| now_ms.saturating_sub(oldest) > self.config.max_compaction_lag_ms);
+        let starts =
+            self.producers.iter().filter_map(|(id, producer)| Some((id, producer.transaction_start?)));
+        let open: Open = starts.filter(|(_, start)| *start < end_offset).collect();
+        debug_assert!(
+            open.is_empty() || extent == Extent::PastOpenTransactions,
+            "{open:?} hold back {stable}"
+        );
         Ok(Some(Compaction {
             folder: self.folder.clone(),
             config: self.config.clone(),
             segments,
             first_dirty,
             end_offset,
+            clean_end: open.values().copied().fold(end_offset, Offset::min),
             last_of_producers: self
                 .producers
                 .iter()
@@ -193,7 +222,9 @@ impl Log {
             aborted: Vec::new(),
             shared: self.shared.clone(),
             now_ms,
-            keeps_tombstones: self.shared.tombstone_holds.load(Ordering::Acquire) > 0,
+            // A tombstone behind an open transaction may apply to its records.
+            keeps_tombstones: !open.is_empty() || self.shared.tombstone_holds.load(Ordering::Acquire) > 0,
+            open,
             damage_count,
             dirty_bytes,
             dirty_ratio,
@@ -230,8 +261,9 @@ impl Log {
             self.replace(group, now_ms).inspect_err(|error| self.poison_after(error))?;
         }
         let mut view = self.shared.write();
-        view.first_dirty = view.first_dirty.max(compacted.end_offset.min(view.end_offset));
+        view.first_dirty = view.first_dirty.max(compacted.clean_end.min(view.end_offset));
         drop(view);
+        self.compacted_until = compacted.end_offset;
         self.assert_invariants();
         Ok(true)
     }
@@ -279,7 +311,7 @@ impl Compaction {
         let next_offset = self.end_offset;
         self.aborted = aborted::between(&self.shared, Offset(0), next_offset)??;
         let keys = self.read_keys(memory_bytes, stop)?;
-        let mut filter = self.filter(&keys, Transactions::new(&self.aborted));
+        let mut filter = self.filter(&keys, Transactions::new(&self.aborted, &self.open));
         let mut groups = Vec::new();
         for group in group(&self.segments, next_offset, &self.config) {
             let Some(first) = group.first() else { continue };
@@ -294,7 +326,16 @@ impl Compaction {
             let has_aborted = output.finish()?;
             groups.push(Group { base_offset: first.base_offset, replaced: group.to_vec(), has_aborted });
         }
-        Ok(Compacted { groups, end_offset: self.end_offset, damage_count: self.damage_count })
+        Ok(self.result(groups, self.end_offset))
+    }
+
+    fn result(&self, groups: Vec<Group>, end_offset: Offset) -> Compacted {
+        Compacted {
+            groups,
+            end_offset,
+            clean_end: self.clean_end.min(end_offset),
+            damage_count: self.damage_count,
+        }
     }
 
     fn filter<'a>(&'a self, keys: &'a Keys, transactions: Transactions) -> Filter<'a> {
@@ -312,7 +353,7 @@ impl Compaction {
     /// Notes the latest offset of each key in the dirty part. The part ends where there is no more room.
     fn read_keys(&mut self, memory_bytes: usize, stop: &AtomicBool) -> Result<Keys, CompactionError> {
         let mut keys = Keys::new(memory_bytes);
-        let mut transactions = Transactions::new(&self.aborted);
+        let mut transactions = Transactions::new(&self.aborted, &self.open);
         let first = self.segments.partition_point(|segment| segment.base_offset <= self.first_dirty);
         for segment in self.segments.iter().skip(first.saturating_sub(1)) {
             let full = for_each_batch(&self.shared, segment, stop, |batch| {
@@ -322,7 +363,11 @@ impl Compaction {
                     return Ok(ControlFlow::Break(self.end_offset));
                 }
                 let is_clean = header.next_offset() <= self.first_dirty;
-                if is_clean || header.attributes.is_control() || transactions.is_aborted(header) {
+                if is_clean
+                    || header.attributes.is_control()
+                    || transactions.is_open(header)
+                    || transactions.is_aborted(header)
+                {
                     return Ok(ControlFlow::Continue(()));
                 }
                 if keys.is_full_with(header.record_count.try_into().unwrap_or(0)) {
@@ -348,24 +393,29 @@ fn for_each_batch<T>(
     shared: &Shared,
     segment: &Arc<Segment>,
     stop: &AtomicBool,
-    work: impl FnMut(&Batch) -> Result<ControlFlow<T>, CompactionError>,
+    mut work: impl FnMut(&Batch) -> Result<ControlFlow<T>, CompactionError>,
 ) -> Result<ControlFlow<T>, CompactionError> {
-    for_each_batch_from(shared, segment, segment.base_offset, stop, work)
+    for_each_batch_from(shared, segment, segment.base_offset, stop, |_, batch| work(batch))
 }
 
+/// As [`for_each_batch`], from an offset on and with each batch's position.
 fn for_each_batch_from<T>(
     shared: &Shared,
     segment: &Arc<Segment>,
     from: Offset,
     stop: &AtomicBool,
-    mut work: impl FnMut(&Batch) -> Result<ControlFlow<T>, CompactionError>,
+    mut work: impl FnMut(u64, &Batch) -> Result<ControlFlow<T>, CompactionError>,
 ) -> Result<ControlFlow<T>, CompactionError> {
     let view = shared.read().view_at(segment.base_offset);
     if !Arc::ptr_eq(&view.segment, segment) {
         return Err(CompactionError::Stopped);
     }
     let found = view.visit(shared, from, |verified| {
-        if stop.load(Ordering::Relaxed) { Err(CompactionError::Stopped) } else { work(&verified?.1) }
+        if stop.load(Ordering::Relaxed) {
+            return Err(CompactionError::Stopped);
+        }
+        let (position, batch) = verified?;
+        work(position, &batch)
     })?;
     if view.is_truncated(&shared.read()) {
         return Err(CompactionError::Stopped);

@@ -55,19 +55,19 @@ impl Output {
     pub(super) fn add(
         &mut self,
         batch: &Bytes,
-        aborted: Option<AbortedTransaction>,
+        aborted: impl IntoIterator<Item = AbortedTransaction>,
     ) -> Result<(), FileError> {
+        self.aborted.extend(aborted);
         if let Ok(header) = BatchHeader::parse(batch) {
             let position = self.size_bytes();
             debug_assert!(
-                aborted.is_none_or(|it| it.last_offset <= header.last_offset()),
+                self.aborted.last().is_none_or(|it| it.last_offset <= header.last_offset()),
                 "a transaction is indexed before its marker"
             );
             let (offset, time) = self.tail.add(self.base_offset, &header, position, self.interval_bytes);
             self.offsets.extend(offset);
             self.times.extend(time);
         }
-        self.aborted.extend(aborted);
         self.pending.extend_from_slice(batch);
         if self.pending.len() >= PENDING_BYTES { self.write_pending() } else { Ok(()) }
     }

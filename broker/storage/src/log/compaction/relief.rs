@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{Compaction, Extent, Split, bytes_before};
 use crate::FileError;
 use crate::log::Log;
+use crate::log::segment::Segment;
 
 /// A gain of this size is always worth reading the log.
 const LARGE_BYTES: u64 = 1 << 20;
@@ -30,6 +31,8 @@ pub(crate) struct ReliefPolicy {
     pub(crate) may_compact: bool,
     /// Whether the reserve is nearly used up.
     pub(crate) is_urgent: bool,
+    /// Whether the log is a coordinator's.
+    pub(crate) is_internal: bool,
 }
 
 impl ReliefPolicy {
@@ -77,9 +80,9 @@ impl Log {
             return Ok(None);
         }
         if Arc::ptr_eq(&segment, &self.shared.read().active) {
-            self.roll(now_ms)?;
+            self.roll_sparingly(now_ms)?;
         }
-        Ok(Some(self.plan_split(segment.base_offset, start_offset)))
+        Ok(Some(self.plan_split(segment.base_offset, start_offset, deleted_bytes)))
     }
 
     fn plan_urgent_compaction(
@@ -88,19 +91,34 @@ impl Log {
         now_ms: i64,
     ) -> Result<Option<Relief>, FileError> {
         // A withdrawn replica never learns that the last records of its segment are committed.
-        let (plan, reader) = (self.plan(Extent::UpToStable, now_ms)?, self.reader());
-        let (dirty_bytes, total_bytes) =
-            (plan.as_ref().map_or(0, |plan| plan.dirty_bytes), reader.size_bytes());
-        let (active, stable) = (self.shared.read().active.clone(), reader.last_stable_offset());
-        let active_bytes = if stable > active.base_offset { bytes_before(&active, stable)? } else { 0 };
-        let gain_bytes = dirty_bytes + active_bytes;
-        if !policy.is_worthwhile(gain_bytes, total_bytes - gain_bytes) {
+        let extent = if policy.is_internal { Extent::PastOpenTransactions } else { Extent::UpToStable };
+        let end_offset = self.compactable_end(extent);
+        let plan = self.plan(extent, now_ms)?;
+        let active = self.shared.read().active.clone();
+        let active_bytes =
+            if end_offset > active.base_offset { bytes_before(&active, end_offset)? } else { 0 };
+
+        let new_bytes = plan.as_ref().map_or(Ok(0), |plan| self.new_bytes(plan))?;
+        let gain_bytes = new_bytes + active_bytes;
+        if !policy.is_worthwhile(gain_bytes, self.reader().size_bytes().saturating_sub(gain_bytes)) {
             return Ok(None);
         }
         if active_bytes == 0 {
             return Ok(plan.map(Relief::Compact));
         }
-        self.roll(now_ms)?;
-        Ok(self.plan(Extent::UpToStable, now_ms)?.map(Relief::Compact))
+        self.roll_sparingly(now_ms)?;
+        Ok(self.plan(extent, now_ms)?.map(Relief::Compact))
+    }
+
+    /// The size of the records in a plan that no compaction has seen. Those behind an open transaction stay dirty.
+    fn new_bytes(&self, plan: &Compaction) -> Result<u64, FileError> {
+        if plan.open.is_empty() || self.compacted_until <= plan.first_dirty {
+            return Ok(plan.dirty_bytes);
+        }
+        let between = |segment: &Arc<Segment>| {
+            let seen_bytes = bytes_before(segment, self.compacted_until)?;
+            Ok(bytes_before(segment, plan.end_offset)?.saturating_sub(seen_bytes))
+        };
+        plan.segments.iter().map(between).sum()
     }
 }

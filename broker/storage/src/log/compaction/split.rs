@@ -4,6 +4,8 @@
 //! once it is named `.swap`, and opening the log then completes the truncation. No batch changes, so the log has
 //! the same records after a crash at any point.
 
+mod cuts;
+
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,14 +14,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use wire::ids::Offset;
 
 use super::output::Output;
-use super::{CompactionError, for_each_batch, for_each_batch_from, swap};
+use super::{CompactionError, for_each_batch_from, swap};
 use crate::FileError;
 use crate::log::outcome::Aborts;
-use crate::log::producers::Producers;
-use crate::log::replay::State;
 use crate::log::segment::Segment;
 use crate::log::view::Shared;
-use crate::log::{AbortedTransaction, Log, LogConfig, aborted, io};
+use crate::log::walk::Entry;
+use crate::log::{AbortedTransaction, Log, LogConfig, io};
+use cuts::Cut;
+pub(crate) use cuts::SplitBudget;
 
 /// The split of one segment.
 #[derive(Debug)]
@@ -30,20 +33,15 @@ pub(crate) struct Split {
     base_offset: Offset,
     /// The batches that end before this offset stay together in the old file, and no others with them.
     boundary: Offset,
+    /// The space that is freed once the segment is split. `None` for a split that prepares a repair, in which
+    /// case a hole ends at the boundary.
+    gain_bytes: Option<u64>,
     generation: u64,
+    damage_count: u64,
     /// The cuts that are yet to be made, from the last one backwards.
     cuts: Vec<Cut>,
     /// The transactions whose abort markers are in the old file.
     aborted: Vec<AbortedTransaction>,
-}
-
-/// The start of a new segment.
-#[derive(Debug)]
-struct Cut {
-    offset: Offset,
-    position: u64,
-    /// The producers' state there, from which readers derive the segment's aborted transactions.
-    producers: Producers,
 }
 
 /// A copy of a segment's last batches that waits for [`Log::install_piece`].
@@ -51,21 +49,31 @@ struct Cut {
 pub(crate) struct Piece {
     source: Arc<Segment>,
     generation: u64,
+    damage_count: u64,
     cut: Cut,
     /// The aborted transactions that end before the cut, and those that end behind it.
     aborted: [Vec<AbortedTransaction>; 2],
+    /// Whether no damage has kept any of those from being known.
+    is_intact: bool,
 }
 
 impl Log {
     /// Plans the split of the segment at `base_offset`, from the batch that holds `boundary` on.
-    pub(crate) fn plan_split(&self, base_offset: Offset, boundary: Offset) -> Split {
+    pub(crate) fn plan_split(&self, base_offset: Offset, boundary: Offset, gain_bytes: u64) -> Split {
+        Split { gain_bytes: Some(gain_bytes), ..self.plan_split_behind_hole(base_offset, boundary) }
+    }
+
+    /// Plans to move the batches behind a hole, which ends at `boundary`, out of its segment.
+    pub(in crate::log) fn plan_split_behind_hole(&self, base_offset: Offset, boundary: Offset) -> Split {
         Split {
             folder: self.folder.clone(),
             config: self.config.clone(),
             shared: self.shared.clone(),
             base_offset,
             boundary,
+            gain_bytes: None,
             generation: self.shared.read().generation,
+            damage_count: self.reader().damage_count(),
             cuts: Vec::new(),
             aborted: Vec::new(),
         }
@@ -78,17 +86,19 @@ impl Log {
             let view = self.shared.read();
             view.generation == piece.generation && view.older.iter().any(|it| Arc::ptr_eq(it, &piece.source))
         };
-        if !is_current {
+        if !is_current || piece.damage_count != self.reader().damage_count() {
             return swap::discard(&self.folder, [piece.cut.offset]).map(|()| false);
         }
         self.exchange_piece(piece, now_ms).inspect_err(|error| self.poison_after(error)).map(|()| true)
     }
 
     fn exchange_piece(&mut self, piece: Piece, now_ms: i64) -> Result<(), FileError> {
-        let Piece { source, cut, aborted: [before, behind], .. } = piece;
+        let Piece { source, cut, aborted: [before, behind], is_intact, .. } = piece;
         debug_assert!(cut.offset > source.base_offset, "a piece would take the name of its source");
         debug_assert!((1..source.size_bytes()).contains(&cut.position), "a split leaves an empty segment");
-        io::unless_full(cut.producers.save(&self.folder, cut.offset))?;
+        if let Some(producers) = &cut.producers {
+            io::unless_full(producers.save(&self.folder, cut.offset))?;
+        }
         source.hold_open()?;
         swap::announce(&self.folder, cut.offset)?;
         truncate_indexes(&source, cut.offset)?;
@@ -98,9 +108,11 @@ impl Log {
         let front = Segment::open(&self.folder, source.base_offset, source.transactions.file().is_some())?;
         front.publish(cut.position);
         front.sending.stop();
-        let complete = |entries| Aborts { entries, is_complete: true };
-        front.transactions.learn(complete(before), Vec::new(), cut.offset, Offset(0), || true);
-        new.transactions.learn(complete(behind), Vec::new(), Offset(i64::MAX), Offset(0), || true);
+        if is_intact {
+            let complete = |entries| Aborts { entries, is_complete: true };
+            front.transactions.learn(complete(before), Vec::new(), cut.offset, Offset(0), || true);
+            new.transactions.learn(complete(behind), Vec::new(), Offset(i64::MAX), Offset(0), || true);
+        }
         let front = Arc::new(front);
         let mut view = self.shared.write();
         let at = view.older.partition_point(|segment| segment.base_offset < source.base_offset);
@@ -129,32 +141,6 @@ impl Log {
 }
 
 impl Split {
-    /// Finds the cuts that make pieces of at most `bytes_max`. False if there is none, or if a single batch is
-    /// larger.
-    pub(crate) fn prepare(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<bool, CompactionError> {
-        let segment = self.segment()?;
-        let snapshot = State::load(&self.folder, self.base_offset)?;
-        let mut state = snapshot.map_or_else(|| aborted::state_at(&self.shared, self.base_offset), Ok)?;
-        let (mut position, mut offset, mut piece_bytes) = (0, self.base_offset, 0);
-        let found = for_each_batch(&self.shared, &segment, stop, |batch| {
-            let size_bytes = batch.bytes.len() as u64;
-            if batch.header.last_offset() >= self.boundary {
-                if size_bytes > bytes_max {
-                    return Ok(ControlFlow::Break(()));
-                }
-                if position > 0 && (piece_bytes == 0 || piece_bytes + size_bytes > bytes_max) {
-                    self.cuts.push(Cut { offset, position, producers: state.producers.clone() });
-                    piece_bytes = 0;
-                }
-                piece_bytes += size_bytes;
-            }
-            self.aborted.extend(state.add(batch));
-            (position, offset) = (position + size_bytes, batch.header.next_offset());
-            Ok(ControlFlow::Continue(()))
-        })?;
-        Ok(found.is_continue() && !self.cuts.is_empty())
-    }
-
     /// Whether the next piece can be cut off without harm to readers. If not, it can be later.
     pub(crate) fn is_ready(&self) -> Result<bool, CompactionError> {
         // The old file is then deleted rather than truncated.
@@ -171,30 +157,47 @@ impl Split {
     ) -> Result<Option<Piece>, CompactionError> {
         let Some(cut) = self.cuts.pop() else { return Ok(None) };
         let source = self.segment()?;
-        if source.size_bytes() - cut.position > bytes_max {
+        if source.size_bytes().checked_sub(cut.position).is_none_or(|bytes| bytes == 0 || bytes > bytes_max) {
             return Err(CompactionError::Stopped);
         }
         let behind = self.aborted.split_off(self.aborted.partition_point(|it| it.last_offset < cut.offset));
-        self.copy(&source, cut.offset, &behind, stop).inspect_err(|_| {
+        self.copy(&source, &cut, &behind, stop).inspect_err(|_| {
             // Opening the log removes what stays anyway.
             let _ = swap::discard(&self.folder, [cut.offset]);
         })?;
-        Ok(Some(Piece { source, generation: self.generation, cut, aborted: [self.aborted.clone(), behind] }))
+        Ok(Some(Piece {
+            source,
+            generation: self.generation,
+            damage_count: self.damage_count,
+            cut,
+            aborted: [self.aborted.clone(), behind],
+            is_intact: self.gain_bytes.is_some(),
+        }))
     }
 
     fn copy(
         &self,
         source: &Arc<Segment>,
-        from: Offset,
+        cut: &Cut,
         aborted: &[AbortedTransaction],
         stop: &AtomicBool,
     ) -> Result<(), CompactionError> {
-        let mut output = Output::create(&self.folder, from, &self.config)?;
+        let mut output = Output::create(&self.folder, cut.offset, &self.config)?;
         let mut aborted = aborted.iter().copied().peekable();
-        let _: ControlFlow<()> = for_each_batch_from(&self.shared, source, from, stop, |batch| {
-            output.add(&batch.bytes, aborted.next_if(|it| it.last_offset <= batch.header.last_offset()))?;
-            Ok(ControlFlow::Continue(()))
-        })?;
+        let _: ControlFlow<()> =
+            for_each_batch_from(&self.shared, source, cut.offset, stop, |position, batch| {
+                // A repair has rewritten the segment since the cuts were chosen.
+                if output.size_bytes() == 0 && position != cut.position {
+                    return Err(CompactionError::Stopped);
+                }
+                let ended =
+                    std::iter::from_fn(|| aborted.next_if(|it| it.last_offset <= batch.header.last_offset()));
+                output.add(&batch.bytes, ended)?;
+                Ok(ControlFlow::Continue(()))
+            })?;
+        if output.size_bytes() == 0 {
+            return Err(CompactionError::Stopped);
+        }
         output.finish()?;
         Ok(())
     }
@@ -209,12 +212,35 @@ impl Split {
 /// Completes an interrupted split: removes the batches from `offset` on from the segment at `base_offset`.
 pub(super) fn finish_split(folder: &Path, base_offset: Offset, offset: Offset) -> Result<(), FileError> {
     let segment = Segment::open(&folder.into(), base_offset, true)?;
-    let position = match segment.find(offset)? {
-        Some(found) if found.header.base_offset >= offset => found.position,
-        _ => return Ok(()),
-    };
-    truncate_indexes(&segment, offset)?;
-    truncate_records(&segment, position, offset)
+    position_from(&segment, offset)?.map_or(Ok(()), |position| truncate_segment(&segment, position, offset))
+}
+
+/// The position of the first batch or hole from `offset` on, unless a batch spans that offset.
+fn position_from(segment: &Segment, offset: Offset) -> Result<Option<u64>, FileError> {
+    let bounds = segment.bounds();
+    // From the batch before, so that a hole at the offset is not passed.
+    for entry in segment.walk_from(segment.log.get()?, &bounds, offset.plus(-1))? {
+        match entry? {
+            Entry::Batch(position, batch) if batch.header.last_offset() >= offset => {
+                return Ok((batch.header.base_offset >= offset).then_some(position));
+            }
+            Entry::Hole(hole) if hole.offsets.start >= offset && !hole.bytes.is_empty() => {
+                return Ok(Some(hole.bytes.start));
+            }
+            _ => {}
+        }
+    }
+    Ok(None)
+}
+
+/// Ends a closed segment at `position`, where `end_offset` begins. A `.swap` file must have the rest.
+pub(in crate::log) fn truncate_segment(
+    segment: &Segment,
+    position: u64,
+    end_offset: Offset,
+) -> Result<(), FileError> {
+    truncate_indexes(segment, end_offset)?;
+    truncate_records(segment, position, end_offset)
 }
 
 /// Comes before the records' truncation: an index entry without its batch is evidence of a loss.

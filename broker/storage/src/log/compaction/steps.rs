@@ -37,16 +37,28 @@ pub(crate) struct Steps {
 pub(crate) enum Step {
     /// To be installed before the next step.
     Written(Compacted),
-    /// The segment with this base offset must be split first: the records that it keeps do not fit.
-    TooLarge(Offset),
+    /// The next segment must be split first, or [skipped](Steps::skip).
+    TooLarge(Oversized),
     Done,
+}
+
+/// A segment whose remaining records do not fit into a step.
+#[derive(Debug)]
+pub(crate) struct Oversized {
+    pub(crate) base_offset: Offset,
+    /// The size of the records that compaction would remove from it.
+    pub(crate) gain_bytes: u64,
+    next_offset: Offset,
+    /// The state behind it.
+    transactions: Transactions,
 }
 
 /// The predicted result of compacting one segment.
 struct Estimate {
     size_bytes: u64,
-    /// The state behind the segment, if compaction would not change it.
-    unchanged: Option<Transactions>,
+    is_changed: bool,
+    /// The state behind the segment.
+    transactions: Transactions,
 }
 
 impl Compaction {
@@ -64,7 +76,7 @@ impl Compaction {
         let segments = std::mem::take(&mut self.segments);
         let next_offset = segments.first().map_or(self.end_offset, |first| first.base_offset);
         Ok(Steps {
-            transactions: Transactions::new(&self.aborted),
+            transactions: Transactions::new(&self.aborted, &self.open),
             plan: self,
             keys,
             next_offset,
@@ -81,13 +93,17 @@ impl Steps {
             return Ok(Step::Done);
         }
         let (first, next_offset) = self.segment_at(base_offset)?;
-        let estimate = self.estimate(&first, bytes_max, stop)?;
-        if let Some(transactions) = estimate.unchanged {
-            (self.transactions, self.next_offset) = (transactions, next_offset);
-            return Ok(self.written(Vec::new()));
-        }
-        if estimate.size_bytes > bytes_max {
-            return Ok(Step::TooLarge(base_offset));
+        if first.size_bytes() > bytes_max {
+            let Estimate { size_bytes, is_changed, transactions } = self.estimate(&first, u64::MAX, stop)?;
+            if !is_changed {
+                self.transactions = transactions;
+                self.next_offset = next_offset;
+                return Ok(self.written(Vec::new()));
+            }
+            if size_bytes > bytes_max {
+                let gain_bytes = first.size_bytes().saturating_sub(size_bytes);
+                return Ok(Step::TooLarge(Oversized { base_offset, gain_bytes, next_offset, transactions }));
+            }
         }
         let group = self.write_group(bytes_max, stop).inspect_err(|_| {
             // Opening the log removes what stays anyway.
@@ -97,9 +113,18 @@ impl Steps {
         Ok(self.written(vec![group]))
     }
 
+    /// Leaves a segment as it is. Its superseded records stay, so later tombstones and markers must too, and the
+    /// next compaction must read the same keys again.
+    pub(crate) fn skip(&mut self, segment: Oversized) {
+        debug_assert_eq!(segment.base_offset, self.next_offset, "only the next segment can be skipped");
+        self.plan.keeps_tombstones = true;
+        self.plan.clean_end = self.plan.clean_end.min(self.plan.first_dirty);
+        self.transactions = segment.transactions;
+        self.next_offset = segment.next_offset;
+    }
+
     fn written(&self, groups: Vec<Group>) -> Step {
-        let end_offset = self.next_offset.min(self.plan.end_offset);
-        Step::Written(Compacted { groups, end_offset, damage_count: self.plan.damage_count })
+        Step::Written(self.plan.result(groups, self.next_offset.min(self.plan.end_offset)))
     }
 
     fn write_group(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Group, CompactionError> {
@@ -111,7 +136,8 @@ impl Steps {
             let left_bytes = bytes_max.saturating_sub(output.size_bytes());
             let fits = replaced.is_empty()
                 || is_countable(base_offset, next_offset)
-                    && self.estimate(&segment, left_bytes, stop)?.size_bytes <= left_bytes;
+                    && (segment.size_bytes() <= left_bytes
+                        || self.estimate(&segment, left_bytes, stop)?.size_bytes <= left_bytes);
             if !fits {
                 break;
             }
@@ -127,25 +153,21 @@ impl Steps {
         Ok(Group { base_offset, replaced, has_aborted: output.finish()? })
     }
 
-    /// Compacts a segment without writing the result, unless it fits into `bytes_max` anyway.
+    /// Compacts a segment without writing the result, until that exceeds `bytes_max`.
     fn estimate(
         &self,
         segment: &Arc<Segment>,
         bytes_max: u64,
         stop: &AtomicBool,
     ) -> Result<Estimate, CompactionError> {
-        if segment.size_bytes() <= bytes_max {
-            return Ok(Estimate { size_bytes: segment.size_bytes(), unchanged: None });
-        }
         let (mut filter, mut size_bytes, mut is_changed) = (self.filter(), 0, false);
         let _: ControlFlow<()> = for_each_batch(&self.plan.shared, segment, stop, |batch| {
             let (kept, _) = filter.apply(batch);
             size_bytes += kept.as_ref().map_or(0, |kept| kept.len() as u64);
             is_changed |= kept.as_ref() != Some(&batch.bytes);
-            let is_decided = is_changed && size_bytes > bytes_max;
-            Ok(if is_decided { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+            Ok(if size_bytes > bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
-        Ok(Estimate { size_bytes, unchanged: (!is_changed).then_some(filter.transactions) })
+        Ok(Estimate { size_bytes, is_changed, transactions: filter.transactions })
     }
 
     fn filter(&self) -> Filter<'_> {

@@ -23,7 +23,7 @@ pub(super) fn announce(folder: &Path, base_offset: Offset) -> Result<(), FileErr
 }
 
 /// Gives the new segment its name, once the old ones have none any more.
-pub(super) fn complete(folder: &Path, base_offset: Offset) -> Result<(), FileError> {
+pub(in crate::log) fn complete(folder: &Path, base_offset: Offset) -> Result<(), FileError> {
     rename(folder, base_offset, SWAP, "")
 }
 

@@ -8,6 +8,9 @@ use wire::ids::{Offset, ProducerId};
 
 use crate::log::AbortedTransaction;
 
+/// The first offset of each producer's open transaction.
+pub(super) type Open = BTreeMap<ProducerId, Offset>;
+
 /// Follows the transactions while the batches of a log pass by in order.
 #[derive(Clone, Debug)]
 pub(super) struct Transactions {
@@ -15,12 +18,19 @@ pub(super) struct Transactions {
     aborted: BTreeMap<Offset, AbortedTransaction>,
     /// The producers whose open transaction has records.
     with_records: BTreeSet<ProducerId>,
+    open: Open,
 }
 
 impl Transactions {
-    pub(super) fn new(aborted: &[AbortedTransaction]) -> Self {
+    pub(super) fn new(aborted: &[AbortedTransaction], open: &Open) -> Self {
         let aborted = aborted.iter().map(|transaction| (transaction.last_offset, *transaction)).collect();
-        Self { aborted, with_records: BTreeSet::new() }
+        Self { aborted, with_records: BTreeSet::new(), open: open.clone() }
+    }
+
+    /// Whether the batch belongs to a transaction that was open when the compaction was planned.
+    pub(super) fn is_open(&self, header: &BatchHeader) -> bool {
+        header.attributes.is_transactional()
+            && self.open.get(&header.producer_id).is_some_and(|start| *start <= header.base_offset)
     }
 
     /// Whether the batch of records was aborted.

@@ -153,6 +153,10 @@ impl Producers {
         self.0.iter().map(|(id, producer)| (*id, producer))
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     pub(super) fn get(&self, id: ProducerId) -> Option<&Producer> {
         self.0.get(&id)
     }

@@ -14,6 +14,8 @@ use crate::log::names::Kind;
 const VERSION: i16 = 1;
 /// The bytes outside the CRC: the version and the CRC itself.
 const PREFIX_BYTES: usize = 6;
+const COUNT_BYTES: usize = 4;
+const ENTRY_BYTES: usize = 46;
 const NO_OFFSET: i64 = -1;
 
 impl Producers {
@@ -31,8 +33,12 @@ impl Producers {
         Ok(io::read(&Kind::Snapshot.path(folder, offset))?.and_then(|content| Self::decode(&content)))
     }
 
+    pub(in crate::log) fn snapshot_bytes(&self) -> u64 {
+        (PREFIX_BYTES + COUNT_BYTES + self.0.len() * ENTRY_BYTES) as u64
+    }
+
     pub(in crate::log) fn encode(&self) -> Vec<u8> {
-        let mut entries = Vec::with_capacity(4 + self.0.len() * 43);
+        let mut entries = Vec::with_capacity(COUNT_BYTES + self.0.len() * ENTRY_BYTES);
         entries.put_i32(self.0.len() as i32);
         for (id, producer) in &self.0 {
             let last = producer.batches.last();

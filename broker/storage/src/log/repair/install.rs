@@ -8,11 +8,14 @@ use wire::ids::Offset;
 
 use super::{Patch, temporary_file};
 use crate::FileError;
+use crate::log::compaction::{complete_swap, truncate_segment};
 use crate::log::damage::overlap;
 use crate::log::epoch_rebuild::EpochRuns;
 use crate::log::indexer::Indexer;
-use crate::log::names::Kind;
+use crate::log::listing::Listing;
+use crate::log::names::{Kind, SWAP};
 use crate::log::producers::Producers;
+use crate::log::roll::SMALL_SNAPSHOT_BYTES;
 use crate::log::segment::Segment;
 use crate::log::segment_view::SegmentView;
 use crate::log::view::Shared;
@@ -32,7 +35,7 @@ impl Log {
         }
         self.save_damage()?;
         if offsets.end > self.shared.read().active.base_offset {
-            self.roll(now_ms)?;
+            self.roll_sparingly(now_ms)?;
         }
         let start_offset = self.shared.read().start_offset;
         let Some((old, hole)) = first_hole(&self.shared, &(offsets.start.max(start_offset)..offsets.end))?
@@ -98,7 +101,13 @@ impl Log {
         // After a crash, missing indexes are rebuilt for whichever file has the name.
         io::remove(&Kind::OffsetIndex.path(&self.folder, base_offset))?;
         io::remove(&Kind::TimeIndex.path(&self.folder, base_offset))?;
-        io::rename(patch.file.path(), &Kind::Log.path(&self.folder, base_offset))?;
+        let mut moved = if replaces { Vec::new() } else { old.transactions.read_file()? };
+        moved.retain(|entry| (base_offset..patch.hole.offsets.end).contains(&entry.last_offset));
+        if patch.leaves_hole() {
+            self.replace_end(patch).inspect_err(|error| self.poison_after(error))?;
+        } else {
+            io::rename(patch.file.path(), &Kind::Log.path(&self.folder, base_offset))?;
+        }
         let new = Arc::new(Segment::open(
             &self.folder,
             base_offset,
@@ -114,8 +123,6 @@ impl Log {
         self.epochs_changed = true;
         indexed?;
         if !replaces {
-            let mut moved = old.transactions.read_file()?;
-            moved.retain(|entry| (base_offset..patch.hole.offsets.end).contains(&entry.last_offset));
             new.transactions.append(&moved)?;
             old.transactions.truncate(base_offset)?;
         }
@@ -123,6 +130,18 @@ impl Log {
         new.sync_indexes()?;
         // This also syncs the directory.
         self.save_epochs()
+    }
+
+    /// Gives the patch its name, and truncates the old segment at the hole. After a crash, opening the log
+    /// completes both.
+    fn replace_end(&self, patch: &Patch) -> Result<(), FileError> {
+        let old = &patch.old.segment;
+        io::rename(patch.file.path(), &Kind::Log.path_with(&self.folder, patch.base_offset, SWAP))?;
+        io::sync_folder(&self.folder)?;
+        old.withdraw(patch.hole.bytes.start);
+        truncate_segment(old, patch.hole.bytes.start, patch.base_offset)?;
+        old.set_latest_time(old.read_latest_time()?);
+        complete_swap(&self.folder, patch.base_offset)
     }
 
     /// Serves `offsets` again, after recomputing all that was derived without their records.
@@ -133,11 +152,17 @@ impl Log {
         };
         let is_reloaded = changes_producers || cleared.0.iter().any(|damage| damage.taints_producers);
         if is_reloaded {
+            let snapshots = Listing::read(&self.folder)?.snapshots;
             let transactions = self.reload_producers(offsets.start, end_offset)?;
             self.shared.write().transactions = transactions;
             for segment in &segments {
                 segment.transactions.invalidate();
-                self.ensure_snapshot(segment.base_offset)?;
+                // The pieces of a split have no large snapshots, for which there may be no room.
+                if snapshots.contains(&segment.base_offset)
+                    || self.producers.snapshot_bytes() <= SMALL_SNAPSHOT_BYTES
+                {
+                    self.ensure_snapshot(segment.base_offset)?;
+                }
             }
         }
         // A hole at the end of a segment gets a segment of its own.

@@ -17,14 +17,22 @@ impl Log {
             names => names?,
         };
         let mut other_bytes = self.folder.metadata().map_or(0, |folder| folder.blocks() * 512);
-        let mut bytes_by_offset = HashMap::<_, u64>::new();
+        let mut other_inodes = 1;
+        let mut by_offset = HashMap::<_, (u64, u64)>::new();
         for name in names {
             let Ok(file) = self.folder.join(&name).symlink_metadata() else { continue };
-            let bytes = if file.nlink() == 1 { file.blocks() * 512 } else { 0 };
-            match Kind::parse(&name) {
-                Some((offset, _)) => *bytes_by_offset.entry(offset).or_default() += bytes,
-                None => other_bytes += bytes,
+            if file.nlink() > 1 {
+                continue;
             }
+            let (bytes, inodes) = match Kind::parse(&name) {
+                Some((offset, _)) => {
+                    let (bytes, inodes) = by_offset.entry(offset).or_default();
+                    (bytes, inodes)
+                }
+                None => (&mut other_bytes, &mut other_inodes),
+            };
+            *bytes += file.blocks() * 512;
+            *inodes += 1;
         }
         let (all, end_offset) = {
             let view = self.shared.read();
@@ -34,15 +42,20 @@ impl Log {
         let next_offsets = all.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
         let mut segments = Vec::with_capacity(all.len());
         for (segment, next_offset) in all.iter().zip(next_offsets) {
-            let named_bytes = bytes_by_offset.remove(&segment.base_offset).unwrap_or_default();
+            let (named_bytes, inodes) = by_offset.remove(&segment.base_offset).unwrap_or_default();
             segments.push(SegmentUsage {
                 offsets: segment.base_offset..next_offset,
                 size_bytes: segment.size_bytes(),
                 disk_bytes: named_bytes + segment.unlinked_bytes()?,
+                inodes,
                 is_removed: missing.contains(segment),
             });
         }
-        Ok(LogUsage { segments, other_bytes: other_bytes + bytes_by_offset.values().sum::<u64>() })
+        for (bytes, inodes) in by_offset.into_values() {
+            other_bytes += bytes;
+            other_inodes += inodes;
+        }
+        Ok(LogUsage { segments, other_bytes, other_inodes })
     }
 
     pub(crate) fn position_of(&self, offset: Offset) -> Result<u64, FileError> {

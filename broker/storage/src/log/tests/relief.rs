@@ -13,7 +13,9 @@ use super::*;
 use crate::log::io::fault::{self, Fault};
 
 const STEP_BYTES: u64 = 1200;
-const POLICY: ReliefPolicy = ReliefPolicy { may_compact: true, is_urgent: true };
+const POLICY: ReliefPolicy = ReliefPolicy { may_compact: true, is_urgent: true, is_internal: false };
+pub(super) const BUDGET: SplitBudget =
+    SplitBudget { piece_bytes: STEP_BYTES, pieces_max: u64::MAX, overhead_bytes: u64::MAX, block_bytes: 0 };
 static RUN: AtomicBool = AtomicBool::new(false);
 
 /// A log with all its records in the active segment.
@@ -45,7 +47,7 @@ fn assert_fits(log: &Log) {
 }
 
 fn split(log: &mut Log, mut split: Split) -> Result<(), CompactionError> {
-    assert!(split.prepare(STEP_BYTES, &RUN)? && split.is_ready()?);
+    assert!(split.prepare(BUDGET, &RUN)? && split.is_ready()?);
     while let Some(piece) = split.next(STEP_BYTES, &RUN)? {
         assert_fits(log);
         assert!(log.install_piece(piece, NOW_MS)?);
@@ -61,7 +63,9 @@ fn compact(log: &mut Log, plan: Compaction) -> Result<(), CompactionError> {
                 assert_fits(log);
                 assert!(log.install(compacted, NOW_MS)?);
             }
-            Step::TooLarge(base) => split(log, log.plan_split(base, base))?,
+            Step::TooLarge(segment) => {
+                split(log, log.plan_split(segment.base_offset, segment.base_offset, u64::MAX))?
+            }
             Step::Done => return Ok(()),
         }
     }
@@ -189,15 +193,105 @@ fn records_behind_the_last_stable_offset_neither_change_nor_supersede_others() {
     assert_eq!((log.reader().end_offset(), table(&log)), (stable, before));
 }
 
+#[test]
+fn a_split_that_costs_more_than_it_gains_is_refused() {
+    let folder = in_memory();
+    let mut log = written(&folder, &writes(), true);
+    log.roll(NOW_MS).unwrap();
+    let budget = SplitBudget { block_bytes: 4096, ..BUDGET };
+    let is_accepted =
+        |gain_bytes, budget| log.plan_split(Offset(0), Offset(0), gain_bytes).prepare(budget, &RUN).unwrap();
+    assert!(is_accepted(1 << 20, budget));
+    assert!(!is_accepted(4096, budget));
+    assert!(!is_accepted(1 << 20, SplitBudget { overhead_bytes: 4096, ..budget }));
+    assert!(!is_accepted(1 << 20, SplitBudget { pieces_max: 1, ..budget }));
+}
+
+#[test]
+fn a_skipped_segment_keeps_the_tombstones_that_apply_to_it() {
+    let folder = in_memory();
+    let mut log = written(&folder, &writes(), true);
+    log.roll(NOW_MS).unwrap();
+    apply(&mut log, &Write::Delete { key: 10 }, &mut 0);
+    super::compaction::settle(&mut log);
+    let before = table(&log);
+
+    // The second round is past the delete horizon that the first has set.
+    for now_ms in [NOW_MS, NOW_MS + 10_000] {
+        let mut steps = log.plan_compaction(now_ms).unwrap().unwrap().into_steps(1 << 20, &RUN).unwrap();
+        loop {
+            match steps.next(STEP_BYTES, &RUN).unwrap() {
+                Step::Written(compacted) => assert!(log.install(compacted, now_ms).unwrap()),
+                Step::TooLarge(segment) => steps.skip(segment),
+                Step::Done => break,
+            }
+        }
+        assert_eq!((table(&log), log.reader().offsets().first_dirty), (before.clone(), Offset(0)));
+    }
+}
+
+#[test]
+fn a_split_behind_deleted_damage_keeps_the_other_records() {
+    let folder = in_memory();
+    let mut log = written(&folder, &[writes(), writes()].concat(), false);
+    let file = DiskFile::open(Kind::Log.path(log.folder(), Offset(0))).unwrap();
+    file.write_at(&mut [std::io::IoSlice::new(&[0xff; 8])], 70).unwrap();
+    log.save_start_offset(log.reader().end_offset().plus(-60)).unwrap();
+    let mut log = reopen(log, true);
+    let (before, size_bytes) = (committed(&log), stored_bytes(&log));
+    relieve(&mut log).unwrap();
+    assert!(stored_bytes(&log) < size_bytes * 2 / 3);
+    assert_eq!(committed(&recover(log)), before);
+}
+
+/// A log with a transaction of producer 2 for the key 1 that stays open, between two series of writes.
+fn with_open_transaction(folder: &TempDir, earlier: &[Write], later: &[Write]) -> Log {
+    let mut log = create(folder, LogConfig { segment_bytes: 1 << 20, ..config() });
+    let mut sequence = 0;
+    earlier.iter().for_each(|write| apply(&mut log, write, &mut sequence));
+    log.append_leader(super::model::transactional(2, 0, "open\u{1}"), EPOCH, Origin::Client, NOW_MS).unwrap();
+    later.iter().for_each(|write| apply(&mut log, write, &mut sequence));
+    log.reader().set_high_watermark(log.reader().end_offset());
+    log
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
+    #[test]
+    fn a_coordinators_log_is_compacted_past_an_open_transaction_whatever_its_outcome(
+        earlier in proptest::collection::vec(write(), 0..10),
+        later in proptest::collection::vec(write(), 60..80),
+        committed in any::<bool>(),
+    ) {
+        let policy = ReliefPolicy { is_internal: true, ..POLICY };
+        let folders = [in_memory(), in_memory()];
+        let mut logs = folders.each_ref().map(|folder| with_open_transaction(folder, &earlier, &later));
+        let Some(Relief::Compact(plan)) = logs[0].plan_relief(policy, NOW_MS).unwrap() else { panic!("no plan") };
+        compact(&mut logs[0], plan).unwrap();
+        prop_assert!(logs[0].reader().size_bytes() < logs[1].reader().size_bytes());
+        prop_assert!(logs[0].plan_relief(policy, NOW_MS).unwrap().is_none(), "the same records are compacted again");
+
+        let marker = wire::batch::Marker { committed, coordinator_epoch: 0 };
+        for log in &mut logs {
+            let marker = BatchBuilder::marker(ProducerId(2), wire::ids::ProducerEpoch(0), marker, NOW_MS);
+            log.append_leader(marker, EPOCH, Origin::Coordinator, NOW_MS).unwrap();
+            super::compaction::settle(log);
+        }
+        let [compacted, untouched] = logs;
+        let mut compacted = recover(compacted);
+        prop_assert_eq!(table(&compacted), table(&untouched));
+        let plan = compacted.plan_compaction(NOW_MS + 10_000).unwrap().unwrap();
+        compact(&mut compacted, plan).unwrap();
+        prop_assert_eq!(table(&compacted), table(&untouched));
+    }
+
     #[test]
     fn a_split_changes_no_record_and_steps_keep_the_table(writes in proptest::collection::vec(write(), 20..50)) {
         let folder = in_memory();
         let mut log = written(&folder, &writes, true);
         let (all, before, visible) = (records(&log, 0), table(&log), committed(&log));
         log.roll(NOW_MS).unwrap();
-        let plan = log.plan_split(Offset(0), Offset(0));
+        let plan = log.plan_split(Offset(0), Offset(0), u64::MAX);
         split(&mut log, plan).unwrap();
         prop_assert_eq!((&records(&log, 0), &committed(&log)), (&all, &visible));
         log = reopen(log, true);

@@ -59,6 +59,63 @@ fn a_repair_that_fails_at_any_call_loses_nothing() {
     }
 }
 
+/// Repairs as a directory does that has no room for a copy of a segment.
+fn repair_in_pieces(log: &mut Log, source: &Log) -> Result<(), CompactionError> {
+    static RUN: AtomicBool = AtomicBool::new(false);
+    let budget = SplitBudget { piece_bytes: 170, ..super::relief::BUDGET };
+    let end = source.reader().end_offset();
+    for damage in log.reader().damage() {
+        let Some(mut patch) = log.begin_patch(&damage.offsets, NOW_MS)? else { continue };
+        let batches =
+            source.reader().read(patch.wanted().start, 1 << 20, end).map_err(|_| CompactionError::Stopped)?;
+        patch.add(batches.read()?, end)?;
+        if let Some(mut split) = log.plan_split_for(&patch) {
+            assert!(split.prepare(budget, &RUN)?);
+            while let Some(piece) = split.next(budget.piece_bytes, &RUN)? {
+                assert!(log.install_piece(piece, NOW_MS)?);
+            }
+        }
+        assert!(log.detach_patch(&mut patch)?);
+        patch.finish()?;
+        assert!(log.install_patch(&mut patch)?);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_hole_anywhere_is_repaired_in_pieces() {
+    let original = Original::new();
+    for offset in (0..47).filter(|offset| offset % 4 != 1) {
+        let (replica, mut log) = zeroed(&original, &[offset]);
+        repair_in_pieces(&mut log, &original.log).unwrap();
+        original.assert_same(&log);
+        original.assert_same(&reopen(log, true));
+        assert_eq!(replica.check().damage, [], "{offset}");
+    }
+}
+
+#[test]
+fn a_repair_in_pieces_that_fails_at_any_call_loses_nothing() {
+    let original = Original::new();
+    for (offset, fault) in [(10, Fault::Full), (11, Fault::Once(Errno::IO))] {
+        for fail_at in 0.. {
+            let (mut replica, mut log) = zeroed(&original, &[offset]);
+            fault::inject(fail_at, fault);
+            let result = repair_in_pieces(&mut log, &original.log);
+            if fault::clear() <= fail_at {
+                assert!(result.is_ok() && fail_at > 100, "{fail_at}");
+                break;
+            }
+            replica.last_stop.clean = false;
+            let mut log = replica.open();
+            assert!(original.unreadable(&log).iter().all(|unreadable| *unreadable == offset), "{fail_at}");
+            repair_in_pieces(&mut log, &original.log).unwrap();
+            original.assert_same(&log);
+            assert_eq!(log.reader().size_bytes(), original.log.reader().size_bytes(), "{fail_at}");
+        }
+    }
+}
+
 #[test]
 fn batches_of_another_history_or_behind_a_gap_are_refused() {
     let (_replica, mut log) = zeroed(&Original::new(), &[6]);

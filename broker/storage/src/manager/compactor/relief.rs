@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use wire::ids::TopicPartition;
 
 use super::{Compactor, KEYS_BYTES_MAX};
+use crate::PartitionLog;
 use crate::clock::now_ms;
-use crate::directory::{Access, State};
-use crate::log::{Compaction, CompactionError, Log, Relief, ReliefPolicy, Split, Step};
+use crate::directory::State;
+use crate::log::{Compaction, Relief, ReliefPolicy, Step};
 use crate::partition::Partition;
-use crate::{FileError, PartitionLog};
 
 /// The shortest pause for a log whose work was interrupted.
 const RETRY: Duration = Duration::from_secs(2);
@@ -41,11 +41,12 @@ impl Compactor {
         deferred: &mut Deferred,
         only_one: bool,
     ) -> bool {
-        let policy =
-            ReliefPolicy { may_compact: self.is_enabled, is_urgent: self.directory.is_reserve_low() };
+        let is_urgent = self.directory.is_reserve_low();
         for log in logs.take_while(|_| self.directory.state() == State::Saturated) {
             let (place, began) = (log.place(), Instant::now());
-            let Some(Some(relief)) = change(&place, |log| log.plan_relief(policy, now_ms())) else {
+            let is_internal = log.topic_partition().topic.is_internal();
+            let policy = ReliefPolicy { may_compact: self.is_enabled, is_urgent, is_internal };
+            let Some(Some(relief)) = place.change(|log| log.plan_relief(policy, now_ms())) else {
                 continue;
             };
             let work = AssertUnwindSafe(|| self.carry_out(log, &place, relief));
@@ -61,13 +62,13 @@ impl Compactor {
         false
     }
 
-    /// `None` if the work was interrupted. Its completed steps stay.
+    /// `None` if the work was interrupted or is incomplete. Its completed steps stay.
     fn carry_out(&self, log: &PartitionLog, place: &Partition, relief: Relief) -> Option<()> {
         // The records that supersede others must survive a power loss before those are removed.
         place.flush().ok()?;
         let before_bytes = log.size_bytes();
         let done = match relief {
-            Relief::Split(split) => self.split(place, split),
+            Relief::Split(split) => place.split(split).filter(|is_split| *is_split).map(drop),
             Relief::Compact(compaction) => self.compact_in_steps(place, compaction),
         };
         self.directory.outdate_checkpoints();
@@ -80,68 +81,23 @@ impl Compactor {
 
     fn compact_in_steps(&self, place: &Partition, compaction: Compaction) -> Option<()> {
         let stop = &self.directory.is_closing;
-        let mut steps = self.read_and_write(place, || compaction.into_steps(KEYS_BYTES_MAX, stop))?;
+        let mut steps = place.prepare_step(|| compaction.into_steps(KEYS_BYTES_MAX, stop))?;
+        let mut is_complete = true;
         loop {
-            let bytes_max = self.record_bytes_max();
-            match self.read_and_write(place, || steps.next(bytes_max, stop))? {
-                Step::Written(compacted) => self.install(place, |log| log.install(compacted, now_ms()))?,
-                Step::TooLarge(base) => {
-                    self.split(place, change(place, |log| Ok(log.plan_split(base, base)))?)?
+            let bytes_max = self.directory.step_record_bytes();
+            match place.prepare_step(|| steps.next(bytes_max, stop))? {
+                Step::Written(compacted) => place.install_step(|log| log.install(compacted, now_ms()))?,
+                Step::TooLarge(segment) => {
+                    let base = segment.base_offset;
+                    if !place
+                        .split(place.change(|log| Ok(log.plan_split(base, base, segment.gain_bytes)))?)?
+                    {
+                        steps.skip(segment);
+                        is_complete = false;
+                    }
                 }
-                Step::Done => return Some(()),
+                Step::Done => return is_complete.then_some(()),
             }
         }
     }
-
-    fn split(&self, place: &Partition, mut split: Split) -> Option<()> {
-        // Each piece adds files, and the next one must still fit.
-        let (stop, piece_bytes) = (&self.directory.is_closing, self.record_bytes_max() / 8 * 7);
-        self.read_and_write(place, || split.prepare(piece_bytes, stop))?.then_some(())?;
-        loop {
-            self.read_and_write(place, || split.is_ready())?.then_some(())?;
-            let bytes_max = self.record_bytes_max();
-            let Some(piece) = self.read_and_write(place, || split.next(bytes_max, stop))? else {
-                return Some(());
-            };
-            self.install(place, |log| log.install_piece(piece, now_ms()))?;
-        }
-    }
-
-    /// The size of the records in one step. The rest of its space is for their indexes.
-    fn record_bytes_max(&self) -> u64 {
-        self.directory.step_bytes() / 4 * 3
-    }
-
-    /// Puts new files into the log, and removes the old ones at once.
-    fn install(
-        &self,
-        place: &Partition,
-        install: impl FnOnce(&mut Log) -> Result<bool, FileError>,
-    ) -> Option<()> {
-        crate::simulation::pause();
-        let mut install = Some(install);
-        let installed = change(place, |log| {
-            let before_bytes = log.reader().size_bytes();
-            let is_installed = install.take().map_or(Ok(false), |install| install(log))?;
-            log.remove_deleted(i64::MAX)?;
-            self.directory.refund(before_bytes.saturating_sub(log.reader().size_bytes()));
-            Ok(is_installed)
-        });
-        installed?.then_some(())
-    }
-
-    /// Works beside the log's writer. A failure has had its consequence when this returns `None`.
-    fn read_and_write<T>(
-        &self,
-        place: &Partition,
-        work: impl FnOnce() -> Result<T, CompactionError>,
-    ) -> Option<T> {
-        let result = self.attempt(place, Access::Administer, work);
-        place.announce_damage();
-        result.ok()?
-    }
-}
-
-fn change<T>(place: &Partition, work: impl FnMut(&mut Log) -> Result<T, FileError>) -> Option<T> {
-    place.with(place.log().as_mut(), Access::Administer, work).ok()
 }

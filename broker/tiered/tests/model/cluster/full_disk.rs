@@ -26,7 +26,6 @@ impl Cluster<'_> {
         let filesystem = if self.setup.shares_disk { disks.root().to_owned() } else { replica.directory() };
         disks.fill(filesystem, free_bytes);
         self.nodes[node].has_spent_reserve = false;
-        self.nodes[node].has_busy_neighbor = false;
         true
     }
 
@@ -45,7 +44,6 @@ impl Cluster<'_> {
     }
 
     pub(super) fn require_reserve(&self, node: usize, holds: bool, write: &str) -> Checked {
-        require!(holds || !self.nodes[node].has_busy_neighbor, ReserveShared, "node {node} refuses {write}");
         require!(holds, ReserveUnavailable, "node {node} refuses {write}");
         Ok(())
     }
@@ -80,9 +78,7 @@ impl Cluster<'_> {
         let append = |log| {
             ready(PartitionLog::append_leader(log, self.filler(kib << 10), LeaderEpoch(0), Origin::Client))
         };
-        let is_appended = log.as_ref().is_some_and(|log| append(log).is_ok());
-        self.nodes[node].has_busy_neighbor |= is_appended && self.setup.shares_disk;
-        is_appended
+        log.as_ref().is_some_and(|log| append(log).is_ok())
     }
 
     /// A batch whose content does not matter.

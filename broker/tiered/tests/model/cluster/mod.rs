@@ -52,7 +52,8 @@ struct Cluster<'a> {
 
 /// Plays a sequence, ends its faults, and checks what consumers and producers see then.
 pub(crate) fn run(sequence: &Sequence, coverage: &mut Coverage) -> Checked {
-    let machine = Machine::new(sequence.setup.replicas);
+    let step_bytes_max = if sequence.setup.has_small_steps { sequence.setup.segment_bytes } else { u64::MAX };
+    let machine = Machine::new(sequence.setup.replicas, step_bytes_max);
     let executor = Executor::new();
     let result = {
         let _on_machine = machine.enter();

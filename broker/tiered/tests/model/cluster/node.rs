@@ -39,8 +39,6 @@ pub(super) struct Node {
     pub(super) removed_disk: Option<RemovedDisk>,
     /// Whether offset commits have used the reserve since the disk filled.
     pub(super) has_spent_reserve: bool,
-    /// Whether producers have written to the other directory of that disk since.
-    pub(super) has_busy_neighbor: bool,
 }
 
 pub(super) struct Process {
@@ -86,7 +84,6 @@ impl Node {
             fetched: None,
             removed_disk: None,
             has_spent_reserve: false,
-            has_busy_neighbor: false,
         }
     }
 

@@ -80,7 +80,7 @@ impl Cluster<'_> {
         replicas.sort_by_key(|other| !self.isr.contains(other));
         let is_awaited: Vec<_> = replicas.iter().map(|other| self.isr.contains(other)).collect();
 
-        let damage = log.damage();
+        let damage = log.damage_in_repair_order();
         for offsets in damage.iter().map(|damage| &damage.offsets) {
             for patches in 0.. {
                 if patches == PATCHES_MAX {
@@ -123,7 +123,7 @@ impl Cluster<'_> {
         let Some(log) = self.replica(node).map(|replica| replica.log).filter(|_| force) else {
             return Ok(had_damage);
         };
-        let damage = log.damage();
+        let damage = log.damage_in_repair_order();
         let offsets = damage.iter().flat_map(|damage| damage.offsets.start.0..damage.offsets.end.0);
         self.oracle.allowed.forced.extend(offsets);
         self.repair_with(node, Unsupplied::ForceDrop, false)?;

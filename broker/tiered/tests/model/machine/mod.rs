@@ -29,6 +29,7 @@ type Work = Box<dyn FnOnce() + Send>;
 
 pub(crate) struct Machine {
     now_ms: AtomicI64,
+    step_bytes_max: u64,
     /// By node.
     disks: Vec<Mutex<Disks>>,
     store: Mutex<Store>,
@@ -54,12 +55,13 @@ impl Drop for OnMachine {
 }
 
 impl Machine {
-    pub(crate) fn new(nodes: usize) -> Arc<Self> {
+    pub(crate) fn new(nodes: usize, step_bytes_max: u64) -> Arc<Self> {
         // Durability is simulated, so a filesystem in memory only saves the time of the real syncs.
         let root = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap();
         let disks = (0..nodes).map(|node| Mutex::new(Disks::new(root.path().join(format!("node-{node}")))));
         Arc::new(Self {
             now_ms: AtomicI64::new(START_MS),
+            step_bytes_max,
             disks: disks.collect(),
             store: Mutex::new(Store::new(root.path())),
             spawned: Mutex::default(),
@@ -131,6 +133,10 @@ impl Environment for Machine {
 
     fn pause(&self) {
         job::pause();
+    }
+
+    fn step_bytes_max(&self) -> u64 {
+        self.step_bytes_max
     }
 }
 

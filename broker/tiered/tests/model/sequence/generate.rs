@@ -133,6 +133,7 @@ pub(crate) fn generate(seed: u64) -> Sequence {
         segment_bytes: draw.value_bytes as u64 * 3 + draw.random.pick(&[150, 300, 900]),
         ballast_bytes: if draw.has(Feature::FullDisk) { draw.random.pick(&ballasts) } else { 0 },
         shares_disk: draw.has(Feature::FullDisk) && draw.random.chance(50),
+        has_small_steps: !seed.is_multiple_of(3),
     };
 
     let mut operations = Vec::new();

@@ -24,6 +24,8 @@ pub(crate) struct Setup {
     pub(crate) ballast_bytes: u64,
     /// Whether a node's log directories share a filesystem.
     pub(crate) shares_disk: bool,
+    /// Whether a full segment is too large for one step of a compaction or a repair on a full disk.
+    pub(crate) has_small_steps: bool,
 }
 
 #[derive(Clone, Debug)]

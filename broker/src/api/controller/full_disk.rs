@@ -1,0 +1,175 @@
+//! Keeps the quorum's files writable on a full copy-on-write filesystem, where even an overwrite needs space.
+//!
+//! On Btrfs, new files are marked to be overwritten in place. An overwrite that fails for lack of space gets that of
+//! the log directories' ballast, and then that of a small reserve file.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use metadata::quorum::{Disk, DiskFile, Folder, capacity_bytes};
+use parking_lot::Mutex;
+use rand::{Rng as _, SeedableRng as _};
+use rustix::fs::{FsWord, IFlags, ioctl_getflags, ioctl_setflags};
+
+use super::capacity::{AMPLE_BYTES, free_bytes};
+
+/// The reserve's name in the quorum's directory.
+pub(crate) const RESERVE_FILE: &str = "reserve";
+/// The reserve is released in such steps, because another program may take whatever is free.
+const STEP_BYTES: u64 = 256 << 10;
+/// The reserve has room for the largest log that a start rewrites, and this much more.
+const SPARE_BYTES: u64 = 1 << 20;
+
+/// ext4, XFS and tmpfs.
+const OVERWRITES_IN_PLACE: [FsWord; 3] = [0xEF53, 0x5846_5342, 0x0102_1994];
+const BTRFS_SUPER_MAGIC: FsWord = 0x9123_683E;
+
+/// Releases the ballast that holds space for a path, and logs the given cause. Returns whether there was any.
+pub(crate) type ReleaseBallast = Arc<dyn Fn(&Path, &str) -> bool + Send + Sync>;
+
+/// The quorum's directory, with writes that free space when they lack it.
+#[derive(Clone)]
+pub(super) struct ReclaimingDisk {
+    folder: Folder,
+    directory: PathBuf,
+    release_ballast: Option<ReleaseBallast>,
+    /// Held while the reserve changes.
+    resizing: Arc<Mutex<()>>,
+}
+
+impl ReclaimingDisk {
+    pub(super) fn new(folder: Folder, directory: &Path, release_ballast: Option<ReleaseBallast>) -> Self {
+        if filesystem_type(directory) == Some(BTRFS_SUPER_MAGIC)
+            && let Err(error) = overwrite_in_place(directory)
+        {
+            tracing::debug!(%error, "cannot turn off copy-on-write for the quorum's files");
+        }
+        Self { folder, directory: directory.to_owned(), release_ballast, resizing: Arc::default() }
+    }
+
+    /// Gives the reserve its full size, if the filesystem may need one and has ample space. It blocks.
+    pub(super) fn fill_reserve(&self) {
+        if filesystem_type(&self.directory).is_none_or(|kind| OVERWRITES_IN_PLACE.contains(&kind)) {
+            return;
+        }
+        let size_bytes = (SPARE_BYTES + capacity_bytes(&self.directory) / 4).next_multiple_of(STEP_BYTES);
+        let path = self.directory.join(RESERVE_FILE);
+        let held_bytes = path.metadata().map_or(0, |file| file.len());
+        if held_bytes < size_bytes && free_bytes(&self.directory) >= AMPLE_BYTES + size_bytes {
+            let _resizing = self.resizing.lock();
+            if let Err(error) = extend(&path, size_bytes) {
+                tracing::debug!(%error, "cannot write the quorum's reserve");
+            }
+        }
+    }
+
+    /// Frees some space after a write to `file` has failed. False if there is none left to free.
+    fn reclaim(&self, file: &Path, error: &io::Error) -> bool {
+        let cause = format!("cannot overwrite {}: {error}", file.display());
+        self.release_ballast.as_ref().is_some_and(|release| release(&self.directory, &cause))
+            || self.shrink_reserve().unwrap_or(false)
+    }
+
+    fn shrink_reserve(&self) -> io::Result<bool> {
+        let _resizing = self.resizing.lock();
+        let file = OpenOptions::new().write(true).open(self.directory.join(RESERVE_FILE))?;
+        let held_bytes = file.metadata()?.len();
+        if held_bytes == 0 {
+            return Ok(false);
+        }
+        file.set_len((held_bytes - 1) / STEP_BYTES * STEP_BYTES)?;
+        file.sync_all()?;
+        Ok(true)
+    }
+}
+
+fn filesystem_type(path: &Path) -> Option<FsWord> {
+    rustix::fs::statfs(path).ok().map(|stat| stat.f_type)
+}
+
+/// Files that are created in the directory inherit the flag. It cannot be set on a file that has content.
+fn overwrite_in_place(directory: &Path) -> io::Result<()> {
+    let directory = File::open(directory)?;
+    let flags = ioctl_getflags(&directory)?;
+    if !flags.contains(IFlags::NOCOW) {
+        ioctl_setflags(&directory, flags | IFlags::NOCOW)?;
+    }
+    Ok(())
+}
+
+/// The bytes are random, so that no filesystem compresses them. Each step is synced and so gets an extent of its
+/// own: Btrfs frees an extent only as a whole.
+fn extend(path: &Path, size_bytes: u64) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+    let mut random = rand::rngs::SmallRng::from_rng(&mut rand::rng());
+    let mut step = vec![0; STEP_BYTES as usize];
+    let from = file.metadata()?.len() / STEP_BYTES * STEP_BYTES;
+    for position in (from..size_bytes).step_by(step.len()) {
+        random.fill_bytes(&mut step);
+        file.write_all_at(&step, position)?;
+        file.sync_data()?;
+    }
+    Ok(())
+}
+
+fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+}
+
+impl Disk for ReclaimingDisk {
+    fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
+        let file = self.folder.open(name)?;
+        Ok(Box::new(ReclaimingFile { file, path: self.path(name), disk: self.clone() }))
+    }
+
+    fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        self.folder.read(name)
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path(name)
+    }
+
+    fn back_up(&self) -> io::Result<Option<PathBuf>> {
+        self.folder.back_up()
+    }
+}
+
+struct ReclaimingFile {
+    file: Box<dyn DiskFile>,
+    path: PathBuf,
+    disk: ReclaimingDisk,
+}
+
+impl DiskFile for ReclaimingFile {
+    fn length(&self) -> io::Result<u64> {
+        self.file.length()
+    }
+
+    fn read_at(&self, bytes: &mut [u8], at: u64) -> io::Result<()> {
+        self.file.read_at(bytes, at)
+    }
+
+    fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
+        // The quorum can do without growth, which could take all the space that is freed.
+        let is_overwrite = || self.length().is_ok_and(|length| at + bytes.len() as u64 <= length);
+        loop {
+            match self.file.write_at(bytes, at) {
+                Err(error) if is_full(&error) && is_overwrite() && self.disk.reclaim(&self.path, &error) => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// A failed sync is not repeated. The member writes its state again when it rejoins, into the freed space.
+    fn sync(&self) -> io::Result<()> {
+        self.file.sync().inspect_err(|error| {
+            if is_full(error) {
+                self.disk.reclaim(&self.path, error);
+            }
+        })
+    }
+}

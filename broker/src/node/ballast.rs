@@ -1,0 +1,64 @@
+//! Gives the quorum the ballast of the node's log directories. The controller starts before those are opened.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use storage::LogManager;
+
+use crate::api::controller::ReleaseBallast;
+
+#[derive(Debug)]
+enum Directories {
+    Closed(Vec<PathBuf>),
+    Opening,
+    Open(Weak<LogManager>),
+}
+
+/// The ballast of a node's log directories, through its start-up and afterwards.
+#[derive(Clone, Debug)]
+pub(super) struct SharedBallast(Arc<Mutex<Directories>>);
+
+impl SharedBallast {
+    pub(super) fn new(log_dirs: Vec<PathBuf>) -> Self {
+        Self(Arc::new(Mutex::new(Directories::Closed(log_dirs))))
+    }
+
+    /// Called before the broker locks its directories.
+    pub(super) fn begin_opening(&self) {
+        *self.0.lock() = Directories::Opening;
+    }
+
+    pub(super) fn opened(&self, logs: &Arc<LogManager>) {
+        *self.0.lock() = Directories::Open(Arc::downgrade(logs));
+    }
+
+    pub(super) fn for_quorum(&self) -> ReleaseBallast {
+        let ballast = self.clone();
+        Arc::new(move |path, cause| ballast.release(path, cause))
+    }
+
+    fn release(&self, path: &Path, cause: &str) -> bool {
+        let logs = match &*self.0.lock() {
+            Directories::Closed(log_dirs) => {
+                // All that share the space are released, and so start saturated together.
+                return log_dirs.iter().filter(|directory| release_closed(directory, path, cause)).count()
+                    > 0;
+            }
+            Directories::Opening => None,
+            Directories::Open(logs) => logs.upgrade(),
+        };
+        logs.is_some_and(|logs| logs.release_ballast_for(path, cause))
+    }
+}
+
+fn release_closed(directory: &Path, beside: &Path, cause: &str) -> bool {
+    let path = directory.display();
+    let released = storage::release_ballast(directory, beside);
+    match &released {
+        Ok(true) => tracing::warn!(%path, cause, "released the ballast of a log directory for the quorum"),
+        Ok(false) => {}
+        Err(error) => tracing::warn!(%path, %error, "cannot release the ballast of a log directory"),
+    }
+    released.unwrap_or(false)
+}

@@ -1,0 +1,133 @@
+//! What holds a directory's space or keeps it saturated, apart from the records of its topics.
+
+use std::collections::{BTreeMap, HashMap};
+use std::path::{Path, PathBuf};
+
+use wire::ids::{BrokerId, TopicPartition};
+
+use super::usage::Freed;
+use super::{Action, Advice, Note, Remedy, Risk, Target};
+use crate::coordinators::internal_topics::is_internal;
+
+/// Internal topics and other programs' files are named from this part of the filesystem on.
+const NOTABLE_PART: u64 = 8;
+/// The space that indexes and the quorum's files may take without being taken for other programs' files.
+const OWN_FILES_BYTES: u64 = 32 << 20;
+
+/// The facts about one broker.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Holders {
+    /// All its logs, in all directories.
+    pub(crate) logs: Vec<StoredLog>,
+    /// The cluster's reassignments.
+    pub(crate) reassignments: HashMap<TopicPartition, Reassignment>,
+    pub(crate) filesystems: Vec<Filesystem>,
+    pub(crate) short_of_inodes: Vec<PathBuf>,
+    pub(crate) is_return_held: bool,
+    pub(crate) remote_storage_problem: Option<String>,
+}
+
+/// A log in one of the broker's directories.
+#[derive(Clone, Debug)]
+pub(crate) struct StoredLog {
+    pub(crate) directory: PathBuf,
+    pub(crate) partition: TopicPartition,
+    pub(crate) size_bytes: u64,
+    pub(crate) kind: LogKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum LogKind {
+    Current,
+    /// The copy that a move between directories is making, with the partition's brokers.
+    Future(Vec<BrokerId>),
+    /// A stray, with its path.
+    Stray(PathBuf),
+}
+
+/// A reassignment under way.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Reassignment {
+    /// The replicas once it is complete.
+    pub(crate) target: Vec<BrokerId>,
+    pub(crate) adding: Vec<BrokerId>,
+}
+
+/// The filesystem of one directory.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Filesystem {
+    pub(crate) directory: PathBuf,
+    pub(crate) total_bytes: u64,
+    /// The space that all files take, without the ballast.
+    pub(crate) files_bytes: u64,
+}
+
+impl Holders {
+    pub(super) fn is_moving(&self, topic: &str, partition: i32) -> bool {
+        self.reassignments.contains_key(&TopicPartition::new(topic, partition))
+    }
+
+    pub(super) fn advise(&self, broker: i32, directory: &Path, is_saturated: bool, advice: &mut Advice) {
+        if is_saturated && self.is_return_held {
+            advice.remedies.push(Remedy::new(Risk::Lossless, "", Action::ReleaseHold, Freed::default()));
+        }
+        for log in self.logs.iter().filter(|log| log.directory == directory) {
+            self.advise_on_log(BrokerId(broker), log, advice);
+        }
+        if let Some(filesystem) = self.filesystems.iter().find(|it| it.directory == directory) {
+            self.name_large_holders(filesystem, advice);
+        }
+        advice.notes.extend(self.remote_storage_problem.clone().map(Note::RemoteStorageFails));
+    }
+
+    fn advise_on_log(&self, broker: BrokerId, log: &StoredLog, advice: &mut Advice) {
+        let cancel = |replicas: &[BrokerId]| {
+            let target = Target { broker, path: log.directory.clone(), ..Target::default() };
+            let action = Action::CancelMove {
+                partition: log.partition.partition,
+                target,
+                replicas: replicas.to_vec(),
+            };
+            (Risk::Lossless, action)
+        };
+        let (risk, action) = match (&log.kind, self.reassignments.get(&log.partition)) {
+            (LogKind::Stray(path), _) => (Risk::StrayLog, Action::DeleteStray(path.clone())),
+            (LogKind::Future(replicas), _) => cancel(replicas),
+            (LogKind::Current, Some(moving)) if moving.adding.contains(&broker) => cancel(&moving.target),
+            (LogKind::Current, Some(moving)) if !moving.target.contains(&broker) => {
+                return advice.notes.push(Note::Leaving(log.partition.clone()));
+            }
+            (LogKind::Current, _) => return,
+        };
+        advice.remedies.push(Remedy::new(
+            risk,
+            log.partition.topic.as_str(),
+            action,
+            Freed::bytes(log.size_bytes),
+        ));
+    }
+
+    fn name_large_holders(&self, filesystem: &Filesystem, advice: &mut Advice) {
+        let notable_bytes = filesystem.total_bytes / NOTABLE_PART;
+        let mut internal = BTreeMap::<&str, u64>::new();
+        for log in self.logs.iter().filter(|log| log.directory == filesystem.directory) {
+            if is_internal(log.partition.topic.as_str()) {
+                *internal.entry(log.partition.topic.as_str()).or_default() += log.size_bytes;
+            }
+        }
+        let large = internal.into_iter().filter(|(_, bytes)| *bytes > notable_bytes);
+        advice.notes.extend(large.map(|(topic, bytes)| Note::Internal(topic.to_owned(), bytes)));
+
+        // Directories of the same size may be on one filesystem, so their logs are not taken for other files.
+        let is_alike = |log: &&StoredLog| {
+            self.filesystems
+                .iter()
+                .any(|it| it.directory == log.directory && it.total_bytes == filesystem.total_bytes)
+        };
+        let logs_bytes: u64 = self.logs.iter().filter(is_alike).map(|log| log.size_bytes).sum();
+        let other_bytes = filesystem.files_bytes.saturating_sub(logs_bytes);
+        if other_bytes > notable_bytes.max(OWN_FILES_BYTES) {
+            advice.notes.push(Note::OtherFiles(other_bytes));
+        }
+    }
+}

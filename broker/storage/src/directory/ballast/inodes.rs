@@ -1,0 +1,50 @@
+//! The inodes that the ballast holds, as empty files. They are not in a subdirectory, because Apache Kafka
+//! refuses to start with one that is not a partition's.
+
+use std::path::PathBuf;
+
+use super::Ballast;
+use crate::FileError;
+use crate::directory::space::Space;
+use crate::log::io::{self, DiskFile};
+
+/// A roll takes four, and so does a step of a compaction.
+const COUNT: u64 = 64;
+
+/// The operation in the error for a filesystem that has too few.
+pub(in crate::directory) const RESERVE_INODE: &str = "reserve an inode with";
+
+impl Ballast {
+    /// The number of inodes that it holds on a filesystem with a fixed number of them.
+    pub(in crate::directory) const fn inodes(&self) -> u64 {
+        if self.size_bytes == 0 { 0 } else { COUNT }
+    }
+
+    fn inode_file(&self, index: u64) -> PathBuf {
+        self.directory.join(format!(".plimsoll_ballast_inode_{index:02}"))
+    }
+
+    /// Creates all the files, or none.
+    pub(super) fn hold_inodes(&self) -> Result<(), FileError> {
+        if self.inodes() == 0 || Space::of(&self.directory)?.free_inodes.is_none() {
+            return self.release_inodes();
+        }
+        for file in (0..COUNT).map(|index| self.inode_file(index)).filter(|file| !file.exists()) {
+            if let Err(error) = DiskFile::create(file) {
+                let space = Space::of(&self.directory)?;
+                // The next release removes those that stay.
+                let _ = self.release_inodes();
+                let operation = if space.lacks_inodes() { RESERVE_INODE } else { error.operation };
+                // With the others given back, the filesystem no longer looks full.
+                let needed_bytes = if space.lacks(0) { u64::MAX } else { error.needed_bytes };
+                return Err(FileError { operation, needed_bytes, ..error });
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn release_inodes(&self) -> Result<(), FileError> {
+        let mut files = (0..COUNT).map(|index| self.inode_file(index)).filter(|file| file.exists());
+        files.try_for_each(|file| io::unless_full(io::remove(&file)))
+    }
+}

@@ -1,0 +1,142 @@
+//! Log directories that draw on the same space: on one filesystem, and not separated by quotas.
+//!
+//! They are saturated together, or the producers of one would take the reserve of another. No system call names
+//! a quota domain, so two directories count as sharing one while they report exactly the same free space.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+
+use super::ballast::Ballast;
+use super::space::Space;
+use super::{DirectoryLock, LogDirectory, State};
+use crate::FileError;
+
+/// Comparisons that are tried while writes change the free space.
+const COMPARISONS: usize = 3;
+
+/// What a directory knows of the others on its filesystem.
+#[derive(Debug)]
+pub(super) struct Sharing {
+    device: Option<u64>,
+    /// No other directory's disk is ever asked, so one that hangs delays only itself.
+    neighbors: OnceLock<Vec<Weak<LogDirectory>>>,
+    /// The ballast that other saturated directories have released into the same space.
+    others_bytes: AtomicU64,
+}
+
+impl Sharing {
+    pub(super) fn of(path: &Path) -> Self {
+        Self { device: device(path), neighbors: OnceLock::new(), others_bytes: AtomicU64::new(0) }
+    }
+
+    pub(super) fn reset(&self) {
+        self.others_bytes.store(0, Ordering::Relaxed);
+    }
+}
+
+fn device(path: &Path) -> Option<u64> {
+    path.metadata().ok().map(|metadata| metadata.dev())
+}
+
+/// Tells each directory which others may be on its filesystem.
+pub(crate) fn link_neighbors(directories: &[Arc<LogDirectory>]) {
+    for directory in directories {
+        let neighbors = directories.iter().filter(|other| {
+            !Arc::ptr_eq(other, directory) && directory.is_near(other.sharing.device, &other.last_space())
+        });
+        directory.sharing.neighbors.get_or_init(|| neighbors.map(Arc::downgrade).collect());
+    }
+}
+
+/// Whether the free space at `other` lies between two readings at `path`.
+fn has_same_space(path: &Path, other: &Path) -> bool {
+    let free = |path: &Path| {
+        Space::of(path).ok().map(|space| [space.writable_bytes, space.free_inodes.unwrap_or(0)])
+    };
+    let compare = || {
+        let [before, theirs, after] = [free(path)?, free(other)?, free(path)?];
+        let mut readings = before.into_iter().zip(after).zip(theirs);
+        readings
+            .all(|((before, after), theirs)| (before.min(after)..=before.max(after)).contains(&theirs))
+            .then_some(())
+    };
+    (0..COMPARISONS).any(|_| compare().is_some())
+}
+
+/// Releases the ballast of a log directory that no broker has opened, if that frees space at `beside`. The
+/// directory then starts saturated. Returns whether it had a ballast to release.
+///
+/// # Errors
+/// When the directory cannot be locked or changed.
+pub fn release_ballast(directory: &Path, beside: &Path) -> Result<bool, FileError> {
+    let ballast = Ballast::new(directory, 0);
+    if ballast.held_bytes() == 0 || !has_same_space(beside, directory) {
+        return Ok(false);
+    }
+    let Some(_lock) = DirectoryLock::acquire(directory)? else { return Ok(false) };
+    ballast.release().map(|()| true)
+}
+
+impl LogDirectory {
+    fn is_near(&self, device: Option<u64>, space: &Space) -> bool {
+        device.is_some() && device == self.sharing.device || self.last_space().may_share_pool_with(space)
+    }
+
+    /// Whether a write to `path` takes from this directory's space.
+    pub(crate) fn shares_space_with(&self, path: &Path) -> bool {
+        Space::of(path).is_ok_and(|space| self.is_near(device(path), &space))
+            && self.check_responsive().is_ok()
+            && has_same_space(path, &self.path)
+    }
+
+    /// The other directories in `state` that draw on the same space.
+    pub(super) fn sharers(&self, state: State) -> Vec<Arc<Self>> {
+        let neighbors = self.sharing.neighbors.get().into_iter().flatten().filter_map(Weak::upgrade);
+        let candidates = neighbors.filter(|other| other.state() == state && other.check_responsive().is_ok());
+        candidates
+            .filter(|other| self.stall.activity.track(|| has_same_space(&self.path, &other.path)))
+            .collect()
+    }
+
+    /// Notes the ballast that other directories have released into the same space.
+    pub(super) fn count_shared_reserve(&self) {
+        let others_bytes =
+            self.sharers(State::Saturated).iter().map(|other| other.ballast.size_bytes()).sum();
+        self.sharing.others_bytes.store(others_bytes, Ordering::Relaxed);
+    }
+
+    /// Saturates an online directory whose free space is the reserve of another.
+    pub(crate) fn follow_sharers(&self, space: &Space) {
+        if self.state() == State::Saturated {
+            return self.count_shared_reserve();
+        }
+        let waiting = self.sharers(State::Saturated).into_iter().find(|other| !other.has_room_alone(space));
+        if let Some(other) = waiting {
+            self.saturate(&shared_reason(&other.path));
+        }
+    }
+
+    /// The size of its own ballast, and of all that were released into its space.
+    fn proportion(&self) -> (u128, u128) {
+        let own = u128::from(self.ballast.size_bytes()).max(1);
+        (own, own + u128::from(self.sharing.others_bytes.load(Ordering::Relaxed)))
+    }
+
+    /// This directory's part of so many free bytes or inodes.
+    pub(super) fn own_part(&self, free: u64) -> u64 {
+        let (own, all) = self.proportion();
+        u64::try_from(u128::from(free) * own / all).unwrap_or(free)
+    }
+
+    /// The free bytes or inodes of which this directory's part is `part`.
+    pub(super) fn whole_of(&self, part: u64) -> u64 {
+        let (own, all) = self.proportion();
+        u64::try_from((u128::from(part) * all).div_ceil(own)).unwrap_or(u64::MAX)
+    }
+}
+
+pub(super) fn shared_reason(full: &Path) -> String {
+    format!("it shares its space with {}, which is full", full.display())
+}

@@ -1,0 +1,157 @@
+//! Chooses where a segment is split, and whether that is worth the space of the new files.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use wire::ids::Offset;
+
+use super::Split;
+use crate::log::compaction::{CompactionError, bytes_before, for_each_batch_from};
+use crate::log::names::Kind;
+use crate::log::producers::Producers;
+use crate::log::replay::State;
+use crate::log::roll::SMALL_SNAPSHOT_BYTES;
+use crate::log::segment::Segment;
+use crate::log::{aborted, io};
+
+/// The records and the two indexes of a piece each end in a partly used block.
+const FILES_PER_PIECE: u64 = 3;
+/// Large producer snapshots are so many times their size apart.
+const BYTES_PER_SNAPSHOT_BYTE: u64 = 256;
+
+/// The limits of a split.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SplitBudget {
+    /// The size of the records in one piece.
+    pub(crate) piece_bytes: u64,
+    pub(crate) pieces_max: u64,
+    /// The space that the new files may take beyond the records that they hold.
+    pub(crate) overhead_bytes: u64,
+    /// The filesystem's unit of allocation.
+    pub(crate) block_bytes: u64,
+}
+
+impl SplitBudget {
+    /// The size of the records that can be moved out of a segment.
+    pub(crate) fn moved_bytes_max(&self) -> u64 {
+        let pieces = self.overhead_bytes / (FILES_PER_PIECE * self.block_bytes).max(1);
+        self.piece_bytes.saturating_mul(pieces.min(self.pieces_max))
+    }
+
+    fn file_bytes(&self, size_bytes: u64) -> u64 {
+        size_bytes.next_multiple_of(self.block_bytes.max(1))
+    }
+}
+
+/// The start of a new segment.
+#[derive(Debug)]
+pub(super) struct Cut {
+    pub(super) offset: Offset,
+    pub(super) position: u64,
+    /// The snapshot to write there. Without one, the state is replayed from an earlier snapshot when it is needed.
+    pub(super) producers: Option<Producers>,
+}
+
+impl Split {
+    /// Finds the cuts. False if there are none, or they exceed the budget, or they cost more space than is gained.
+    pub(crate) fn prepare(
+        &mut self,
+        budget: SplitBudget,
+        stop: &AtomicBool,
+    ) -> Result<bool, CompactionError> {
+        let segment = self.segment()?;
+        // This saves reading a large segment again and again.
+        let moved_bytes = segment.size_bytes().saturating_sub(bytes_before(&segment, self.boundary)?);
+        if moved_bytes.saturating_sub(budget.piece_bytes.saturating_mul(2)) > budget.moved_bytes_max() {
+            return Ok(false);
+        }
+        if !self.find_cuts(&segment, budget.piece_bytes, stop)? || self.cuts.len() as u64 > budget.pieces_max
+        {
+            return Ok(false);
+        }
+        if !self.is_affordable(budget) {
+            let needed = usize::from(self.is_front_deleted());
+            self.cuts.iter_mut().skip(needed).for_each(|cut| cut.producers = None);
+        }
+        Ok(!self.cuts.is_empty() && self.is_affordable(budget))
+    }
+
+    /// False if a single batch is larger than a piece.
+    fn find_cuts(
+        &mut self,
+        segment: &Arc<Segment>,
+        piece_bytes_max: u64,
+        stop: &AtomicBool,
+    ) -> Result<bool, CompactionError> {
+        // Behind a hole, the producers' state is unknown.
+        let (from, mut state) = if self.gain_bytes.is_some() {
+            let snapshot = State::load(&self.folder, self.base_offset)?;
+            (
+                self.base_offset,
+                Some(snapshot.map_or_else(|| aborted::state_at(&self.shared, self.base_offset), Ok)?),
+            )
+        } else {
+            let view = self.shared.read().view_at(self.base_offset);
+            self.aborted = aborted::recorded(&self.shared, &view)?.entries;
+            (self.boundary, None)
+        };
+
+        let start_offset = self.shared.read().start_offset;
+        let mut previous_end = (0, from);
+        let mut piece_bytes = 0;
+        let mut snapshot_position = 0;
+        let found = for_each_batch_from(&self.shared, segment, from, stop, |position, batch| {
+            let size_bytes = batch.bytes.len() as u64;
+            if batch.header.last_offset() >= self.boundary {
+                if size_bytes > piece_bytes_max {
+                    return Ok(ControlFlow::Break(()));
+                }
+                if position > 0 && (piece_bytes == 0 || piece_bytes + size_bytes > piece_bytes_max) {
+                    // The offsets of a hole stay in the old segment.
+                    let offset =
+                        if position == previous_end.0 { previous_end.1 } else { batch.header.base_offset };
+                    let producers = state.as_ref().map(|state| &state.producers).filter(|producers| {
+                        offset <= start_offset || is_snapshot_due(producers, position - snapshot_position)
+                    });
+                    snapshot_position = if producers.is_some() { position } else { snapshot_position };
+                    self.cuts.push(Cut { offset, position, producers: producers.cloned() });
+                    piece_bytes = 0;
+                }
+                piece_bytes += size_bytes;
+            }
+            self.aborted.extend(state.as_mut().and_then(|state| state.add(batch)));
+            previous_end = (position + size_bytes, batch.header.next_offset());
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(found.is_continue())
+    }
+
+    /// Whether the old file goes with the last step. The snapshot of the first piece then replaces its own.
+    fn is_front_deleted(&self) -> bool {
+        self.cuts.first().is_some_and(|cut| cut.offset <= self.shared.read().start_offset)
+    }
+
+    fn is_affordable(&self, budget: SplitBudget) -> bool {
+        let files_bytes = FILES_PER_PIECE * budget.block_bytes;
+        let cost = |cut: &Cut| {
+            files_bytes + cut.producers.as_ref().map_or(0, |it| budget.file_bytes(it.snapshot_bytes()))
+        };
+        let overhead_bytes: u64 = self.cuts.iter().map(cost).sum();
+        let Some(gain_bytes) = self.gain_bytes else { return overhead_bytes <= budget.overhead_bytes };
+        if !self.is_front_deleted() {
+            return overhead_bytes <= budget.overhead_bytes && overhead_bytes < gain_bytes;
+        }
+
+        // The last step is followed by the deletion at once, so only the others hold their space for long.
+        let held_bytes = overhead_bytes - self.cuts.first().map_or(0, cost);
+        let old_snapshot = io::size_bytes(&Kind::Snapshot.path(&self.folder, self.base_offset));
+        let replaced_bytes = files_bytes + budget.file_bytes(old_snapshot.unwrap_or(0));
+        held_bytes <= budget.overhead_bytes && overhead_bytes < gain_bytes + replaced_bytes
+    }
+}
+
+fn is_snapshot_due(producers: &Producers, bytes_since_last: u64) -> bool {
+    let size_bytes = producers.snapshot_bytes();
+    size_bytes <= SMALL_SNAPSHOT_BYTES || bytes_since_last / BYTES_PER_SNAPSHOT_BYTE >= size_bytes
+}

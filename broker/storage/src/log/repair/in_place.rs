@@ -1,0 +1,77 @@
+//! Installs a patch where there is no room for a second copy of its segment.
+//!
+//! A split moves the batches behind the hole into new segments, so that the hole ends its file. The patch then
+//! becomes a segment of its own, and the old file is truncated where the hole begins.
+
+use std::io::IoSlice;
+
+use super::{COPY_BYTES, Patch, first_hole, temporary_file};
+use crate::FileError;
+use crate::log::{Log, Split, io};
+
+impl Log {
+    /// Plans the split that leaves the patch's hole at the end of its file; `None` if it is there.
+    pub(crate) fn plan_split_for(&self, patch: &Patch) -> Option<Split> {
+        let has_tail = patch.hole.bytes.end < patch.old.bounds.size_bytes;
+        has_tail.then(|| self.plan_split_behind_hole(patch.old.segment.base_offset, patch.hole.offsets.end))
+    }
+
+    /// Makes the patch a segment of its own, after that split. False if the log has changed in another way.
+    pub(crate) fn detach_patch(&mut self, patch: &mut Patch) -> Result<bool, FileError> {
+        let Some((old, hole)) = first_hole(&self.shared, &patch.hole.offsets)? else { return Ok(false) };
+        let is_same = old.has_generation_of(&patch.old)
+            && old.segment.base_offset == patch.old.segment.base_offset
+            && (&hole.bytes, &hole.offsets) == (&patch.hole.bytes, &patch.hole.offsets)
+            && hole.bytes.end == old.bounds.size_bytes;
+        if !is_same || !old.segment.sending.stop() {
+            return Ok(false);
+        }
+        patch.old = old;
+        if hole.bytes.start > 0 {
+            patch.drop_prefix()?;
+        }
+        Ok(true)
+    }
+}
+
+impl Patch {
+    /// Whether it replaces damage, and not the records that another replica has compacted away.
+    pub(crate) const fn repairs(&self) -> bool {
+        self.repairs
+    }
+
+    /// The size of its own batches.
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.position - self.prefix_bytes()
+    }
+
+    /// The space that the log takes in addition once it has the patch.
+    pub(crate) fn growth_bytes(&self) -> u64 {
+        self.size_bytes().saturating_sub(self.hole.bytes.end - self.hole.bytes.start)
+    }
+
+    /// Gives readers copies of the old segment from now on. True once it can be truncated without harm to them.
+    pub(crate) fn stop_sending(&self) -> bool {
+        self.old.segment.sending.stop()
+    }
+
+    /// Whether the old segment keeps the hole's bytes, so that it must be truncated.
+    pub(super) fn leaves_hole(&self) -> bool {
+        self.base_offset != self.old.segment.base_offset && !self.hole.bytes.is_empty()
+    }
+
+    /// Moves its batches to the start of a new file.
+    fn drop_prefix(&mut self) -> Result<(), FileError> {
+        let bytes = self.prefix_bytes()..self.position;
+        let new = temporary_file(self.old.segment.log.folder(), self.hole.offsets.start)?;
+        let old = std::mem::replace(&mut self.file, new);
+        io::remove(old.path())?;
+        for position in bytes.clone().step_by(COPY_BYTES) {
+            let piece = old.read_at(position, COPY_BYTES.min((bytes.end - position) as usize))?;
+            self.file.write_at(&mut [IoSlice::new(&piece)], position - bytes.start)?;
+        }
+        self.base_offset = self.hole.offsets.start;
+        self.position = bytes.end - bytes.start;
+        Ok(())
+    }
+}

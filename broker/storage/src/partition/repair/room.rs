@@ -1,0 +1,63 @@
+//! Makes room for a repair in a directory that cannot hold a second copy of the damaged segment.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use crate::DirectoryUnavailable;
+use crate::directory::{Access, LogDirectory, ReserveUse, State};
+use crate::log::Patch;
+use crate::partition::{Partition, PartitionError};
+
+/// The batches that stand in for dropped records are no larger. A repair that adds more competes with followers.
+const GROWTH_BYTES_MAX: u64 = 64 << 10;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl LogDirectory {
+    /// The size of the largest segment that a repair can copy.
+    pub(super) fn copy_bytes_max(&self) -> u64 {
+        match self.state() {
+            State::Online => self.look().map_or(0, |space| space.writable_bytes),
+            _ => self.step_record_bytes(),
+        }
+    }
+}
+
+pub(super) fn no_room(directory: &LogDirectory, needed_bytes: u64) -> DirectoryUnavailable {
+    let reason = format!("the repair needs {needed_bytes} free bytes").into();
+    DirectoryUnavailable { reason, ..directory.unavailable() }
+}
+
+impl Partition {
+    /// Splits the patch's segment if a copy of it does not fit. False if the log has changed meanwhile.
+    pub(super) fn make_room_for(&self, patch: &mut Patch) -> Result<bool, PartitionError> {
+        if !patch.is_installable() {
+            return Ok(true);
+        }
+        if patch.growth_bytes() > GROWTH_BYTES_MAX {
+            self.directory.attempt(Access::Reserve(ReserveUse::CatchUp, patch.growth_bytes()), || Ok(()))?;
+        }
+        if !patch.repairs() {
+            return Ok(true);
+        }
+
+        loop {
+            if patch.needed_bytes() <= self.directory.copy_bytes_max() {
+                return Ok(true);
+            }
+            if patch.stop_sending() {
+                break;
+            }
+            if self.directory.is_closing.load(Ordering::Relaxed) || self.is_closed() {
+                return Err(PartitionError::Closed);
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        self.flush()?;
+        let split = self.change(|log| Ok(log.plan_split_for(patch))).ok_or(PartitionError::Closed)?;
+        if split.is_some_and(|split| self.split(split) != Some(true)) {
+            return Err(no_room(&self.directory, patch.needed_bytes()).into());
+        }
+        self.directory.outdate_checkpoints();
+        self.with(self.log().as_mut(), Access::Administer, |log| log.detach_patch(patch))
+    }
+}

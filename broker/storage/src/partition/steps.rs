@@ -1,0 +1,77 @@
+//! Work on a log in steps, each of which fits into the reserve of a saturated directory.
+
+use super::Partition;
+use crate::FileError;
+use crate::clock::now_ms;
+use crate::directory::Access;
+use crate::log::{CompactionError, Log, Split};
+
+impl Partition {
+    /// Splits a segment. False if that would take too much space, and `None` if it was interrupted. Its completed
+    /// steps stay.
+    pub(crate) fn split(&self, mut split: Split) -> Option<bool> {
+        let stop = &self.directory.is_closing;
+        let budget = self.directory.split_budget();
+        if !self.prepare_step(|| split.prepare(budget, stop))? {
+            return Some(false);
+        }
+        loop {
+            self.prepare_step(|| split.is_ready())?.then_some(())?;
+            let bytes_max = self.directory.step_record_bytes();
+            let Some(piece) = self.prepare_step(|| split.next(bytes_max, stop))? else { return Some(true) };
+            self.install_step(|log| log.install_piece(piece, now_ms()))?;
+        }
+    }
+
+    /// Changes the log. A failure has had its consequence when this returns `None`.
+    pub(crate) fn change<T>(&self, work: impl FnMut(&mut Log) -> Result<T, FileError>) -> Option<T> {
+        self.with(self.log().as_mut(), Access::Administer, work).ok()
+    }
+
+    /// Works beside the log's writer. A failure has had its consequence when this returns `None`.
+    pub(crate) fn prepare_step<T>(&self, work: impl FnOnce() -> Result<T, CompactionError>) -> Option<T> {
+        let result = self.beside_writer(Access::Administer, work);
+        self.announce_damage();
+        result.ok()?
+    }
+
+    /// Puts new files into the log, and removes the old ones at once.
+    pub(crate) fn install_step(
+        &self,
+        install: impl FnOnce(&mut Log) -> Result<bool, FileError>,
+    ) -> Option<()> {
+        crate::simulation::pause();
+        let mut install = Some(install);
+        let installed = self.change(|log| {
+            let before_bytes = log.reader().size_bytes();
+            let is_installed = install.take().map_or(Ok(false), |install| install(log))?;
+            log.remove_deleted(i64::MAX)?;
+            self.directory.refund(before_bytes.saturating_sub(log.reader().size_bytes()));
+            Ok(is_installed)
+        });
+        self.directory.publish_freed_space();
+        installed?.then_some(())
+    }
+
+    /// Reads the log and writes new segments beside it. `None` when the directory takes no more, or the log was
+    /// deleted or moved meanwhile: its files are gone then, and no disk has failed. An error is damage.
+    pub(crate) fn beside_writer<T>(
+        &self,
+        access: Access,
+        work: impl FnOnce() -> Result<T, CompactionError>,
+    ) -> Result<Option<T>, CompactionError> {
+        let mut work = Some(work);
+        let sorted = || -> Result<_, FileError> {
+            match work.take().map(|work| work()) {
+                Some(Err(CompactionError::File(_))) if self.is_closed() => Ok(Ok(None)),
+                Some(Err(CompactionError::File(error))) => Err(error),
+                Some(Ok(done)) => Ok(Ok(Some(done))),
+                Some(Err(damaged @ (CompactionError::Damaged { .. } | CompactionError::Inconsistent(_)))) => {
+                    Ok(Err(damaged))
+                }
+                Some(Err(CompactionError::Stopped)) | None => Ok(Ok(None)),
+            }
+        };
+        self.directory.attempt(access, sorted).unwrap_or(Ok(None))
+    }
+}

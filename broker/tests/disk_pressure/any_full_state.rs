@@ -1,0 +1,213 @@
+//! From generated full states, following the advice brings the directory back online, and loses only what the
+//! advice said it would. `ADVICE_SEED` replays one seed.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::FileExt as _;
+
+use quotafs::QuotaDir;
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use regex::Regex;
+use serde_json::Value;
+
+use super::kafka_tools::execute;
+use super::support::*;
+use crate::cluster::{Cluster, until};
+
+/// The ballast and the margin above it.
+const RETURN_BYTES: u64 = 5 * MIB;
+const RETURN_INODES: u64 = 96;
+const COMPACTED_KEYS: i64 = 3;
+/// Small enough for a piece of a split.
+const VALUE_BYTES: usize = 100_000;
+
+#[derive(Debug, Default)]
+struct Topic {
+    name: String,
+    records: i64,
+    is_compacted: bool,
+    committed: Option<i64>,
+    damaged: Option<i64>,
+    /// The offsets that an option has said it gives up.
+    given_up: BTreeSet<i64>,
+    /// The most unread records that the group was said to lose.
+    unread_max: i64,
+    may_lose_oldest: bool,
+    may_lose_consumed: bool,
+    is_deleted: bool,
+}
+
+async fn write_topic(cluster: &Cluster, random: &mut SmallRng, name: String) -> Topic {
+    let is_compacted = random.random_bool(0.5);
+    let configs = [
+        ("cleanup.policy", if is_compacted { "compact" } else { "delete" }),
+        ("segment.bytes", *["1048576", "1073741824"].choose(random).unwrap()),
+        ("min.compaction.lag.ms", *["0", "3600000"].choose(random).unwrap()),
+        ("min.cleanable.dirty.ratio", "1"),
+    ];
+    cluster.create_topic_with(&name, &configs).await;
+    let records = random.random_range(60..90);
+    for offset in 0..records {
+        let key = if is_compacted { offset % COMPACTED_KEYS } else { offset };
+        cluster.produce_until_accepted(&name, &key.to_string(), VALUE_BYTES).await;
+    }
+
+    let committed = random.random_bool(0.6).then(|| random.random_range(0..=records));
+    if let Some(offset) = committed {
+        commit(cluster, &name, &name, offset).await;
+    }
+    let damaged = random.random_bool(0.4).then(|| random.random_range(0..8));
+    if let Some(offset) = damaged {
+        let first =
+            std::fs::File::options().write(true).open(&segments(disk(cluster, 1).path(), &name)[0]).unwrap();
+        first.write_all_at(b"?", offset as u64 * VALUE_BYTES as u64 + 50_000).unwrap();
+        until("the damage is unrepairable", async || {
+            let report = json(cluster.address(1), &[]).await;
+            let is_it = |it: &Value| it["partition"] == format!("{name}-0") && it["state"] == "unrepairable";
+            report["damaged"].as_array().unwrap().iter().any(is_it)
+        })
+        .await;
+    }
+    Topic { name, records, is_compacted, committed, damaged, ..Topic::default() }
+}
+
+async fn reach_full_state(random: &mut SmallRng) -> (Cluster, Vec<Topic>) {
+    let builder = QuotaDir::builder().quota(512 * MIB);
+    let builder = if random.random_bool(0.5) { builder.copy_on_write() } else { builder };
+    let settings = [settings(), vec![("log.scrub.interval.ms", "500".to_owned())]].concat();
+    let mut cluster = Cluster::start_on(builder.build().unwrap(), settings).await;
+    let mut topics = Vec::new();
+    for number in 0..random.random_range(1..=3) {
+        topics.push(write_topic(&cluster, random, format!("t{number}")).await);
+    }
+    if random.random_bool(0.3) {
+        cluster.configure(ALL_BROKERS, "movements.held", "return").await;
+    }
+
+    if random.random_bool(0.25) {
+        write_small_segments(&cluster, "small", 40).await;
+        topics.push(Topic { name: "small".to_owned(), records: 40, ..Topic::default() });
+        use_up_inodes(&cluster, "small").await;
+    } else {
+        saturate(&cluster, 1, "t0").await;
+    }
+    if random.random_bool(0.3) {
+        cluster.stop_member(1).await;
+        cluster.start_member(1).await;
+    }
+    (cluster, topics)
+}
+
+fn note_losses(option: &Value, topics: &mut [Topic]) {
+    let Some(topic) = topics.iter_mut().find(|topic| option["topic"] == *topic.name) else { return };
+    topic.unread_max +=
+        option["unread"].as_array().unwrap().iter().map(|it| it["records"].as_i64().unwrap()).sum::<i64>();
+    match option["risk"].as_str().unwrap() {
+        "lossless" | "superseded_records" => {}
+        "consumed_records" => topic.may_lose_consumed = true,
+        "damaged_records" => {
+            for range in
+                Regex::new(r"(\d+) to (\d+)").unwrap().captures_iter(option["description"].as_str().unwrap())
+            {
+                topic.given_up.extend(range[1].parse::<i64>().unwrap()..=range[2].parse().unwrap());
+            }
+        }
+        "oldest_records" | "all_records" => topic.may_lose_oldest = true,
+        "whole_topic" => topic.is_deleted = true,
+        other => panic!("nothing in this state calls for {other}"),
+    }
+}
+
+/// The next option to follow; `None` once the directory is online. It waits while none is needed, or while the
+/// `last` one is still taking effect.
+async fn next_option(cluster: &Cluster, last: &Value) -> Option<Value> {
+    let mut next = None;
+    until(&format!("the directory is online, or there is other advice than {last}"), async || {
+        let mut directory = json(cluster.address(1), &["--advise"]).await["directories"][0].take();
+        if directory["state"] != "saturated" {
+            return true;
+        }
+        let first = directory["options"][0].take();
+        let space = disk(cluster, 1).status().unwrap().mount;
+        let has_room = space.free_bytes >= RETURN_BYTES && space.free_inodes >= RETURN_INODES;
+        let is_returning = !disk(cluster, 1).path().join(".plimsoll_saturated").exists()
+            || disk(cluster, 1).path().join(".plimsoll_ballast_inode_00").exists();
+        let is_needed = !has_room && !is_returning || first["topic"] == "";
+        let is_new = first["command"] != last["command"] && first["is_unread_incomplete"] == false;
+        next = (is_needed && is_new).then_some(first);
+        next.is_some()
+    })
+    .await;
+    next
+}
+
+async fn assert_losses_were_announced(cluster: &Cluster, topic: &Topic) {
+    // Damage that stays cannot be read, and was there before the advice.
+    let from = topic.damaged.filter(|offset| !topic.given_up.contains(offset)).map_or(0, |offset| offset + 1);
+    let arguments = [
+        "-C",
+        "-e",
+        "-t",
+        &topic.name,
+        "-o",
+        &from.to_string(),
+        "-X",
+        "auto.offset.reset=earliest",
+        "-f",
+        "%o\n",
+    ];
+    let read: BTreeSet<i64> =
+        kcat(cluster.address(1), &arguments, "").await.lines().map(|it| it.parse().unwrap()).collect();
+
+    let first_kept = read.first().copied().unwrap_or(topic.records);
+    let needed = if topic.is_compacted { topic.records - COMPACTED_KEYS } else { from };
+    let lost: Vec<_> =
+        (needed..topic.records).filter(|it| !read.contains(it) && !topic.given_up.contains(it)).collect();
+    let committed = topic.committed.unwrap_or(0);
+    let is_announced = |offset: &i64| {
+        *offset < first_kept && (topic.may_lose_oldest || topic.may_lose_consumed && *offset < committed)
+    };
+    assert!(lost.iter().all(is_announced), "{lost:?} are lost: {topic:?}");
+    let unread = lost.iter().filter(|offset| **offset >= committed).count() as i64;
+    assert!(
+        topic.committed.is_none() || unread <= topic.unread_max,
+        "{unread} unread records are lost: {topic:?}"
+    );
+}
+
+async fn check(seed: u64) {
+    let (cluster, mut topics) = reach_full_state(&mut SmallRng::seed_from_u64(seed)).await;
+    println!("seed {seed}: {topics:?}");
+    let mut last = Value::Null;
+    while let Some(option) = next_option(&cluster, &last).await {
+        println!("following {option}");
+        note_losses(&option, &mut topics);
+        execute(&cluster, option["command"].as_str().unwrap()).await;
+        last = option;
+    }
+
+    until_directory(&cluster, 1, 0, "state", "online").await;
+    for topic in topics.iter().filter(|topic| !topic.is_deleted) {
+        assert_losses_were_announced(&cluster, topic).await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn following_the_advice_ends_fixed_full_states() {
+    for seed in 0..6 {
+        check(seed).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn soak_following_the_advice_ends_random_full_states() {
+    if let Ok(seed) = std::env::var("ADVICE_SEED") {
+        return check(seed.parse().unwrap()).await;
+    }
+    let first = u64::from(rand::random::<u32>());
+    for seed in first..first + 60 {
+        check(seed).await;
+    }
+}
