@@ -4,6 +4,7 @@
 //! files, commands, the server's process, the network. Only clients connect to a host's address directly.
 
 mod controlled_mount;
+mod filesystems;
 mod local;
 mod loopback;
 mod namespaces;
@@ -22,6 +23,7 @@ use quotafs::fault::Rule;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use filesystems::{Filesystem, RealFilesystems};
 pub use loopback::Loopback;
 pub use namespaces::Namespaces;
 pub use remote::{Ssh, serve};

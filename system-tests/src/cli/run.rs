@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::iter;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -11,6 +12,7 @@ use clap::Args;
 
 use super::progress::Progress;
 use super::{BackendName, Machines, TargetName, files, jobs, verdict};
+use crate::backend::{Backend, Filesystem, RealFilesystems};
 use crate::plan::Plan;
 use crate::sabotage::Bug;
 use crate::scenario::{self, Job, Options, Scenario, Suite, TestContext, Tier};
@@ -30,6 +32,12 @@ pub(super) struct Arguments {
     target: Vec<TargetName>,
     #[command(flatten)]
     machines: Machines,
+    /// Put the disks on this filesystem instead of quotafs; needs root. Without names, run the scenarios of full disks.
+    #[arg(long, value_enum, conflicts_with_all = ["hosts", "sabotage", "secure"])]
+    filesystem: Option<Filesystem>,
+    /// Run the nodes with this user and group id. It must be able to execute the broker.
+    #[arg(long, value_name = "ID", requires = "filesystem")]
+    user: Option<u32>,
     /// Break every broker on purpose, to see which scenario notices.
     #[arg(long, value_enum, conflicts_with = "hosts")]
     sabotage: Option<Bug>,
@@ -78,7 +86,7 @@ impl Arguments {
             .iter()
             .map(|name| {
                 let cast = prepare(*name, build, &view)?.with_bug(self.sabotage)?;
-                let cast = ClusterSpec { next: next.clone(), backend: self.machines.backend(), ..cast };
+                let cast = ClusterSpec { next: next.clone(), backend: self.backend(), ..cast };
                 Ok(match &self.upgrade_from {
                     Some(older) => cast.upgraded_from(Plimsoll::at(older)?),
                     None => cast,
@@ -103,6 +111,16 @@ impl Arguments {
             bail!("interrupted");
         }
         Ok(suite.record().scenarios.iter().all(|scenario| scenario.verdict.failure().is_none()))
+    }
+
+    fn backend(&self) -> Arc<dyn Backend> {
+        let machines = self.machines.backend();
+        match self.filesystem {
+            Some(filesystem) => {
+                Arc::new(RealFilesystems { machines, filesystem, user: self.user.unwrap_or(0) })
+            }
+            None => machines,
+        }
     }
 
     /// Runs each scenario on each target, and prints the result table.
@@ -151,6 +169,9 @@ impl Arguments {
 
     /// Reads every file now, so that a mistake in the last one does not show after the others have run.
     fn chosen(&self) -> anyhow::Result<Vec<Chosen>> {
+        if self.scenarios.is_empty() && self.filesystem.is_some() && !self.all {
+            return Ok(scenario::ON_FILESYSTEMS.iter().map(Chosen::BuiltIn).collect());
+        }
         if self.scenarios.is_empty() {
             let chosen = scenario::ALL.iter().filter(|scenario| self.all || scenario.tier == Tier::Default);
             return Ok(chosen.map(Chosen::BuiltIn).collect());

@@ -74,6 +74,7 @@ pub const ALL: &[Scenario] = &[
     scenarios::five_nodes::SCENARIO,
     scenarios::killed_at_every_stage::SCENARIO,
     scenarios::ballast::SCENARIO,
+    scenarios::another_program_fills::SCENARIO,
     scenarios::deleted_files::SCENARIO,
     scenarios::deleted_everywhere::SCENARIO,
     scenarios::replaced_files::SCENARIO,
@@ -116,6 +117,21 @@ pub const ALL: &[Scenario] = &[
     scenarios::tiering_store_hangs::S3,
     scenarios::tiering_survives_kills::S3,
     scenarios::tiering_object_lost::S3,
+];
+
+/// The scenarios of saturation, the ballast, deletion and restarts that `--filesystem` runs.
+pub(crate) const ON_FILESYSTEMS: &[Scenario] = &[
+    scenarios::one_directory_fills::SCENARIO,
+    scenarios::every_broker_fills::SCENARIO,
+    scenarios::full_cluster_reads::ONE_NODE,
+    scenarios::full_cluster_commits::SCENARIO,
+    scenarios::retention_frees::SCENARIO,
+    scenarios::delete_records_frees::SCENARIO,
+    scenarios::deletion_reaches_all::SCENARIO,
+    scenarios::restart_while_full::SCENARIO,
+    scenarios::restart_with_room::SCENARIO,
+    scenarios::ballast::SCENARIO,
+    scenarios::another_program_fills::SCENARIO,
 ];
 
 /// The default scenarios that take longest. Side by side they start first, so that the run does not end with one

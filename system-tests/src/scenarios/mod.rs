@@ -1,5 +1,6 @@
 //! One scenario a file.
 
+pub(crate) mod another_program_fills;
 pub(crate) mod ballast;
 pub(crate) mod clocks_set_back;
 pub(crate) mod compaction_resumes;

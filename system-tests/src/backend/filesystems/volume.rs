@@ -1,0 +1,242 @@
+//! A real filesystem with an adjustable size.
+//!
+//! Few filesystems can shrink, so each is made large in a sparse image, and files outside the node's directory take
+//! the space beyond its size.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+use parking_lot::Mutex;
+use quotafs::fault::Rule;
+use rustix::fs::{FallocateFlags, fallocate, statvfs, syncfs};
+use rustix::io::Errno;
+use rustix::mount::{UnmountFlags, unmount};
+
+use super::Filesystem;
+use crate::backend::{Skip, Usage, Volume};
+
+/// A disk cannot grow beyond most of this.
+const IMAGE_BYTES: u64 = 1280 << 20;
+/// Btrfs frees no part of an extent, so space is given back by removing files of this size.
+const SPACER_BYTES: u64 = 16 << 20;
+const BLOCK_BYTES: u64 = 4096;
+/// Not even root gets these last blocks of ext4.
+const EXT4_INTERNAL_BYTES: u64 = 16 << 20;
+
+impl Filesystem {
+    const fn mkfs(self) -> Option<&'static str> {
+        match self {
+            Self::Ext4 => Some("mkfs.ext4"),
+            Self::Xfs => Some("mkfs.xfs"),
+            Self::Btrfs => Some("mkfs.btrfs"),
+            Self::Tmpfs => None,
+        }
+    }
+
+    pub(super) fn check_available(self) -> Result<(), Skip> {
+        if !rustix::process::geteuid().is_root() {
+            return Err(Skip("mounting a real filesystem needs root"));
+        }
+        let Some(mkfs) = self.mkfs() else { return Ok(()) };
+        if !Path::new("/dev/loop-control").exists() {
+            return Err(Skip("this machine has no loop devices"));
+        }
+        if Command::new(mkfs).arg("-V").output().is_ok() {
+            return Ok(());
+        }
+        Err(Skip(match self {
+            Self::Xfs => "mkfs.xfs is missing: install xfsprogs",
+            Self::Btrfs => "mkfs.btrfs is missing: install btrfs-progs",
+            Self::Ext4 | Self::Tmpfs => "mkfs.ext4 is missing: install e2fsprogs",
+        }))
+    }
+}
+
+/// Unmounted when dropped, which also frees its loop device.
+#[derive(Debug)]
+pub(super) struct RealVolume {
+    filesystem: Filesystem,
+    mount: PathBuf,
+    /// The node's directory.
+    path: PathBuf,
+    is_for_root: bool,
+    size: Mutex<Size>,
+}
+
+#[derive(Debug, Default)]
+struct Size {
+    bytes: u64,
+    /// The size of each file that takes space beyond that, by the number in its name.
+    spacers: Vec<u64>,
+}
+
+impl RealVolume {
+    /// Makes a filesystem with its default options in `home`, of which `user` can fill `bytes`.
+    pub(super) fn mount(home: &Path, filesystem: Filesystem, bytes: u64, user: u32) -> anyhow::Result<Self> {
+        let mount = home.join("mount");
+        fs::create_dir(&mount).with_context(|| format!("creating {}", mount.display()))?;
+        if let Some(mkfs) = filesystem.mkfs() {
+            let image = home.join("image");
+            File::create(&image).and_then(|file| file.set_len(IMAGE_BYTES)).context("creating an image")?;
+            run(Command::new(mkfs).arg("-q").arg(&image))?;
+            let mounted = run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&mount));
+            mounted.map_err(skip_if_unsupported)?;
+        } else {
+            run(Command::new("mount")
+                .args(["-t", "tmpfs", "-o", &format!("size={bytes}"), "tmpfs"])
+                .arg(&mount))?;
+        }
+
+        let path = mount.join("node");
+        let volume = Self { filesystem, mount, path, is_for_root: user == 0, size: Mutex::default() };
+        fs::create_dir(&volume.path)?;
+        std::os::unix::fs::chown(&volume.path, Some(user), Some(user))?;
+        volume.size.lock().bytes = volume.free_bytes()?;
+        // Btrfs corrects its estimate of the free space as it allocates.
+        for _ in 0..2 {
+            volume.resize(bytes)?;
+            volume.size.lock().bytes = volume.free_bytes()?;
+        }
+        Ok(volume)
+    }
+
+    /// The space that the node's user can allocate.
+    fn free_bytes(&self) -> anyhow::Result<u64> {
+        let space = statvfs(&self.mount)?;
+        Ok(if self.is_for_root && self.filesystem == Filesystem::Ext4 {
+            (space.f_bfree * space.f_frsize).saturating_sub(EXT4_INTERNAL_BYTES)
+        } else {
+            space.f_bavail * space.f_frsize
+        })
+    }
+
+    fn spacer(&self, index: usize) -> PathBuf {
+        self.mount.join(format!("spacer-{index}"))
+    }
+
+    /// Takes up to `bytes` of the free space, and returns the number taken.
+    fn take(&self, spacers: &mut Vec<u64>, bytes: u64) -> anyhow::Result<u64> {
+        let mut left_bytes = bytes;
+        let mut file_bytes = SPACER_BYTES;
+        while file_bytes.min(left_bytes) >= BLOCK_BYTES {
+            let size_bytes = file_bytes.min(left_bytes);
+            let path = self.spacer(spacers.len());
+            let allocate = |file: File| Ok(fallocate(file, FallocateFlags::empty(), 0, size_bytes)?);
+            match File::create(&path).and_then(allocate) {
+                Ok(()) => {
+                    spacers.push(size_bytes);
+                    left_bytes -= size_bytes;
+                }
+                Err(error) if Errno::from_io_error(&error) == Some(Errno::NOSPC) => {
+                    // It may not have been created.
+                    let _ = fs::remove_file(&path);
+                    file_bytes = size_bytes / 2;
+                }
+                Err(error) => return Err(error).with_context(|| format!("allocating {}", path.display())),
+            }
+        }
+        Ok(bytes - left_bytes)
+    }
+
+    /// Gives back at least `bytes`, as far as they were taken, and returns the number given.
+    fn give(&self, spacers: &mut Vec<u64>, bytes: u64) -> anyhow::Result<u64> {
+        let mut given_bytes = 0;
+        while given_bytes < bytes
+            && let Some(size_bytes) = spacers.pop()
+        {
+            fs::remove_file(self.spacer(spacers.len()))?;
+            given_bytes += size_bytes;
+        }
+        self.sync()?;
+        Ok(given_bytes)
+    }
+
+    /// XFS and Btrfs free space in the background.
+    fn sync(&self) -> anyhow::Result<()> {
+        Ok(syncfs(File::open(&self.mount)?)?)
+    }
+}
+
+impl Volume for RealVolume {
+    fn path(&self) -> &Path {
+        &self.path
+    }
+
+    fn usage(&self) -> anyhow::Result<Usage> {
+        let size_bytes = self.size.lock().bytes;
+        let space = statvfs(&self.mount)?;
+        let files = space.f_files.saturating_sub(space.f_ffree);
+        Ok(Usage { used_bytes: size_bytes.saturating_sub(self.free_bytes()?), size_bytes, files })
+    }
+
+    /// It gets no smaller than what is in use.
+    fn resize(&self, bytes: u64) -> anyhow::Result<()> {
+        let mut size = self.size.lock();
+        let smallest_bytes = size.bytes.saturating_sub(self.free_bytes()?);
+        let bytes = bytes.max(smallest_bytes);
+        if self.filesystem == Filesystem::Tmpfs {
+            let option = format!("remount,size={}", bytes.max(BLOCK_BYTES));
+            run(Command::new("mount").args(["-o", &option]).arg(&self.mount))?;
+            size.bytes = bytes;
+            return Ok(());
+        }
+
+        let lacking_bytes = bytes.saturating_sub(size.bytes);
+        size.bytes += self.give(&mut size.spacers, lacking_bytes)?;
+        let excess_bytes = size.bytes.saturating_sub(bytes);
+        size.bytes -= self.take(&mut size.spacers, excess_bytes)?;
+        self.sync()
+    }
+
+    fn limit_files(&self, files: Option<u64>) -> anyhow::Result<()> {
+        files.map_or(Ok(()), |_| Err(Skip("limiting inodes needs quotafs").into()))
+    }
+
+    fn set_faults(&self, rules: Vec<Rule>) -> anyhow::Result<()> {
+        if rules.is_empty() { Ok(()) } else { Err(Skip("fault rules need quotafs").into()) }
+    }
+
+    /// The node was killed, and everything that it wrote survives. That is one outcome of a power loss, and the
+    /// only one that these disks show.
+    fn lose_power(&self) -> anyhow::Result<()> {
+        self.sync()
+    }
+}
+
+impl Drop for RealVolume {
+    fn drop(&mut self) {
+        if let Err(error) = unmount(&self.mount, UnmountFlags::DETACH) {
+            // Removing the run's directory tries again.
+            tracing::warn!(mount = %self.mount.display(), %error, "cannot unmount");
+        }
+    }
+}
+
+fn run(command: &mut Command) -> anyhow::Result<()> {
+    let program = command.get_program().to_owned();
+    let output =
+        command.env("LC_ALL", "C").output().with_context(|| format!("running {}", program.display()))?;
+    ensure!(
+        output.status.success(),
+        "{}: {}",
+        program.display(),
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
+    Ok(())
+}
+
+fn skip_if_unsupported(error: anyhow::Error) -> anyhow::Error {
+    let message = error.to_string();
+    if message.contains("unknown filesystem type") {
+        Skip("this kernel does not have the filesystem").into()
+    } else if message.contains("loop device")
+        || message.contains("not permitted")
+        || message.contains("ermission denied")
+    {
+        Skip("loop devices cannot be mounted here").into()
+    } else {
+        error
+    }
+}
