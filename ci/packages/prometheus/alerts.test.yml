@@ -49,6 +49,11 @@ tests:
       - {series: 'plimsoll_log_directory_state{instance="good", state="online"}', values: 1x30}
       - {series: 'plimsoll_log_directory_time_to_full_seconds{instance="bad", path="/c"}', values: 7200-60x30}
       - {series: 'plimsoll_log_directory_time_to_full_seconds{instance="good"}', values: 900000x25 600x4}
+      - {series: 'plimsoll_log_directory_free_inodes{instance="bad", path="/d"}', values: 50x30}
+      - {series: 'plimsoll_log_directory_total_inodes{instance="bad", path="/d"}', values: 1000x30}
+      - {series: 'plimsoll_log_directory_time_to_no_inodes_seconds{instance="bad", path="/e"}', values: 7200-60x30}
+      - {series: 'plimsoll_log_directory_free_inodes{instance="good"}', values: 500x30}
+      - {series: 'plimsoll_log_directory_total_inodes{instance="good"}', values: 1000x30}
       - {series: 'plimsoll_log_directory_watermark_level{instance="bad"}', values: 2x30}
       - {series: 'plimsoll_log_directory_watermark_level{instance="good"}', values: 1x30}
       - {series: 'plimsoll_log_directory_io_time_seconds_sum{instance="bad"}', values: 0+50x30}
@@ -68,6 +73,8 @@ tests:
           - {labels: '{alertname="PlimsollLogDirectorySaturated", instance="bad", path="/a", state="saturated"}', value: 1}
           - {labels: '{alertname="PlimsollLogDirectoryFailed", instance="bad", path="/b", state="stalled"}', value: 1}
           - {labels: '{alertname="PlimsollLogDirectoryFillingUp", instance="bad", path="/c"}', value: 1}
+          - {labels: '{alertname="PlimsollLogDirectoryShortOfInodes", instance="bad", path="/d"}', value: 1}
+          - {labels: '{alertname="PlimsollLogDirectoryShortOfInodes", instance="bad", path="/e"}', value: 1}
           - {labels: '{alertname="PlimsollLogDirectoryNearlyFull", instance="bad"}', value: 1}
           - {labels: '{alertname="PlimsollLogDirectorySlow", instance="bad"}', value: 1}
           - {labels: '{alertname="PlimsollUnrepairableRecords", instance="bad"}', value: 1}

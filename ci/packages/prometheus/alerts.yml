@@ -67,6 +67,16 @@ groups:
           summary: "{{ $labels.path }} on {{ $labels.instance }} is full in {{ $value | humanizeDuration }}"
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsolllogdirectoryfillingup
 
+      - alert: PlimsollLogDirectoryShortOfInodes
+        expr: >-
+          plimsoll_log_directory_free_inodes / plimsoll_log_directory_total_inodes < 0.1
+          or plimsoll_log_directory_time_to_no_inodes_seconds < 4 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.path }} on {{ $labels.instance }} is running out of inodes"
+          runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsolllogdirectoryshortofinodes
+
       - alert: PlimsollLogDirectoryNearlyFull
         expr: plimsoll_log_directory_watermark_level >= 2
         labels: {severity: warning}
