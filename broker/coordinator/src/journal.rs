@@ -6,7 +6,8 @@ use tokio::sync::oneshot;
 use wire::batch::Marker;
 use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
-/// Milliseconds since 1970. The caller's clock must never go back: sessions and records are both timed by it.
+/// Milliseconds since 1970. The caller's clock times the sessions, so it must be monotonic. Stored times differ from
+/// it by the [wall offset](CoordinatorShard::set_wall_offset).
 pub type Millis = i64;
 
 /// Where a response goes. Dropped without one, it tells the asker that this coordinator is gone.
@@ -86,6 +87,10 @@ pub trait CoordinatorShard: Send + 'static {
 
     /// The whole log has been replayed.
     fn loaded(&mut self, now: Millis);
+
+    /// Says how far the wall clock is ahead of the caller's clock, after it has been set. Stored times are written
+    /// and read by the wall clock.
+    fn set_wall_offset(&mut self, _offset_ms: Millis) {}
 
     /// Lets time pass.
     fn tick(&mut self, now: Millis);

@@ -9,6 +9,7 @@
 )]
 
 mod clients;
+mod clock_steps;
 mod generated;
 mod groups;
 mod log;

@@ -1,11 +1,15 @@
 //! The coordinators' time.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use coordinator::journal::Millis;
+use storage::now_ms;
 use tokio::time::Instant;
 
-/// Milliseconds since 1970, that never go back when the system's clock is set: sessions would end.
+/// The two clocks are read one after the other, so a smaller difference is no step.
+const STEP_MS_MIN: Millis = 100;
+
+/// Monotonic milliseconds that began at the wall clock's value. Timeouts use it, and nothing that is stored does.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     started: Instant,
@@ -14,12 +18,17 @@ pub(super) struct Clock {
 
 impl Clock {
     pub(super) fn start() -> Self {
-        let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        Self { started: Instant::now(), started_at: millis(since_1970) }
+        Self { started: Instant::now(), started_at: now_ms() }
     }
 
     pub(super) fn now(&self) -> Millis {
-        self.started_at + millis(self.started.elapsed())
+        self.started_at + Millis::try_from(self.started.elapsed().as_millis()).unwrap_or(Millis::MAX)
+    }
+
+    /// How far the wall clock has been set ahead since the start.
+    pub(super) fn wall_offset(&self) -> Millis {
+        let offset_ms = now_ms() - self.now();
+        if offset_ms.abs() < STEP_MS_MIN { 0 } else { offset_ms }
     }
 
     pub(super) fn instant(&self, at: Millis) -> Instant {
@@ -27,8 +36,4 @@ impl Clock {
         // A deadline centuries away need not be exact.
         self.started + Duration::from_millis(since_start.min(1 << 40))
     }
-}
-
-fn millis(duration: Duration) -> Millis {
-    Millis::try_from(duration.as_millis()).unwrap_or(Millis::MAX)
 }

@@ -85,8 +85,13 @@ impl SharePartition {
     async fn write_batch(&self, shares: &Shares, letters: DeadLetters) -> Result<Offset, DeadLetterError> {
         let queue = self.queue(shares)?;
         let (source, log) = (self.replica.name(), self.replica.log());
-        let mut batch =
-            DeadLetterBatch::new(&self.key.group_id, source, letters, shares.now(), queue.batch_bytes_max);
+        let mut batch = DeadLetterBatch::new(
+            &self.key.group_id,
+            source,
+            letters,
+            storage::now_ms(),
+            queue.batch_bytes_max,
+        );
         if letters.first < log.start_offset() {
             batch.add_unreadable(log.start_offset().plus(-1));
         } else {

@@ -87,7 +87,7 @@ impl SharePartition {
         let settings = shares.settings(&key.group_id);
         let start = match kept.start {
             Some(start) => start,
-            None => first_offset(&replica, settings.begin, shares.now()).await?,
+            None => first_offset(&replica, settings.begin, storage::now_ms()).await?,
         };
         let deliveries = Deliveries::new(settings.limits, start, kept.start.is_none(), &kept.batches);
         tracing::debug!(group = %key.group_id, partition = %replica.name(), %start, "a share group reads");

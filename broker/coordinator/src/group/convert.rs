@@ -70,7 +70,7 @@ impl ClassicGroup {
 impl ConsumerGroup {
     /// Converts the group to a classic one once no member uses the consumer protocol.
     pub(super) fn downgrade(&self, context: &mut Context<'_>) -> ClassicGroup {
-        let mut group = ClassicGroup::new(self.id.clone(), context.now);
+        let mut group = ClassicGroup::new(self.id.clone(), context.wall);
         // The departure that causes the downgrade has raised the group epoch, but no member has seen that.
         group.generation = self.state.target_epoch;
         group.protocol_type = Some(CONSUMER.into());

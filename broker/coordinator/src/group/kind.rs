@@ -36,9 +36,9 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    pub(crate) fn new(id: StrBytes, now: Millis) -> Self {
+    pub(crate) fn new(id: StrBytes, wall: Millis) -> Self {
         Self {
-            kind: Kind::Classic(ClassicGroup::new(id.clone(), now)),
+            kind: Kind::Classic(ClassicGroup::new(id.clone(), wall)),
             offsets: Offsets::default(),
             id,
             replaced: None,
@@ -49,7 +49,7 @@ impl Group {
     pub(crate) fn become_classic_if_empty(&mut self, context: &mut Context<'_>) {
         if matches!(self.kind, Kind::Consumer(_) | Kind::Streams(_)) && self.has_no_members() {
             context.append(self.tombstones(), Step::Nothing);
-            self.kind = Kind::Classic(ClassicGroup::new(self.id.clone(), context.now));
+            self.kind = Kind::Classic(ClassicGroup::new(self.id.clone(), context.wall));
         }
     }
 

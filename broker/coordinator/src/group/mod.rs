@@ -95,6 +95,8 @@ pub(crate) enum Step {
 /// The context of each step of a group's state machine.
 pub(crate) struct Context<'a> {
     pub(crate) now: Millis,
+    /// The time for what is stored.
+    pub(crate) wall: Millis,
     pub(crate) config: &'a GroupConfig,
     pub(crate) topics: &'a dyn Topics,
     entries: &'a mut Vec<Entry<PostCommit>>,
@@ -149,6 +151,7 @@ pub struct Groups {
     timers: Timers<StrBytes>,
     /// When expired offsets are next looked for.
     expiry_at: Millis,
+    wall_offset_ms: Millis,
     entries: Vec<Entry<PostCommit>>,
     persister_requests: Vec<PersisterRequest>,
     /// The groups that have an obsolete record in the log, while it is replayed.
@@ -166,6 +169,7 @@ impl Groups {
             groups: BTreeMap::new(),
             timers: Timers::default(),
             expiry_at,
+            wall_offset_ms: 0,
             entries: Vec::new(),
             persister_requests: Vec::new(),
             obsolete: BTreeSet::new(),
@@ -320,7 +324,8 @@ impl Groups {
     }
 
     fn group(&mut self, group_id: &StrBytes, now: Millis) -> &mut Group {
-        self.groups.entry(owned_text(group_id)).or_insert_with_key(|id| Group::new(id.clone(), now))
+        let wall = now + self.wall_offset_ms;
+        self.groups.entry(owned_text(group_id)).or_insert_with_key(|id| Group::new(id.clone(), wall))
     }
 
     fn remove_if_unheard_of(&mut self, group_id: &StrBytes) {
@@ -355,7 +360,8 @@ impl Groups {
         let own = self.topics.settings_of(group_id, &self.config);
         let (config, topics) = (own.as_ref().unwrap_or(&self.config), &*self.topics);
         let (entries, persister_requests) = (&mut self.entries, &mut self.persister_requests);
-        let mut context = Context { now, config, topics, entries, persister_requests };
+        let mut context =
+            Context { now, wall: now + self.wall_offset_ms, config, topics, entries, persister_requests };
         step(group, &mut context);
         group.restore_if_unwritten();
         group.downgrade_if_all_classic(&mut context);
@@ -382,13 +388,17 @@ impl CoordinatorShard for Groups {
         self.begin(now);
     }
 
+    fn set_wall_offset(&mut self, offset_ms: Millis) {
+        self.wall_offset_ms = offset_ms;
+    }
+
     fn tick(&mut self, now: Millis) {
         while let Some(group_id) = self.timers.next_due(now) {
             self.step(&group_id, now, Group::tick);
         }
         if self.expiry_at <= now {
             self.expiry_at = now + self.config.offsets_retention_check_interval_ms;
-            self.expire_offsets(now);
+            self.expire_offsets(now + self.wall_offset_ms);
         }
     }
 

@@ -104,6 +104,7 @@ pub struct ShareStates {
     /// Up to where the broker was told to cut it.
     cut: Offset,
     is_short_of_space: bool,
+    wall_offset_ms: Millis,
     entries: Vec<Entry<PostCommit>>,
 }
 
@@ -200,7 +201,7 @@ impl ShareStates {
         while let Some(slot) = self.slots.get_mut(key).filter(|slot| !slot.writing)
             && let Some(operation) = slot.waiting.pop_front()
         {
-            if let Some((record, step)) = slot.carry_out(key, operation, now) {
+            if let Some((record, step)) = slot.carry_out(key, operation, now + self.wall_offset_ms) {
                 slot.writing = true;
                 self.push(key, record, step);
             }
@@ -246,7 +247,7 @@ impl ShareStates {
             let Some(slot) = self.slots.get_mut(&key).filter(|slot| !slot.writing) else { continue };
             let Some(state) = slot.state.clone() else { continue };
             slot.writing = true;
-            let record = slot.snapshot(&key, &state, now);
+            let record = slot.snapshot(&key, &state, now + self.wall_offset_ms);
             self.push(&key, record, Step::Snapshot { state, reply: None });
         }
     }
@@ -382,6 +383,10 @@ impl CoordinatorShard for ShareStates {
 
     fn loaded(&mut self, _now: Millis) {
         self.slots.retain(|_, slot| slot.state.is_some());
+    }
+
+    fn set_wall_offset(&mut self, offset_ms: Millis) {
+        self.wall_offset_ms = offset_ms;
     }
 
     fn tick(&mut self, _now: Millis) {}

@@ -98,6 +98,8 @@ pub struct Transactions {
     timers: Timers<StrBytes>,
     endings: Vec<Ending>,
     entries: Vec<Entry<PostCommit>>,
+    /// The times in memory are on the caller's clock, so that setting the wall clock moves no timeout.
+    wall_offset_ms: Millis,
 }
 
 impl Transactions {
@@ -106,7 +108,13 @@ impl Transactions {
     pub fn new(config: Arc<TransactionConfig>) -> Self {
         let (slots, timers) = (BTreeMap::new(), Timers::default());
         let version = TransactionVersion::default();
-        Self { config, version, slots, timers, endings: Vec::new(), entries: Vec::new() }
+        Self { config, version, slots, timers, endings: Vec::new(), entries: Vec::new(), wall_offset_ms: 0 }
+    }
+
+    /// The wall-clock time of one of a [`Transaction`]'s times.
+    #[must_use]
+    pub const fn wall_time(&self, at: Millis) -> Millis {
+        at.saturating_add(self.wall_offset_ms)
     }
 
     /// Follows the cluster's `transaction.version` instead of assuming the latest.
@@ -262,7 +270,8 @@ impl Transactions {
             debug_assert!(!slot.writing, "a transactional id has one append in flight at a time");
             debug_assert!(slot.may_become(next.as_ref()), "{slot:?} becomes {next:?}");
             slot.writing = true;
-            let content = Content::Records(None, vec![record::record(id, next.as_ref())]);
+            let content =
+                Content::Records(None, vec![record::record(id, next.as_ref(), self.wall_offset_ms)]);
             self.entries
                 .push(Entry { content, then: PostCommit { transactional_id: id.clone(), next, reply } });
         }
@@ -293,6 +302,10 @@ impl CoordinatorShard for Transactions {
 
     fn loaded(&mut self, now: Millis) {
         self.begin(now);
+    }
+
+    fn set_wall_offset(&mut self, offset_ms: Millis) {
+        self.wall_offset_ms = offset_ms;
     }
 
     fn tick(&mut self, now: Millis) {

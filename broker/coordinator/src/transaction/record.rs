@@ -19,10 +19,21 @@ const DEAD: i8 = 6;
 /// Kafka's status of an open transaction that is about to be aborted.
 const PREPARE_EPOCH_FENCE: i8 = 7;
 
-pub(super) fn record(id: &StrBytes, next: Option<&Transaction>) -> Record {
+pub(super) fn record(id: &StrBytes, next: Option<&Transaction>, wall_offset_ms: Millis) -> Record {
     let key = TransactionLogKey { transactional_id: id.clone() };
-    let (key, value) = TransactionRecord::Transaction(key, next.map(Into::into)).encode();
+    let value = next.map(|next| shifted(next.into(), wall_offset_ms));
+    let (key, value) = TransactionRecord::Transaction(key, value).encode();
     Record { key, value }
+}
+
+/// Moves the value's times between the coordinator's clock and the wall clock.
+fn shifted(mut value: TransactionLogValue, by_ms: Millis) -> TransactionLogValue {
+    for time in [&mut value.transaction_last_update_timestamp_ms, &mut value.transaction_start_timestamp_ms] {
+        if *time >= 0 {
+            *time = time.saturating_add(by_ms).max(0);
+        }
+    }
+    value
 }
 
 impl Transactions {
@@ -30,7 +41,7 @@ impl Transactions {
     pub(super) fn replay_record(&mut self, record: TransactionRecord) {
         let TransactionRecord::Transaction(TransactionLogKey { transactional_id: id }, value) = record;
         match value.filter(|value| value.transaction_status != DEAD) {
-            Some(value) => self.slots.insert(id, Slot::new(value.into())),
+            Some(value) => self.slots.insert(id, Slot::new(shifted(value, -self.wall_offset_ms).into())),
             None => self.slots.remove(&id),
         };
     }

@@ -272,8 +272,9 @@ impl Log {
     #[must_use]
     pub fn is_flush_due(&self, now_ms: i64) -> bool {
         let unsynced = self.unsynced_records();
-        unsynced >= self.config.flush_messages
-            || unsynced > 0 && now_ms.saturating_sub(self.unsynced_ms) >= self.config.flush_ms
+        // A clock that was set back must not postpone the flush.
+        let is_late = !(0..self.config.flush_ms).contains(&now_ms.saturating_sub(self.unsynced_ms));
+        unsynced >= self.config.flush_messages || self.has_timed_flush() && is_late
     }
 
     /// Whether a flush can become due by the passing of time alone.

@@ -240,7 +240,9 @@ impl Log {
     /// # Errors
     /// When a file cannot be removed; it is tried again next time.
     pub fn remove_deleted(&mut self, before_ms: i64) -> Result<(), FileError> {
-        while let Some((path, _)) = self.deleted.first().filter(|(_, deleted_ms)| *deleted_ms <= before_ms) {
+        // A time in the future shows that the clock was set back, which must not keep the space.
+        let is_due = |deleted_ms: i64| deleted_ms <= before_ms || deleted_ms > crate::clock::now_ms();
+        while let Some((path, _)) = self.deleted.first().filter(|(_, deleted_ms)| is_due(*deleted_ms)) {
             io::remove_to_free(path)?;
             self.deleted.remove(0);
         }

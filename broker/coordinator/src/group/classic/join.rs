@@ -198,7 +198,7 @@ impl ClassicGroup {
                     FirstRebalance { remaining_ms: self.rebalance_timeout_ms() - delay_ms, joined: false };
                 self.enter(
                     State::PreparingRebalance { ends_at: context.now + delay_ms, first: Some(first) },
-                    context.now,
+                    context.wall,
                 );
             }
             State::CompletingRebalance | State::Stable => {
@@ -207,7 +207,7 @@ impl ClassicGroup {
                 }
                 self.end_sync(Err(ResponseError::RebalanceInProgress), context.now);
                 let ends_at = context.now + self.rebalance_timeout_ms();
-                self.enter(State::PreparingRebalance { ends_at, first: None }, context.now);
+                self.enter(State::PreparingRebalance { ends_at, first: None }, context.wall);
             }
         }
         self.begin_generation_if_ready(context);
@@ -251,7 +251,7 @@ impl ClassicGroup {
         self.generation += 1;
         self.protocol = self.choose_protocol();
         self.sync_by = context.now + self.rebalance_timeout_ms();
-        self.enter(State::CompletingRebalance, context.now);
+        self.enter(State::CompletingRebalance, context.wall);
         tracing::info!(group = %self.id, generation = self.generation, members = self.members.len(), "new generation");
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             let answer = self.generation_for(&member_id);
@@ -270,7 +270,7 @@ impl ClassicGroup {
         self.generation += 1;
         self.protocol = None;
         self.leader = None;
-        self.enter(State::Empty, context.now);
+        self.enter(State::Empty, context.wall);
         tracing::info!(group = %self.id, generation = self.generation, "group is empty");
         context.append(vec![self.record()], Step::Nothing);
     }

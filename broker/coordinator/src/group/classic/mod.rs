@@ -93,29 +93,29 @@ pub(crate) struct ClassicGroup {
 }
 
 impl ClassicGroup {
-    pub(crate) fn new(id: StrBytes, now: Millis) -> Self {
+    pub(crate) fn new(id: StrBytes, wall: Millis) -> Self {
         Self {
             id,
             state: State::Empty,
-            state_since: now,
+            state_since: wall,
             generation: 0,
             protocol_type: None,
             protocol: None,
             leader: None,
-            sync_by: now,
+            sync_by: 0,
             members: BTreeMap::new(),
             expected: BTreeMap::new(),
         }
     }
 
-    fn enter(&mut self, state: State, now: Millis) {
+    fn enter(&mut self, state: State, wall: Millis) {
         debug_assert!(
             self.state.may_become(state),
             "a classic group goes from {:?} to {state:?}",
             self.state
         );
         self.state = state;
-        self.state_since = now;
+        self.state_since = wall;
     }
 
     /// The member that `instance_id` (`group.instance.id`) stands for at present.

@@ -101,7 +101,7 @@ impl ClassicGroup {
                 for (member_id, member) in &mut self.members {
                     member.assignment = assignments.remove(member_id).unwrap_or_default();
                 }
-                self.enter(State::Stable, context.now);
+                self.enter(State::Stable, context.wall);
                 self.end_sync(Ok(()), context.now);
             }
             Err(error) => {

@@ -179,7 +179,7 @@ impl GroupState {
             && !self.patterns.contains_key(pattern)
         {
             let matches =
-                Matches::find(pattern, &policy.filter.names(context.topics), context.topics, context.now);
+                Matches::find(pattern, &policy.filter.names(context.topics), context.topics, context.wall);
             let invalid = "the expression is not a valid RE2 pattern, or is too large";
             let matches = matches.ok_or(ApiError(ResponseError::InvalidRegularExpression, invalid))?;
             self.patterns.insert(pattern.clone(), matches);

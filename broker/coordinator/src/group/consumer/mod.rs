@@ -237,7 +237,7 @@ impl ConsumerGroup {
         if self.topics_version != topics.version() {
             self.topics_version = topics.version();
             if let Some(filter) = &self.filter {
-                next.match_again(&mut self.names_hash, filter, topics, context.now);
+                next.match_again(&mut self.names_hash, filter, topics, context.wall);
             }
         }
         let filter = self.filter.clone().unwrap_or_default();
@@ -253,9 +253,9 @@ impl ConsumerGroup {
         let spec = next.update_subscriptions(self.state.epoch.max(FIRST_EPOCH), topics);
         // As in Kafka, only a heartbeat that can receive the new assignment computes it.
         if result.iter().any(|(.., outcome)| matches!(outcome, HeartbeatResult::Present(_)))
-            && may_assign(next.target_at, settings.consumer_assignment_interval_ms, context.now)
+            && may_assign(next.target_at, settings.consumer_assignment_interval_ms, context.wall)
         {
-            next.assign(&spec, &policy, context.now);
+            next.assign(&spec, &policy, context.wall);
         }
         let answers = result.into_iter().map(|(request, listener, result)| {
             let answer = match result {

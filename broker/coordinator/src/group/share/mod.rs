@@ -239,13 +239,13 @@ impl ShareGroup {
         let spec = next.update_subscriptions(epoch, context.topics);
         let interval_ms = context.topics.protocol_settings(&self.id).share_assignment_interval_ms;
         // A member that joins does not wait for the interval: that would leave it idle for a whole heartbeat.
-        let is_due = may_assign(next.target_at, interval_ms, context.now);
+        let is_due = may_assign(next.target_at, interval_ms, context.wall);
         if result
             .iter()
             .map(|heartbeat| heartbeat.request.member_epoch)
             .any(|epoch| epoch == 0 || (epoch > 0 && is_due))
         {
-            next.assign(&spec, context.now);
+            next.assign(&spec, context.wall);
         }
         result.iter().for_each(|heartbeat| next.catch_up(&heartbeat.request.member_id, &spec));
         let answers = result.into_iter().map(|heartbeat| {

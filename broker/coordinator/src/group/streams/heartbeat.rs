@@ -14,7 +14,7 @@ use super::topology::GroupTopology;
 use super::{Heartbeat, HeartbeatResult, StreamsSettings};
 use crate::group::settings::may_assign;
 use crate::group::{Context, FIRST_EPOCH, Topics};
-use crate::journal::{Millis, owned_text};
+use crate::journal::owned_text;
 
 impl StreamsState {
     /// Applies a heartbeat. Nothing has changed if it is refused.
@@ -51,7 +51,7 @@ impl StreamsState {
         if let Some(target) = self.target.remove(&former_id) {
             self.target.insert(member_id.clone(), target);
         }
-        self.assign(settings, context.now);
+        self.assign(settings, context);
         self.reconcile(&member_id, owned.as_ref());
         if request.shutdown_application {
             self.shutdown_by.get_or_insert_with(|| member_id.clone());
@@ -114,10 +114,10 @@ impl StreamsState {
     }
 
     /// Computes a new target assignment if one is needed and not delayed.
-    pub(super) fn assign(&mut self, settings: &StreamsSettings, now: Millis) {
-        self.delayed_until.take_if(|until| *until <= now);
-        let is_due =
-            self.delayed_until.is_none() && may_assign(self.target_at, settings.assignment_interval_ms, now);
+    pub(super) fn assign(&mut self, settings: &StreamsSettings, context: &Context<'_>) {
+        self.delayed_until.take_if(|until| *until <= context.now);
+        let is_due = self.delayed_until.is_none()
+            && may_assign(self.target_at, settings.assignment_interval_ms, context.wall);
         let Some((_, configured)) =
             self.configured.as_ref().filter(|_| is_due && self.epoch > self.target_epoch)
         else {
@@ -135,7 +135,7 @@ impl StreamsState {
             settings.standby_replicas,
         );
         self.target = self.members.keys().cloned().zip(assigned).collect();
-        (self.target_epoch, self.target_at) = (self.epoch, now);
+        (self.target_epoch, self.target_at) = (self.epoch, context.wall);
     }
 }
 

@@ -190,7 +190,7 @@ impl StreamsGroup {
             next.remove(&member_id);
         }
         if next.delayed_until.is_some_and(|until| until <= context.now) {
-            next.assign(&settings, context.now);
+            next.assign(&settings, context);
         }
         let mut results = Vec::new();
         for heartbeat in std::mem::take(&mut self.waiting) {

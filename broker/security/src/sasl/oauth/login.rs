@@ -35,6 +35,8 @@ struct State {
 struct Token {
     text: Secret,
     refresh_ms: i64,
+    /// The same on the monotonic clock, in case the wall clock is set back.
+    refresh_at: Option<Instant>,
     expires_ms: i64,
 }
 
@@ -61,7 +63,9 @@ impl Login {
             return Ok(Secret::new(String::from_utf8_lossy(&self.endpoint.fetch()?).trim()));
         }
         let mut state = self.state.lock();
-        let is_due = state.token.as_ref().is_none_or(|token| token.refresh_ms <= now_ms());
+        let is_due = state.token.as_ref().is_none_or(|token| {
+            token.refresh_ms <= now_ms() || token.refresh_at.is_some_and(|at| at <= Instant::now())
+        });
         if is_due && state.last_request.is_none_or(|time| time.elapsed() >= REQUEST_PAUSE) {
             state.last_error = self.request().map(|token| state.token = Some(token)).err();
             state.last_request = Some(Instant::now());
@@ -95,6 +99,8 @@ impl Login {
         Ok(Token {
             text: Secret::new(text),
             refresh_ms: (now + lifetime * self.refresh_factor) as i64,
+            refresh_at: Instant::now()
+                .checked_add(Duration::from_millis((lifetime * self.refresh_factor) as u64)),
             expires_ms: (now + lifetime) as i64,
         })
     }

@@ -110,7 +110,7 @@ pub(super) struct Committing<'a, T> {
 impl<'a, T> Committing<'a, T> {
     /// A retention time of -1 leaves it to the broker's configuration.
     pub(super) fn new(broker: &'a Broker, retention_time_ms: i64) -> Self {
-        let now = broker.coordinators.now();
+        let now = storage::now_ms();
         let expires_at = (retention_time_ms != -1).then(|| now.saturating_add(retention_time_ms));
         Self { broker, now, expires_at, offsets: Vec::new(), topics: Vec::new() }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use coordinator::transaction::Transaction;
+use coordinator::transaction::{Transaction, Transactions};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use kafka_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionalId};
@@ -23,7 +23,7 @@ pub(in crate::api::broker) async fn handle(
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
     let describe = |id: TransactionalId| {
-        let known = with_coordinator(broker, &id, |known| known.get(&id).map(state));
+        let known = with_coordinator(broker, &id, |known| known.get(&id).map(|it| state(known, it)));
         let known = known.and_then(|known| known.ok_or(ResponseError::TransactionalIdNotFound));
         known
             .unwrap_or_else(|error| TransactionState::default().with_error_code(error.code()))
@@ -35,7 +35,7 @@ pub(in crate::api::broker) async fn handle(
     DescribeTransactionsResponse::default().with_transaction_states(states)
 }
 
-fn state(transaction: &Transaction) -> TransactionState {
+fn state(all: &Transactions, transaction: &Transaction) -> TransactionState {
     let mut topics = BTreeMap::<&str, Vec<i32>>::new();
     for partition in &transaction.partitions {
         topics.entry(partition.topic.as_str()).or_default().push(partition.partition);
@@ -48,7 +48,7 @@ fn state(transaction: &Transaction) -> TransactionState {
     TransactionState::default()
         .with_transaction_state(transaction.status.name().into())
         .with_transaction_timeout_ms(transaction.timeout_ms)
-        .with_transaction_start_time_ms(transaction.started_at.unwrap_or(-1))
+        .with_transaction_start_time_ms(transaction.started_at.map_or(-1, |at| all.wall_time(at)))
         .with_producer_id(transaction.producer.id.0.into())
         .with_producer_epoch(transaction.producer.epoch.0)
         .with_topics(topics.into_iter().map(topic).collect())

@@ -77,7 +77,7 @@ async fn write_to(broker: &Broker, to: TopicPartition, end: End) -> Result<(), R
     }
     let replica = broker.replicas.find(to.topic.as_str(), Uuid::nil(), to.partition);
     let replica = replica.map_err(|error| error.response_error())?;
-    let batch = BatchBuilder::marker(producer.id, producer.epoch, marker, broker.coordinators.now());
+    let batch = BatchBuilder::marker(producer.id, producer.epoch, marker, storage::now_ms());
     let acks = Acks::All(Instant::now() + TIMEOUT);
     replica
         .append(batch, Origin::of_marker(is_of_next_epoch), acks)

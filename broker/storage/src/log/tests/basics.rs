@@ -184,3 +184,14 @@ fn a_transaction_marker_is_found_by_its_time() {
         assert_eq!(found.unwrap().map(|it| (it.offset, it.timestamp_ms)), Some((Offset(1), NOW_MS + 5)));
     }
 }
+
+#[test]
+fn a_clock_that_is_set_back_postpones_no_flush() {
+    let folder = in_memory();
+    let mut log = create(&folder, LogConfig { flush_ms: 1000, ..LogConfig::default() });
+    append(&mut log, &["a"]);
+    assert_eq!(
+        [NOW_MS + 999, NOW_MS + 1000, NOW_MS - 5000].map(|now| log.is_flush_due(now)),
+        [false, true, true]
+    );
+}
