@@ -36,9 +36,9 @@ pub(super) async fn handle(
     }
     let asked = asked.map(distinct);
     let access = broker.authorization.access(context);
-    let mut uncreatable = HashSet::new();
+    let mut missing = Missing::default();
     if request.allow_auto_topic_creation && broker.config.auto_create_topics_enable {
-        uncreatable = auto_create(broker, context, &access, asked.as_deref().unwrap_or_default()).await;
+        missing = auto_create(broker, context, &access, asked.as_deref().unwrap_or_default()).await;
     }
     let image = broker.image();
     let view = View {
@@ -46,7 +46,7 @@ pub(super) async fn handle(
         listener: &context.listener,
         version: context.api_version,
         access: &access,
-        uncreatable,
+        missing,
         includes_operations: request.include_topic_authorized_operations,
     };
     let topics = match asked {
@@ -102,19 +102,28 @@ fn distinct(mut asked: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopic> {
     asked
 }
 
-/// Creates the missing topics that the client may describe and create. Returns those it may only describe.
+/// The topics that did not exist when a request that allows their creation arrived.
+#[derive(Default)]
+struct Missing {
+    /// As in Kafka, these are reported as unknown. Their leaders create the logs while the client backs off.
+    created: HashSet<String>,
+    /// The client may only describe these.
+    uncreatable: HashSet<String>,
+}
+
+/// Creates the missing topics that the client may describe and create.
 async fn auto_create(
     broker: &Broker,
     context: &RequestContext,
     access: &Access,
     asked: &[MetadataRequestTopic],
-) -> HashSet<String> {
+) -> Missing {
     let (creatable, uncreatable): (Vec<_>, Vec<_>) = missing(&broker.image(), asked)
         .into_iter()
         .filter(|name| access.allows_quietly(Describe, Resource::topic(name)))
         .partition(|name| access.may_create(name));
-    topic_creation::create_missing_for(broker, context, creatable).await;
-    HashSet::from_iter(uncreatable)
+    topic_creation::create_missing_for(broker, context, creatable.clone()).await;
+    Missing { created: HashSet::from_iter(creatable), uncreatable: HashSet::from_iter(uncreatable) }
 }
 
 fn missing(image: &MetadataImage, asked: &[MetadataRequestTopic]) -> Vec<String> {
@@ -128,7 +137,7 @@ struct View<'a> {
     listener: &'a str,
     version: i16,
     access: &'a Access,
-    uncreatable: HashSet<String>,
+    missing: Missing,
     includes_operations: bool,
 }
 
@@ -153,7 +162,7 @@ impl View<'_> {
             _ => self.image.topic_by_id(TopicId(asked.topic_id)),
         };
         let name = found.map(|topic| topic.name.as_str()).or(asked.name.as_ref().map(|name| name.as_str()));
-        let is_uncreatable = name.is_some_and(|name| self.uncreatable.contains(name));
+        let is_uncreatable = name.is_some_and(|name| self.missing.uncreatable.contains(name));
         if is_uncreatable || name.is_some_and(|name| !self.access.allows(Describe, Resource::topic(name))) {
             return MetadataResponseTopic::default()
                 .with_error_code(ResponseError::TopicAuthorizationFailed.code())
@@ -161,7 +170,7 @@ impl View<'_> {
                 .with_name(asked.name)
                 .with_topic_id(asked.topic_id);
         }
-        if let Some(topic) = found {
+        if let Some(topic) = found.filter(|topic| !self.missing.created.contains(topic.name.as_str())) {
             return self.topic(topic);
         }
         let error = match &asked.name {
