@@ -16,7 +16,7 @@ COPY --from=files /root /
 COPY --from=files --chown=1000:0 --chmod=775 /empty /var/lib/kafka/data
 COPY --from=files --chown=1000:0 --chmod=775 /empty /tmp
 USER 1000:1000
-ENV PATH=/usr/bin KAFKA_METRICS_LISTENER=0.0.0.0:9404
+ENV PATH=/usr/bin PLIMSOLL_DEFAULT_METRICS_LISTENER=0.0.0.0:9404
 VOLUME /var/lib/kafka/data
 EXPOSE 9092 9404
 CMD ["plimsoll", "container"]

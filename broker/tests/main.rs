@@ -17,6 +17,7 @@ mod deleted_files;
 mod deletion;
 mod disk_pressure;
 mod elections;
+mod environment;
 mod every_version;
 mod fenced_broker;
 mod full_directory;

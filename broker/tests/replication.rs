@@ -2,8 +2,8 @@
 //! broker costs.
 
 use crate::cluster::{Cluster, until};
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{FetchRequest, TopicName};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+use kafka_protocol::messages::{FetchRequest, MetadataRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
 fn text(text: &str) -> StrBytes {
@@ -116,5 +116,27 @@ async fn a_follower_fetches_over_num_replica_fetchers_connections() {
     cluster.produce("t", "last", 100).await.unwrap();
     assert_eq!(cluster.partition("t", 1).await.unwrap().isr_nodes.len(), 2);
     assert_eq!(cluster.read_all("t").await, ["5", "1", "8", "2", "last"]);
+    cluster.stop().await;
+}
+
+/// A broker that was restored from a backup has its own cluster's epoch, and the original leader's address.
+#[tokio::test(flavor = "multi_thread")]
+async fn fetches_with_an_unregistered_epoch_do_not_displace_the_follower() {
+    let cluster = Cluster::start(2).await;
+    cluster.create_topic_on("t", &[1, 2]).await;
+    cluster.produce_until_accepted("t", "first", 100).await;
+
+    let client = cluster.client(1).await;
+    let metadata = client.call(MetadataRequest::default().with_topics(None)).await.unwrap();
+    let wanted = FetchPartition::default().with_fetch_offset(1).with_partition_max_bytes(1 << 20);
+    let wanted =
+        FetchTopic::default().with_topic_id(metadata.topics[0].topic_id).with_partitions(vec![wanted]);
+    let request = FetchRequest::default()
+        .with_replica_state(ReplicaState::default().with_replica_id(2.into()).with_replica_epoch(1 << 40))
+        .with_topics(vec![wanted]);
+    assert_eq!(client.call(request).await.unwrap().responses[0].partitions[0].error_code, 0);
+
+    assert_eq!(cluster.produce("t", "second", 100).await.unwrap(), 1);
+    assert_eq!(cluster.partition("t", 1).await.unwrap().isr_nodes.len(), 2);
     cluster.stop().await;
 }

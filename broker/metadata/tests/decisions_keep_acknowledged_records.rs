@@ -15,15 +15,11 @@ use metadata::controller::{self, ApiError, Draft, Rules, Sessions};
 use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage, SUPPORTED_FEATURES};
 use proptest::prelude::*;
-use proptest::test_runner::TestRunner;
 use uuid::Uuid;
 use wire::ids::{BrokerId, Offset, TopicId};
 
-use crate::known_failures;
-
 const SESSION: Duration = Duration::from_secs(9);
 const MIN_ISR: usize = 2;
-const COPY_REPLACES_BROKER: &str = "copy-replaces-live-broker";
 
 struct Plain;
 
@@ -142,19 +138,19 @@ impl World {
                 holders.retain(|holder| holder.0 != broker);
             }
         }
-        self.register(broker, clean).unwrap();
+        self.register(broker, clean, b"original").unwrap();
     }
 
     /// The copy takes the broker's place only if that has no session. It lacks what was not synced.
     fn start_copy(&mut self, broker: i32) {
         if self.image.broker(BrokerId(broker)).is_some_and(|broker| broker.is_active()) {
-            assert!(self.register(broker, false).is_err(), "{COPY_REPLACES_BROKER}");
+            assert!(self.register(broker, false, b"copy").is_err(), "a copy has replaced a live broker");
         } else {
             self.start(broker, false);
         }
     }
 
-    fn register(&mut self, broker: i32, clean: bool) -> Result<(), ApiError> {
+    fn register(&mut self, broker: i32, clean: bool, lock: &[u8]) -> Result<(), ApiError> {
         let life = self.lives.get(&broker).copied().unwrap_or_default() + 1;
         self.lives.insert(broker, life);
         let previous = self.image.broker(BrokerId(broker)).map_or(-1, |broker| broker.epoch.0);
@@ -166,7 +162,7 @@ impl World {
         });
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(broker.into())
-            .with_incarnation_id(Uuid::from_u128(life))
+            .with_incarnation_id(controller::incarnation_id(lock, life as u64))
             .with_features(features.collect())
             .with_log_dirs(vec![directory(broker, 0), directory(broker, 1)])
             .with_previous_broker_epoch(if clean { previous } else { -1 });
@@ -323,26 +319,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn a_leader_has_every_acknowledged_record(mut steps in steps()) {
-        if known_failures::is_listed(COPY_REPLACES_BROKER) {
-            steps.retain(|step| !matches!(step, Step::StartCopy { .. }));
-        }
+    fn a_leader_has_every_acknowledged_record(steps in steps()) {
         run(steps);
-    }
-}
-
-#[test]
-fn soak_every_step_fails_only_as_listed() {
-    let outcome = TestRunner::deterministic().run(&steps(), |steps| {
-        run(steps);
-        Ok(())
-    });
-    let failure = outcome.err().map(|error| error.to_string());
-    println!("{failure:?}");
-    if known_failures::is_listed(COPY_REPLACES_BROKER) {
-        let is_found = failure.is_some_and(|failure| failure.contains(COPY_REPLACES_BROKER));
-        assert!(is_found, "delete {COPY_REPLACES_BROKER} from ci/known-failures.txt");
-    } else {
-        assert_eq!(failure, None);
     }
 }

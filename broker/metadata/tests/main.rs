@@ -9,7 +9,6 @@
 
 mod decisions_keep_acknowledged_records;
 mod election_rules;
-mod known_failures;
 mod migration;
 mod openraft_accepts_the_storage;
 mod quorum_files;

@@ -48,7 +48,7 @@ impl CommandConfig {
 impl Connection {
     /// Connects to another broker of the cluster.
     pub(super) async fn connect_to(&self, host: &str, port: i32) -> anyhow::Result<Client> {
-        Ok(self.connector.connect_to((host.to_owned(), u16::try_from(port)?), self.client_id).await?)
+        Ok(self.connector.connect(&wire::address::join(host, u16::try_from(port)?), self.client_id).await?)
     }
 }
 

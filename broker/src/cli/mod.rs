@@ -9,6 +9,7 @@ mod dev;
 mod dump_log;
 mod forecast;
 mod format;
+mod hang_up;
 mod hold;
 mod log_dirs;
 mod migrate;
@@ -158,13 +159,19 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
             _ = terminate.recv() => {}
         }
     };
+    let mut hang_up = std::pin::pin!(hang_up::listen()?);
     let node = tokio::select! {
         node = Node::start(properties) => node?,
         () = asked_to_end() => return Ok(()),
+        () = &mut hang_up => return Ok(()),
     };
     started(&node);
     tell_systemd(NotifyState::Ready);
-    asked_to_end().await;
+    // A closing terminal sends several SIGHUPs, so none counts as a second signal.
+    tokio::select! {
+        () = asked_to_end() => {}
+        () = hang_up => tracing::info!("received SIGHUP; shutting down"),
+    }
     tell_systemd(NotifyState::Stopping);
     tokio::select! {
         () = node.until_safe_to_stop() => {}

@@ -225,7 +225,7 @@ keys! {
     /// Whether a broker moves its leaderships before it shuts down.
     controlled_shutdown_enable: bool = "controlled.shutdown.enable", Boolean, Some("true"), ReadOnly;
     /// Maximum delay of a shutdown that would take partitions below min.insync.replicas.
-    controlled_shutdown_wait_ms: i64 = "controlled.shutdown.wait.ms", Long(0), Some("30000"), ReadOnly;
+    controlled_shutdown_wait_ms: i64 = "controlled.shutdown.wait.ms", Long(0), Some("10000"), ReadOnly;
     /// Time that a follower may lag before it is removed from the ISR.
     replica_lag_time_max_ms: i64 = "replica.lag.time.max.ms", Long(1), Some("30000"), ReadOnly;
     /// Maximum time that a follower's fetch waits for records.

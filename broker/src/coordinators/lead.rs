@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use coordinator::journal::{AppendError, Appended, CoordinatorShard};
 use kafka_protocol::ResponseError;
-use storage::{Incoming, Origin};
+use storage::{Incoming, Origin, now_ms};
 use tokio::time::Instant;
 use wire::batch::{BatchError, Batches, RecordError};
 use wire::ids::LeaderEpoch;
@@ -42,6 +42,7 @@ pub(super) async fn load(
 ) -> Result<(), LoadError> {
     let (log, began) = (replica.log(), Instant::now());
     let (mut next, end) = (log.start_offset(), log.end_offset());
+    machine.set_wall_offset(clock.wall_offset());
     while next < end {
         let from = next;
         let read = log.read(next, READ_BYTES, end, true).await.map_err(ReplicaError::from)?;
@@ -71,7 +72,7 @@ pub(super) async fn write<M: CoordinatorShard>(
             if machine.deadline().is_some_and(|at| at <= now) {
                 machine.tick(now);
             }
-            (pack::<M>(machine.take_entries(), replica.log().is_saturated(), now), machine.has_errands())
+            (pack::<M>(machine.take_entries(), replica.log().is_saturated(), now_ms()), machine.has_errands())
         });
         if has_errands {
             shard.persister_requests.notify_one();
@@ -80,7 +81,7 @@ pub(super) async fn write<M: CoordinatorShard>(
             return;
         }
         // Polled, and so queued for the log, in this order.
-        let appends = packs.iter().map(|pack| append(replica, pack.incoming(), pack.origin, epoch));
+        let appends = packs.iter().map(|pack| append(shard, replica, pack.incoming(), pack.origin, epoch));
         let outcomes = join_all(appends).await;
         shard.with(|machine, now| {
             for (pack, outcome) in packs.into_iter().zip(outcomes) {
@@ -92,18 +93,35 @@ pub(super) async fn write<M: CoordinatorShard>(
     }
 }
 
-async fn append(replica: &Arc<Partition>, batch: Incoming, origin: Origin, epoch: LeaderEpoch) -> Appended {
+async fn append<M: CoordinatorShard>(
+    shard: &Shard<M>,
+    replica: &Arc<Partition>,
+    batch: Incoming,
+    origin: Origin,
+    epoch: LeaderEpoch,
+) -> Appended {
     let acks = Acks::All(Instant::now() + WAIT_TIMEOUT);
     let appended = async { replica.queue_in(Some(epoch), batch, origin, acks).await?.await }.await;
-    appended.map(|appended| appended.first_offset).map_err(|error| {
-        tracing::debug!(partition = %replica.name(), %error, "cannot append coordinator records");
-        match error.response_error() {
-            ResponseError::NotEnoughReplicas => AppendError::Unavailable,
-            // The reserve has no room, and this broker stays the coordinator.
-            ResponseError::KafkaStorageError if replica.log().is_saturated() => AppendError::Unavailable,
-            ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge => AppendError::TooLarge,
-            ResponseError::InvalidProducerEpoch => AppendError::Fenced,
-            _ => AppendError::NotLeader,
+    let error = match appended {
+        Ok(appended) => {
+            shard.record_write(None);
+            return Ok(appended.first_offset);
         }
-    })
+        Err(error) => error,
+    };
+
+    tracing::debug!(partition = %replica.name(), %error, "cannot append coordinator records");
+    let refusal = match error.response_error() {
+        ResponseError::NotEnoughReplicas => AppendError::Unavailable,
+        // The reserve has no room, and this broker stays the coordinator.
+        ResponseError::KafkaStorageError if replica.log().is_saturated() => AppendError::Unavailable,
+        ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge => AppendError::TooLarge,
+        ResponseError::InvalidProducerEpoch => AppendError::Fenced,
+        _ => AppendError::NotLeader,
+    };
+    // The other two are faults of one request.
+    if matches!(refusal, AppendError::Unavailable | AppendError::NotLeader) {
+        shard.record_write(Some(error.to_string()));
+    }
+    Err(refusal)
 }

@@ -286,7 +286,14 @@ impl Coordinators {
         self.producer_ids.next().await
     }
 
-    /// The coordinators' time.
+    /// Describes the coordinators that cannot work.
+    pub(crate) fn problems(&self) -> impl Iterator<Item = String> + use<> {
+        [self.groups.problem(), self.transactions.problem(), self.share_states.problem()]
+            .into_iter()
+            .flatten()
+    }
+
+    /// The coordinators' monotonic time. It does not follow a wall clock that is set.
     #[must_use]
     pub fn now(&self) -> Millis {
         self.groups.now()

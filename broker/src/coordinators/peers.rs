@@ -83,7 +83,7 @@ impl Peers {
                 metadata.image.endpoint(broker, &self.listener).ok_or(PeerError::Unknown(broker))?;
             (endpoint.host.clone(), endpoint.port)
         };
-        let client = self.connector.connect_to(address, &self.client_id).await?;
+        let client = self.connector.connect_to(broker, address, &self.client_id).await?;
         Ok(Arc::clone(connection.insert(Arc::new(client))))
     }
 }

@@ -35,6 +35,8 @@ pub(super) struct Led<M> {
 #[derive(Debug)]
 enum ShardState<M> {
     Loading,
+    /// Loading has failed with this error, and is retried.
+    Unloadable(String),
     Serving(Arc<Shard<M>>),
 }
 
@@ -77,9 +79,26 @@ impl<M: CoordinatorShard> Shards<M> {
     pub(super) fn get(&self, partition: i32) -> Result<Arc<Shard<M>>, ResponseError> {
         match self.states.read().get(&partition) {
             Some(ShardState::Serving(shard)) => Ok(Arc::clone(shard)),
-            Some(ShardState::Loading) => Err(ResponseError::CoordinatorLoadInProgress),
+            Some(ShardState::Loading | ShardState::Unloadable(_)) => {
+                Err(ResponseError::CoordinatorLoadInProgress)
+            }
             None => Err(ResponseError::NotCoordinator),
         }
+    }
+
+    /// Names the first coordinator that cannot load or write its partition, and counts the others.
+    pub(super) fn problem(&self) -> Option<String> {
+        let failure = |(partition, state): (&i32, &ShardState<M>)| match state {
+            ShardState::Loading => None,
+            ShardState::Unloadable(error) => Some((*partition, "load", error.clone())),
+            ShardState::Serving(shard) => Some((*partition, "write", shard.failure()?)),
+        };
+        let failures: Vec<_> = self.states.read().iter().filter_map(failure).collect();
+        let (partition, action, error) = failures.iter().min()?;
+        let others =
+            if failures.len() > 1 { format!(" and {} more", failures.len() - 1) } else { String::new() };
+        let (broker, topic) = (self.replicas.node_id(), self.topic);
+        Some(format!("broker {broker}'s coordinator cannot {action} {topic}-{partition}{others}: {error}"))
     }
 
     /// Every coordinator at work here.
@@ -87,7 +106,7 @@ impl<M: CoordinatorShard> Shards<M> {
         let states = self.states.read();
         let serving = |state: &ShardState<M>| match state {
             ShardState::Serving(shard) => Ok(Arc::clone(shard)),
-            ShardState::Loading => Err(ResponseError::CoordinatorLoadInProgress),
+            ShardState::Loading | ShardState::Unloadable(_) => Err(ResponseError::CoordinatorLoadInProgress),
         };
         states.values().map(serving).collect()
     }
@@ -210,6 +229,7 @@ impl<M: CoordinatorShard> Shards<M> {
             Ok(()) => Some((replica, machine)),
             Err(error) => {
                 tracing::warn!(topic = self.topic, partition, %error, "a coordinator cannot be loaded yet");
+                self.stand(partition, Some(ShardState::Unloadable(error.to_string())));
                 None
             }
         }

@@ -20,6 +20,7 @@ use wire::client::{CallError, Client};
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::controllers::{ActiveController, ControllerError, connect};
+use super::identity::Identity;
 use super::replay::{Position, Replay, ReplayError};
 use crate::network::Connector;
 use history::Anchor;
@@ -82,6 +83,7 @@ enum FetchError {
 #[derive(Debug)]
 pub(super) struct MetadataFetcher {
     pub(super) node_id: BrokerId,
+    pub(super) identity: Arc<Identity>,
     pub(super) cluster_id: String,
     pub(super) client_id: String,
     pub(super) connector: Connector,
@@ -294,10 +296,12 @@ impl MetadataFetcher {
             .with_max_wait_ms(WAIT_MAX.as_millis() as i32)
             .with_max_bytes(FETCH_BYTES)
             .with_topics(vec![topic]);
+        // The controller must not take a duplicate's fetches for signs of the registered process.
+        let replica = if self.identity.is_duplicate() { BrokerId::NONE } else { self.node_id };
         if version < 15 {
-            return request.with_replica_id(self.node_id.0.into());
+            return request.with_replica_id(replica.0.into());
         }
-        request.with_replica_state(ReplicaState::default().with_replica_id(self.node_id.0.into()))
+        request.with_replica_state(ReplicaState::default().with_replica_id(replica.0.into()))
     }
 
     async fn fetch_snapshot(&self, client: &Client, at: Position) -> Result<Bytes, FetchError> {
@@ -362,6 +366,7 @@ mod tests {
         let (published, metadata) = watch::channel(Metadata::default());
         let mut fetcher = MetadataFetcher {
             node_id: BrokerId(1),
+            identity: Arc::new(Identity::new(BrokerId(1), None)),
             cluster_id: String::new(),
             client_id: String::new(),
             bootstrap: Vec::new(),

@@ -4,6 +4,7 @@
 mod controllers;
 pub(crate) mod directory_ids;
 pub(crate) mod heartbeat;
+pub(crate) mod identity;
 mod metadata_fetcher;
 pub(crate) mod placed;
 mod registration;
@@ -25,6 +26,7 @@ pub use registration::{AdvertisedListener, BrokerStatus};
 pub use state::State;
 
 use crate::network::Connector;
+use identity::Identity;
 use metadata_fetcher::MetadataFetcher;
 use registration::Registrar;
 
@@ -54,6 +56,7 @@ pub struct Lifecycle {
     metadata: watch::Receiver<Metadata>,
     broker_status: watch::Receiver<BrokerStatus>,
     controllers: Arc<Controllers>,
+    identity: Arc<Identity>,
     to_brokers: Connector,
     stop: CancellationToken,
     registrar: JoinHandle<()>,
@@ -80,8 +83,10 @@ impl Lifecycle {
         let (standings, broker_status) = watch::channel(BrokerStatus::default());
         let client_id = format!("broker-{}", config.node_id);
         let controllers = Arc::new(Controllers::new(known, client_id.clone(), to_controllers.clone()));
+        let identity = Arc::new(Identity::new(config.node_id, logs.lock_identity()));
         let fetcher = MetadataFetcher {
             node_id: config.node_id,
+            identity: Arc::clone(&identity),
             cluster_id: config.cluster_id.clone(),
             client_id,
             connector: to_controllers,
@@ -94,6 +99,7 @@ impl Lifecycle {
         let stop = CancellationToken::new();
         let registrar = Registrar::new(
             config,
+            Arc::clone(&identity),
             Arc::clone(&controllers),
             logs.watch_directories(),
             metadata.clone(),
@@ -104,6 +110,7 @@ impl Lifecycle {
             metadata,
             broker_status,
             controllers,
+            identity,
             to_brokers,
             registrar: tokio::spawn(registrar.run(stop.clone())),
             stop,
@@ -133,6 +140,10 @@ impl Lifecycle {
     #[must_use]
     pub fn controllers(&self) -> Arc<Controllers> {
         Arc::clone(&self.controllers)
+    }
+
+    pub(crate) fn identity(&self) -> Arc<Identity> {
+        Arc::clone(&self.identity)
     }
 
     /// The connector for the inter-broker listener.

@@ -23,6 +23,7 @@ use wire::ids::{BrokerEpoch, DirectoryId, Offset};
 use super::controllers::{ControllerError, Controllers};
 use super::directory_ids::DirectoryIds;
 use super::heartbeat::{BrokerHeartbeat, BrokerHeartbeatReply};
+use super::identity::{IS_COPY_TAG, Identity, PROBLEMS_TAG};
 use super::placed::Placed;
 use super::state::{Event, State};
 use super::{LifecycleConfig, Metadata};
@@ -84,8 +85,7 @@ enum AskError {
 #[derive(Debug)]
 pub(super) struct Registrar {
     config: LifecycleConfig,
-    /// The incarnation id. A registration with the same one amends the previous registration.
-    incarnation: Uuid,
+    identity: Arc<Identity>,
     controllers: Arc<Controllers>,
     directories: watch::Receiver<Vec<DirectoryStatus>>,
     metadata: watch::Receiver<Metadata>,
@@ -100,17 +100,17 @@ pub(super) struct Registrar {
 impl Registrar {
     pub(super) fn new(
         config: LifecycleConfig,
+        identity: Arc<Identity>,
         controllers: Arc<Controllers>,
         directories: watch::Receiver<Vec<DirectoryStatus>>,
         metadata: watch::Receiver<Metadata>,
         ready: watch::Receiver<bool>,
         broker_status: watch::Sender<BrokerStatus>,
     ) -> Self {
-        let incarnation = wire::ids::random_uuid();
         let registered = HashSet::new();
         Self {
             config,
-            incarnation,
+            identity,
             controllers,
             directories,
             metadata,
@@ -127,6 +127,7 @@ impl Registrar {
         while self.state() != State::Left {
             let asked = self.report().await.inspect(|()| backoff.reset());
             let pause = match asked {
+                Ok(()) if self.identity.is_copy() => self.config.heartbeat_interval,
                 Ok(()) if self.state() == State::Registering || self.has_vacancies => POLL_INTERVAL,
                 Ok(()) => self.config.heartbeat_interval,
                 Err(error) => {
@@ -179,6 +180,10 @@ impl Registrar {
     /// Tells what there is to tell. A directory that fails comes first: its leaders cannot take records until
     /// the controller has moved them. Only an amended registration brings back one that was reported.
     async fn report(&mut self) -> Result<(), AskError> {
+        if self.identity.is_copy() {
+            // No controller accepts a registration without directories, but it shows the conflict to the cluster.
+            return Ok(self.controllers.call(self.registration(&HashSet::new())).await.map(drop)?);
+        }
         let directories = self.directories();
         if self.state() != State::Registering && !self.registered.is_disjoint(&directories.impaired) {
             self.open_reserves(&directories).await?;
@@ -250,8 +255,18 @@ impl Registrar {
     async fn register(&mut self, directories: &HashSet<DirectoryId>) -> Result<(), AskError> {
         let response = self.controllers.call(self.registration(directories)).await?;
         if let Some(error) = ResponseError::try_from_code(response.error_code) {
+            if error == ResponseError::DuplicateBrokerRegistration {
+                self.identity.set_duplicate(true);
+            }
+            // A process that has been registered is the original, even if a copy has its id now.
+            if response.unknown_tagged_fields.contains_key(&IS_COPY_TAG)
+                && self.broker_status.borrow().epoch.is_none()
+            {
+                self.identity.mark_as_copy();
+            }
             return Err(AskError::Refused(error));
         }
+        self.identity.set_duplicate(false);
         self.registered.clone_from(directories);
         self.broker_status
             .send_modify(|broker_status| broker_status.epoch = Some(BrokerEpoch(response.broker_epoch)));
@@ -283,7 +298,7 @@ impl Registrar {
         BrokerRegistrationRequest::default()
             .with_broker_id(self.config.node_id.0.into())
             .with_cluster_id(text(&self.config.cluster_id))
-            .with_incarnation_id(self.incarnation)
+            .with_incarnation_id(self.identity.incarnation)
             .with_listeners(listeners.collect())
             .with_features(features.collect())
             .with_rack(self.config.rack.as_deref().map(text))
@@ -321,6 +336,10 @@ impl Registrar {
             }
             Some(error) => return Err(AskError::Refused(error)),
         }
+        let problems = response.unknown_tagged_fields.get(&PROBLEMS_TAG);
+        self.identity.set_controller_problems(
+            problems.and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default(),
+        );
         self.registered.retain(|directory| !directories.impaired.contains(directory));
         self.broker_status.send_if_modified(|broker_status| {
             std::mem::replace(&mut broker_status.is_full, !directories.can_lead) == directories.can_lead

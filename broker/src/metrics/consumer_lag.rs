@@ -120,7 +120,7 @@ async fn request_ends(
             broker
                 .replicas
                 .connector()
-                .connect_to(endpoint, &format!("consumer-lag-{}", broker.node_id))
+                .connect_to(leader, endpoint, &format!("consumer-lag-{}", broker.node_id))
                 .await?
         }
     };

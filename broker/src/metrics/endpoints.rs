@@ -1,5 +1,6 @@
 //! The content of the HTTP endpoints, which grows as the parts of a node start.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -10,10 +11,15 @@ use prometheus_client::registry::Registry;
 /// A check of whether the node does its work. The error is the reason why not.
 pub type Health = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
+/// Lists what needs an operator although the node serves its clients.
+pub(crate) type Problems = Arc<dyn Fn() -> Vec<String> + Send + Sync>;
+
 /// The metrics and the probes of one node.
 pub(crate) struct Endpoints {
     registries: Mutex<Vec<Arc<Registry>>>,
     checks: Mutex<Checks>,
+    /// Further conditions of `/health`, which leave the node ready.
+    problems: Mutex<Vec<Problems>>,
 }
 
 #[derive(Clone)]
@@ -26,7 +32,11 @@ struct Checks {
 impl Endpoints {
     pub(crate) fn new() -> Arc<Self> {
         let checks = Checks { health: Arc::new(|| Err("starting".to_owned())), readiness: None };
-        Arc::new(Self { registries: Mutex::default(), checks: Mutex::new(checks) })
+        Arc::new(Self {
+            registries: Mutex::default(),
+            checks: Mutex::new(checks),
+            problems: Mutex::default(),
+        })
     }
 
     /// Serves further metrics.
@@ -43,9 +53,20 @@ impl Endpoints {
         *self.checks.lock() = Checks { health, readiness };
     }
 
+    pub(crate) fn add_problems(&self, problems: Problems) {
+        self.problems.lock().push(problems);
+    }
+
+    /// The problems of all parts of the node, each once.
+    pub(crate) fn problems(&self) -> BTreeSet<String> {
+        let sources = self.problems.lock().clone();
+        sources.iter().flat_map(|source| source()).collect()
+    }
+
     pub(super) fn health(&self) -> Result<(), String> {
         let health = Arc::clone(&self.checks.lock().health);
-        health()
+        let reasons: Vec<_> = health().err().into_iter().chain(self.problems()).collect();
+        if reasons.is_empty() { Ok(()) } else { Err(reasons.join("; ")) }
     }
 
     pub(super) fn readiness(&self) -> Result<(), String> {

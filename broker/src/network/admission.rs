@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::os::fd::RawFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -20,7 +21,11 @@ const ADDRESS_SPACE_DIVISOR: u64 = 8;
 /// slow consumers.
 const RESPONSE_BYTES_MIN: usize = 16 << 20;
 
-/// The limits of a node, over all its listeners.
+/// Clients leave this part of `RLIMIT_NOFILE` to the quorum, to replication and to new segments.
+const KEPT_DESCRIPTORS_DIVISOR: u64 = 8;
+const KEPT_DESCRIPTORS_MAX: u64 = 1024;
+
+/// The limits of a broker or of a controller, over all its listeners.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// `socket.request.max.bytes`: a longer frame closes the connection.
@@ -54,6 +59,8 @@ pub struct Admission {
     limits: Limits,
     /// The static `max.connections.per.ip.overrides`.
     overrides: HashMap<IpAddr, usize>,
+    /// Whether its listeners are a controller's, which may use the last descriptors.
+    is_controller: bool,
     /// The dynamic limits, and the time at which the last connection was due under them.
     dynamic: Mutex<Option<(ConnectionLimits, Instant)>>,
     connections: Mutex<HashMap<IpAddr, usize>>,
@@ -90,7 +97,16 @@ impl Admission {
     }
 
     /// As [`new`](Self::new), with other connection limits for some addresses.
-    pub(crate) fn with_overrides(mut limits: Limits, overrides: HashMap<IpAddr, usize>) -> Arc<Self> {
+    pub(crate) fn with_overrides(limits: Limits, overrides: HashMap<IpAddr, usize>) -> Arc<Self> {
+        Self::build(limits, overrides, false)
+    }
+
+    /// The same limits with counts of their own, so that a broker's clients cannot starve the quorum.
+    pub(crate) fn for_controller(&self) -> Arc<Self> {
+        Self::build(self.limits, self.overrides.clone(), true)
+    }
+
+    fn build(mut limits: Limits, overrides: HashMap<IpAddr, usize>, is_controller: bool) -> Arc<Self> {
         if let Some(bytes) = getrlimit(Resource::As).current {
             let share = usize::try_from(bytes / ADDRESS_SPACE_DIVISOR).unwrap_or(usize::MAX);
             limits.queued_bytes_max = limits.queued_bytes_max.min(share);
@@ -98,6 +114,7 @@ impl Admission {
         Arc::new(Self {
             limits,
             overrides,
+            is_controller,
             dynamic: Mutex::default(),
             connections: Mutex::default(),
             queued_bytes: AtomicUsize::new(0),
@@ -123,9 +140,19 @@ impl Admission {
         dynamic.as_mut().map_or(Duration::ZERO, |(limits, turn)| limits.delay(listener, turn, Instant::now()))
     }
 
+    /// Whether a new connection may keep its descriptor. The kernel hands out the lowest free one, so all below it
+    /// are in use.
+    pub(super) fn may_keep(&self, listener: &str, descriptor: RawFd) -> bool {
+        let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
+        let kept = (limit / KEPT_DESCRIPTORS_DIVISOR).min(KEPT_DESCRIPTORS_MAX);
+        u64::from(descriptor.unsigned_abs()) < limit - kept
+            || self.is_controller
+            || self.dynamic.lock().as_ref().is_some_and(|(limits, _)| limits.is_inter_broker(listener))
+    }
+
     /// A place for a connection from `ip`, if there is one.
     pub(super) fn admit(self: &Arc<Self>, listener: &str, ip: IpAddr) -> Option<Place> {
-        let dynamic = self.dynamic.lock().as_ref().and_then(|(limits, _)| limits.counts(listener, ip));
+        let dynamic = self.dynamic.lock().as_ref().map(|(limits, _)| limits.counts(listener, ip));
         let per_ip = self.overrides.get(&ip.to_canonical()).unwrap_or(&self.limits.connections_per_ip_max);
         let (total_max, per_ip_max) = dynamic.unwrap_or((self.limits.connections_max, *per_ip));
         let mut connections = self.connections.lock();

@@ -1,15 +1,24 @@
 //! Opens every outgoing connection of a node and of its commands.
+//!
+//! Each connection resolves its name anew, and closes itself after a request has timed out. So a node that returns
+//! under its name at another address is reached again.
 
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use kafka_protocol::ResponseError;
+use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use tokio::io::BufReader;
-use tokio::net::{TcpStream, ToSocketAddrs};
+use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
 use tokio_rustls::TlsConnector;
 use wire::client::{Client, ConnectError};
+use wire::ids::BrokerId;
+use wire::messages::ApiVersionsRequest;
 
 use super::login::SaslLogin;
 use super::secure::{ListenerSecurity, Tls};
@@ -18,6 +27,14 @@ use crate::config::SecurityProtocol;
 
 /// The timeout for connecting and authenticating, as Kafka's `socket.connection.setup.timeout.ms`.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of the TCP handshake: the first SYN and two retransmissions. Then the name is resolved again.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(4);
+/// The delay before the next address is tried beside one that has not responded (RFC 8305).
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
+/// A request that has timed out may still get its response for this long before its connection is closed.
+const RESPONSE_GRACE: Duration = Duration::from_secs(2);
+/// From this version on, ApiVersions names the node that the client expects (KIP-1242).
+const EXPECTS_NODE_VERSION: i16 = 5;
 /// The minimum interval between warnings of one connector.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -27,15 +44,21 @@ pub(crate) struct Connector {
     security: Arc<ListenerSecurity>,
     /// The time of the last warning. Absent for a command, which prints its errors itself.
     warned: Option<Arc<Mutex<Option<Instant>>>>,
+    /// The cluster that brokers must belong to, if it is known.
+    cluster_id: Option<StrBytes>,
 }
 
 impl Connector {
     pub(super) fn new(security: Arc<ListenerSecurity>) -> Self {
-        Self { security, warned: Some(Arc::default()) }
+        Self { security, warned: Some(Arc::default()), cluster_id: None }
     }
 
     pub(crate) fn for_command(security: ListenerSecurity) -> Self {
-        Self { security: Arc::new(security), warned: None }
+        Self { security: Arc::new(security), warned: None, cluster_id: None }
+    }
+
+    pub(crate) fn in_cluster(self, cluster_id: &str) -> Self {
+        Self { cluster_id: Some(StrBytes::from_string(cluster_id.to_owned())), ..self }
     }
 
     pub(crate) fn protocol(&self) -> SecurityProtocol {
@@ -48,22 +71,48 @@ impl Connector {
         connected.map_err(io::Error::from)?.inspect_err(|error| self.warn(address, error))
     }
 
-    /// Like [`connect`](Self::connect), for a host and port from the metadata.
+    /// Like [`connect`](Self::connect), for a broker's host and port from the metadata. It fails if another node has
+    /// that address, unless that node is too old to say so.
     pub(crate) async fn connect_to(
         &self,
+        broker: BrokerId,
         (host, port): (String, u16),
         client_id: &str,
     ) -> Result<Client, ConnectError> {
-        self.connect(&wire::address::join(&host, port), client_id).await
+        let address = wire::address::join(&host, port);
+        let client = self.connect(&address, client_id).await?;
+        if self.cluster_id.is_none() || client.version::<ApiVersionsRequest>()? < EXPECTS_NODE_VERSION {
+            return Ok(client);
+        }
+
+        let request = ApiVersionsRequest {
+            client_software_name: StrBytes::from_static_str("plimsoll"),
+            client_software_version: StrBytes::from_static_str(env!("CARGO_PKG_VERSION")),
+            cluster_id: self.cluster_id.clone(),
+            node_id: broker,
+            ..ApiVersionsRequest::default()
+        };
+        let response = tokio::time::timeout(SETUP_TIMEOUT, client.call(request)).await;
+        if response.map_err(io::Error::from)??.error_code == ResponseError::RebootstrapRequired.code() {
+            return Err(
+                io::Error::other(format!("another node than broker {broker} responds at {address}")).into()
+            );
+        }
+        Ok(client)
     }
 
     async fn open(&self, address: &str, client_id: &str) -> Result<Client, ConnectError> {
         let settings = self.security.current();
         let host = wire::address::split(address).map_or(address, |(host, _)| host);
+        let stream = dial(address).await?;
         let mut client = match &settings.tls {
-            Some(tls) => open_tls(address, host, tls, client_id).await?,
-            None => Client::connect(address, client_id).await?,
+            Some(tls) => open_tls(stream, host, tls, client_id).await?,
+            None => {
+                let (reader, writer) = stream.into_split();
+                Client::over(reader, writer, client_id).await?
+            }
         };
+        client.close_after_timeout(RESPONSE_GRACE);
         if let Some(sasl) = &settings.sasl {
             let login = sasl.client.clone().ok_or_else(|| io::Error::other("no SASL login is configured"))?;
             client.log_in(Box::new(SaslLogin { client: login, host: host.to_owned() })).await?;
@@ -85,13 +134,38 @@ impl Connector {
     }
 }
 
-async fn open_tls(address: &str, host: &str, tls: &Tls, client_id: &str) -> Result<Client, ConnectError> {
+async fn dial(address: &str) -> io::Result<TcpStream> {
+    let resolved = lookup_host(address).await?;
+    let connected = first_success(resolved.map(TcpStream::connect).collect());
+    let stream = tokio::time::timeout(DIAL_TIMEOUT, connected).await??;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Begins the attempts in order, each when the previous one has failed or is slow. Returns the first success, or
+/// else the first error.
+pub(crate) async fn first_success<T>(attempts: Vec<impl Future<Output = io::Result<T>>>) -> io::Result<T> {
+    let mut waiting = attempts.into_iter();
+    let mut running = FuturesUnordered::new();
+    let mut first_error = None;
+    loop {
+        running.extend(waiting.next());
+        tokio::select! {
+            result = running.next() => match result {
+                Some(Ok(success)) => return Ok(success),
+                Some(Err(error)) => first_error = first_error.or(Some(error)),
+                None => return Err(first_error.unwrap_or_else(|| io::Error::other("no address is known"))),
+            },
+            () = tokio::time::sleep(NEXT_ADDRESS_DELAY), if waiting.len() > 0 => {}
+        }
+    }
+}
+
+async fn open_tls(stream: TcpStream, host: &str, tls: &Tls, client_id: &str) -> Result<Client, ConnectError> {
     let denied = |reason| {
         io::Error::new(io::ErrorKind::PermissionDenied, format!("the TLS handshake failed: {reason}"))
     };
     let name = ServerName::try_from(host.to_owned()).map_err(|error| denied(format!("{host}: {error}")))?;
-    let stream = TcpStream::connect(address).await?;
-    stream.set_nodelay(true)?;
     let stream = BufReader::with_capacity(TLS_READ_BYTES, stream);
     let stream = TlsConnector::from(Arc::clone(&tls.client)).connect(name, stream).await;
     let (reader, writer) =
@@ -103,4 +177,22 @@ async fn open_tls(address: &str, host: &str, tls: &Tls, client_id: &str) -> Resu
 pub(crate) async fn is_refused(address: impl ToSocketAddrs, timeout: Duration) -> bool {
     let connected = tokio::time::timeout(timeout, TcpStream::connect(address)).await;
     matches!(connected, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
+        let attempt = async |outcome: Option<io::Result<u8>>| match outcome {
+            Some(outcome) => outcome,
+            None => std::future::pending().await,
+        };
+        let refused = || Some(Err(io::ErrorKind::ConnectionRefused.into()));
+        assert_eq!(first_success([None, refused(), Some(Ok(3))].map(attempt).into()).await.unwrap(), 3);
+        assert_eq!(first_success([Some(Ok(1)), Some(Ok(2))].map(attempt).into()).await.unwrap(), 1);
+        let error = first_success([refused(), refused()].map(attempt).into()).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
+    }
 }

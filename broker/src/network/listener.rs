@@ -1,7 +1,8 @@
 //! One bound address and the connections made to it.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,9 +45,37 @@ impl Default for SocketOptions {
 }
 
 impl SocketOptions {
-    /// Connections inherit the buffers of the socket that they are accepted from.
+    /// Listens at the first available address of `host:port`, and returns that with its real port.
+    pub(crate) async fn bind(self, address: &str) -> io::Result<(TcpListener, SocketAddr)> {
+        let mut error = io::ErrorKind::AddrNotAvailable.into();
+        for mut address in lookup_host(address).await? {
+            match self.listen(address) {
+                Ok(socket) => {
+                    address.set_port(socket.local_addr()?.port());
+                    return Ok((socket, address));
+                }
+                Err(failure) => error = failure,
+            }
+        }
+        Err(error)
+    }
+
+    /// As in Kafka, the IPv4 wildcard address also accepts IPv6 connections, where the machine has IPv6.
     fn listen(self, address: SocketAddr) -> io::Result<TcpListener> {
+        if address.ip() == Ipv4Addr::UNSPECIFIED
+            && let Ok(listener) = self.listen_at((Ipv6Addr::UNSPECIFIED, address.port()).into())
+        {
+            return Ok(listener);
+        }
+        self.listen_at(address)
+    }
+
+    /// Connections inherit the buffers of the socket that they are accepted from.
+    fn listen_at(self, address: SocketAddr) -> io::Result<TcpListener> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        if address.is_ipv6() {
+            socket2::SockRef::from(&socket).set_only_v6(false)?;
+        }
         socket.set_reuseaddr(true)?;
         if let Some(bytes) = self.receive_buffer_bytes {
             socket.set_recv_buffer_size(bytes)?;
@@ -76,16 +105,7 @@ impl Listener {
     pub async fn bind(name: &str, address: &str, options: SocketOptions) -> Result<Self, ListenerError> {
         let failed =
             |source| ListenerError { listener: name.to_owned(), address: address.to_owned(), source };
-        let mut listening = Err(io::ErrorKind::AddrNotAvailable.into());
-        // A name may stand for several addresses: the first that can be had is taken.
-        for address in lookup_host(address).await.map_err(failed)? {
-            listening = options.listen(address);
-            if listening.is_ok() {
-                break;
-            }
-        }
-        let socket = listening.map_err(failed)?;
-        let address = socket.local_addr().map_err(failed)?;
+        let (socket, address) = options.bind(address).await.map_err(failed)?;
         Ok(Self { name: name.into(), socket, address, security: Arc::default() })
     }
 
@@ -119,7 +139,10 @@ impl Listener {
                 accepted = self.socket.accept() => accepted,
             };
             let (stream, address) = match accepted {
-                Ok(accepted) => accepted,
+                // ACLs, quotas and limits name an IPv4 client by its own address, not by the mapped one.
+                Ok((stream, address)) => {
+                    (stream, SocketAddr::new(address.ip().to_canonical(), address.port()))
+                }
                 Err(error) => {
                     // Out of file descriptors, mostly: accepting again at once would only burn a core.
                     tracing::warn!(listener = %self.name, %error, "cannot accept a connection");
@@ -139,6 +162,10 @@ impl Listener {
                 tracing::debug!(listener = %self.name, peer = %address, "closed a connection: connection_creation_rate exceeded");
                 continue;
             };
+            if !server.admission.may_keep(&self.name, stream.as_raw_fd()) {
+                tracing::warn!(listener = %self.name, peer = %address, "closed a connection: the limit of open files is near");
+                continue;
+            }
             let Some(place) = server.admission.admit(&self.name, address.ip()) else {
                 tracing::warn!(listener = %self.name, peer = %address, "closed a connection: connection limit reached");
                 continue;

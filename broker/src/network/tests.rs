@@ -249,3 +249,28 @@ async fn a_client_whose_unread_responses_exhaust_the_budget_is_disconnected() {
     served.stop.cancel();
     served.serving.await.unwrap();
 }
+
+#[tokio::test]
+async fn a_connection_closes_itself_after_a_request_has_timed_out() {
+    let served = serve(Limits::default()).await;
+    let client = Connector::default().connect(&served.address.to_string(), "test").await.unwrap();
+    // A late response keeps the connection.
+    let heartbeat =
+        || tokio::time::timeout(Duration::from_millis(1), client.call(HeartbeatRequest::default()));
+    heartbeat().await.unwrap_err();
+    client.call(MetadataRequest::default()).await.unwrap();
+
+    heartbeat().await.unwrap_err();
+    let next = client.call(HeartbeatRequest::default()).await;
+    assert!(matches!(next, Err(wire::client::CallError::Closed)), "{next:?}");
+}
+
+#[tokio::test]
+async fn the_wildcard_address_accepts_every_protocol_of_the_machine() {
+    let listener = Listener::bind("PLAINTEXT", "0.0.0.0:0", SocketOptions::default()).await.unwrap();
+    let address = listener.address();
+    assert!(address.is_ipv4());
+    TcpStream::connect(("127.0.0.1", address.port())).await.unwrap();
+    let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
+    assert_eq!(TcpStream::connect(("::1", address.port())).await.is_ok(), has_ipv6);
+}

@@ -18,7 +18,9 @@ use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY};
 
 use super::listeners::bind_all;
 use super::{ServedMetrics, SharedBallast, StartError, advertised, directories};
-use crate::api::controller::{ControllerNode, ControllerSettings, PriorState, other_controllers};
+use crate::api::controller::{
+    AddressBook, ControllerNode, ControllerSettings, PriorState, Surroundings, other_controllers,
+};
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties, log_dirs, metadata_dir};
 use crate::lifecycle::AdvertisedListener;
 use crate::migration::{self, MetadataDirectory};
@@ -147,14 +149,13 @@ impl RunningController {
             own,
             properties: properties.clone(),
         };
-        let controller = ControllerNode::start_with(
-            config,
-            settings,
-            options,
-            Some(Arc::clone(security)),
-            Some(ballast.for_quorum()),
-        )
-        .await?;
+        let surroundings = Surroundings {
+            security: Some(Arc::clone(security)),
+            release_ballast: Some(ballast.for_quorum()),
+            addresses: address_book(node),
+            static_voter: static_voter(config, node, &addresses, identity.0),
+        };
+        let controller = ControllerNode::start_with(config, settings, options, surroundings).await?;
         security.controller_credentials.follow(controller.images());
         let server = Arc::new(Server {
             metrics: metrics.add_controller(&controller),
@@ -190,6 +191,24 @@ impl RunningController {
         self.connections.wait().await;
         self.controller.stop().await;
     }
+}
+
+fn address_book(node: &NodeConfig) -> AddressBook {
+    let voters = node.voters.iter().filter(|voter| node.controllers.contains(&voter.address));
+    let voters = voters.map(|voter| (BrokerId(voter.id), voter.address.clone())).collect();
+    AddressBook::new(voters, if node.voters.is_empty() { node.controllers.clone() } else { Vec::new() })
+}
+
+/// This controller's entry in `controller.quorum.voters`.
+fn static_voter(
+    config: &BrokerConfig,
+    node: &NodeConfig,
+    addresses: &[(String, SocketAddr)],
+    directory: Uuid,
+) -> Option<Voter> {
+    let own = MetadataDirectory::of(config, node).static_voters.remove(&BrokerId(config.node_id))?;
+    let port = if own.port == 0 { addresses.first()?.1.port() } else { own.port };
+    Some(Voter { directory, port, ..own })
 }
 
 /// Imports Apache Kafka's log, if there is one and this node is its only voter.

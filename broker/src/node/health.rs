@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{RunningBroker, RunningController};
-use crate::metrics::Health;
+use crate::metrics::{Health, Problems};
 
 /// Fails while a disk is stalled, the controller is out of its quorum, or the broker cannot serve clients.
 pub(super) fn probe(controller: Option<&RunningController>, broker: Option<&RunningBroker>) -> Health {
@@ -26,5 +26,19 @@ pub(super) fn has_leader(running: &RunningController) -> Health {
     Arc::new(move || match controller.member().has_leader() {
         true => Ok(()),
         false => Err("the controller quorum has no leader".to_owned()),
+    })
+}
+
+/// What a broker knows of conflicting processes, of the active controller's problems, and of its coordinators.
+pub(super) fn problems(broker: &RunningBroker) -> Problems {
+    let identity = broker.lifecycle.identity();
+    let coordinators = Arc::clone(&broker.coordinators);
+    Arc::new(move || {
+        identity
+            .conflict()
+            .into_iter()
+            .chain(identity.controller_problems())
+            .chain(coordinators.problems())
+            .collect()
     })
 }

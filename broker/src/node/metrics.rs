@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use prometheus_client::collector::Collector;
 use prometheus_client::registry::Registry;
-use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
@@ -13,10 +12,10 @@ use crate::api::broker::Broker;
 use crate::api::controller::ControllerNode;
 use crate::config::BrokerConfig;
 use crate::metrics::{
-    BrokerCollector, ConsumerLag, ControllerCollector, Endpoints, IsrChanges, ProcessCollector,
+    BrokerCollector, ConsumerLag, ControllerCollector, Endpoints, IsrChanges, Problems, ProcessCollector,
     serve_endpoints,
 };
-use crate::network::{Admission, ServerMetrics, Service as _};
+use crate::network::{Admission, ServerMetrics, Service as _, SocketOptions};
 
 const PREFIX: &str = "plimsoll";
 
@@ -40,8 +39,8 @@ impl ServedMetrics {
         if let Some(address) = address {
             // As in `listeners`, no host stands for all interfaces.
             let any_host = if address.starts_with(':') { "0.0.0.0" } else { "" };
-            let listener = TcpListener::bind(format!("{any_host}{address}")).await;
-            let listener =
+            let listener = SocketOptions::default().bind(&format!("{any_host}{address}")).await;
+            let (listener, _) =
                 listener.map_err(|source| StartError::Metrics { address: address.to_owned(), source })?;
             metrics.tasks.spawn(serve_endpoints(listener, Arc::clone(&metrics.endpoints), stop));
         }
@@ -61,6 +60,8 @@ impl ServedMetrics {
         self.spawn(collector.clone().count_elections());
         registry.register_collector(Box::new(collector));
         let requests = ServerMetrics::new(&mut registry, ControllerNode::APIS);
+        let controller = Arc::clone(controller);
+        self.add_problems(Arc::new(move || controller.problems()));
         self.endpoints.publish(registry);
         requests
     }
@@ -81,6 +82,16 @@ impl ServedMetrics {
         self.spawn(Arc::clone(&lag).measure(Arc::clone(broker)));
         self.add(changes);
         self.add(lag);
+    }
+
+    pub(super) fn add_problems(&self, problems: Problems) {
+        self.endpoints.add_problems(problems);
+    }
+
+    /// Lists the problems of all parts of the node. It does not keep those parts alive.
+    pub(super) fn problems(&self) -> impl Fn() -> Vec<String> + Send + Sync + use<> {
+        let endpoints = Arc::downgrade(&self.endpoints);
+        move || endpoints.upgrade().map(|endpoints| Vec::from_iter(endpoints.problems())).unwrap_or_default()
     }
 
     /// Sets the step of start-up that the probes give as their reason.

@@ -46,8 +46,9 @@ use controller::{RunningController, Shared};
 use listeners::Listeners;
 use metrics::ServedMetrics;
 
-/// The timeout of a controlled shutdown.
-const HANDOVER_MAX: Duration = Duration::from_secs(30);
+/// The timeout of a controlled shutdown. With the default `controlled.shutdown.wait.ms` it leaves ten of the 30
+/// seconds that Kubernetes allows for closing the logs.
+const HANDOVER_MAX: Duration = Duration::from_secs(10);
 
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
@@ -144,15 +145,20 @@ impl Node {
         let admission =
             Admission::with_overrides(settings::limits(&config), listeners::ip_limits(&config).await);
         metrics.add(SecurityCollector(Arc::clone(&security)));
+        let controller_admission = admission.for_controller();
         if !node.is_broker {
-            metrics.add(AdmissionCollector(Arc::clone(&admission)));
+            metrics.add(AdmissionCollector(Arc::clone(&controller_admission)));
         }
         let ballast = SharedBallast::new(if node.is_broker { log_dirs(&config) } else { Vec::new() });
         let mut controller = None;
         if node.is_controller {
             metrics.starting("loading the metadata log");
-            let shared =
-                Shared { admission: &admission, security: &security, metrics: &metrics, ballast: &ballast };
+            let shared = Shared {
+                admission: &controller_admission,
+                security: &security,
+                metrics: &metrics,
+                ballast: &ballast,
+            };
             let started = RunningController::start(&config, &node, &cluster_id, &properties, shared);
             controller = Some(started.await?);
         }
@@ -272,7 +278,7 @@ impl RunningBroker {
             Arc::clone(&logs),
             is_ready,
             security.to_controllers(),
-            security.to_brokers(),
+            security.to_brokers().in_cluster(&cluster_id),
         );
         let metadata = lifecycle.metadata();
         security.broker_credentials.follow(move || Arc::clone(&metadata.borrow().image));
@@ -305,6 +311,7 @@ impl RunningBroker {
             stop: CancellationToken::new(),
             connections: TaskTracker::new(),
         };
+        metrics.add_problems(health::problems(&running));
         let sessions = usize::try_from(config.max_incremental_fetch_session_cache_slots).unwrap_or_default();
         let metadata = running.lifecycle.metadata();
         let broker = Arc::new(Broker {
@@ -312,6 +319,8 @@ impl RunningBroker {
             cluster_id,
             metadata: running.lifecycle.metadata(),
             controllers: running.lifecycle.controllers(),
+            identity: running.lifecycle.identity(),
+            problems: Box::new(metrics.problems()),
             fetch_sessions: Sessions::new(sessions),
             authorization: Authorization::of_broker(&config, running.lifecycle.metadata()),
             request_errors: RequestErrors::new(Broker::APIS, move || Arc::clone(&metadata.borrow().image)),

@@ -96,7 +96,11 @@ impl Pressure {
     /// The latest measurements.
     pub(crate) fn report(&self) -> PressureReport {
         let directories = self.directories.borrow().clone();
-        PressureReport { directories, remote_storage: None, is_return_held: self.logs.is_return_held() }
+        PressureReport {
+            directories,
+            is_return_held: self.logs.is_return_held(),
+            ..PressureReport::default()
+        }
     }
 
     fn config(&self) -> Option<Arc<PressureConfig>> {

@@ -41,6 +41,9 @@ pub(crate) struct PressureReport {
     /// Whether `plimsoll hold return` keeps its directories saturated.
     #[serde(default)]
     pub(crate) is_return_held: bool,
+    /// What else needs an operator, on its node or on the active controller.
+    #[serde(default)]
+    pub(crate) problems: Vec<String>,
 }
 
 /// The disk pressure of one log directory.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use metadata::{BrokerImage, PartitionImage};
+use metadata::PartitionImage;
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::manager::ReplicaManager;
@@ -10,19 +10,20 @@ use super::saturation::is_withdrawn;
 
 impl ReplicaManager {
     /// The partitions that would have fewer than `min.insync.replicas` in sync without this broker, and more
-    /// once replicas have come that are on their way. When no other broker is there, nobody is waited for.
+    /// once replicas have come that are on their way. A replica whose broker is fenced is not waited for.
     #[must_use]
     pub fn dependents(&self) -> Vec<TopicPartition> {
         let (me, image) = (self.node_id(), Arc::clone(&self.metadata.borrow().image));
-        if !image.brokers().any(|broker| broker.id != me && BrokerImage::is_active(broker)) {
-            return Vec::new();
-        }
         let mut dependents = Vec::new();
         for topic in image.topics() {
             let min_isr = self.topic_config(topic.name.as_str(), &image).1;
             let depends = |partition: &PartitionImage| {
                 let PartitionImage { isr, replicas, .. } = partition;
-                let is_coming = |id: &BrokerId| !isr.contains(id) && !is_withdrawn(&image, partition, *id);
+                let is_coming = |id: &BrokerId| {
+                    !isr.contains(id)
+                        && image.broker(*id).is_some_and(|broker| broker.is_active())
+                        && !is_withdrawn(&image, partition, *id)
+                };
                 isr.contains(&me)
                     && replicas.iter().any(is_coming)
                     && isr.len() <= min_isr.min(replicas.len())

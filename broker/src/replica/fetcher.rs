@@ -288,7 +288,7 @@ impl Fetcher {
         };
         let address = address.ok_or(FetchError::NoListener)?;
         let client_id = format!("replica-fetcher-{}", self.me);
-        Ok(self.connector.connect_to(address, &client_id).await?)
+        Ok(self.connector.connect_to(self.source, address, &client_id).await?)
     }
 
     fn request(&mut self, wait: Duration) -> FetchRequest {

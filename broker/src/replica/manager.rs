@@ -341,6 +341,11 @@ impl ReplicaManager {
         partition.leading(|leader| leader.isr().iter().copied().find(is_near))?
     }
 
+    /// Whether `epoch` is that of the replica's registration, as far as either is known.
+    pub(super) fn is_registered(&self, replica: BrokerId, epoch: BrokerEpoch) -> bool {
+        epoch.0 < 0 || self.metadata.borrow().image.broker(replica).is_none_or(|broker| broker.epoch == epoch)
+    }
+
     /// Whether the controller would let `replica` join an ISR.
     #[must_use]
     pub fn may_join(&self, replica: BrokerId, epoch: BrokerEpoch) -> bool {

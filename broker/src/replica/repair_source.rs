@@ -87,7 +87,7 @@ impl OtherReplica {
         let address = self.address.clone().context("the broker is not registered")?;
         let client = match &self.client {
             Some(client) => client,
-            None => self.client.insert(connector.connect_to(address, "replica-repair").await?),
+            None => self.client.insert(connector.connect_to(self.broker, address, "replica-repair").await?),
         };
         let partition = FetchPartition::default()
             .with_partition(id.topic_partition.partition)

@@ -11,6 +11,7 @@ mod compaction;
 mod crashes;
 mod damage;
 mod deleted_files;
+mod departures;
 mod failing_disk;
 mod full_disk;
 mod kafka_format;

@@ -102,7 +102,9 @@ async fn commits_continue_behind_an_open_transaction_and_leave_it_room_to_end() 
     for metadata_bytes in [4000, 0] {
         while try_commit(&client, groups.next().unwrap().to_string(), metadata_bytes).await {}
     }
-    assert_eq!(client.call_at(abort, 3).await.unwrap().error_code, 0);
+    // A step of compaction holds some of the reserve while it runs.
+    until("the abort is accepted", async || client.call_at(abort.clone(), 3).await.unwrap().error_code == 0)
+        .await;
     let describe = DescribeTransactionsRequest::default().with_transactional_ids(vec![text("id")]);
     ask(&client, describe, |response| {
         (&*response.transaction_states[0].transaction_state != "CompleteAbort").into()

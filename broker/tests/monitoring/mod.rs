@@ -3,7 +3,7 @@
 mod logs;
 mod metrics;
 mod probes;
-mod process;
+pub(crate) mod process;
 mod requests;
 mod start;
 mod status;

@@ -18,7 +18,7 @@ fn plimsoll(properties: &Path, arguments: &[&str]) {
 }
 
 /// A Kafka controller of a static quorum, whose log has created `topics`.
-fn kafka_controller(root: &Path, net: &str, id: usize, topics: &[&str]) -> PathBuf {
+fn kafka_controller(root: &Path, net: &str, id: usize, topics: &[&str], feature_level: i16) -> PathBuf {
     let (properties, data) = (root.join(format!("{id}.properties")), root.join(id.to_string()));
     let text = format!(
         "process.roles=controller\nnode.id={id}\ncontroller.listener.names=CONTROLLER\nlog.dirs={}\n\
@@ -27,8 +27,7 @@ fn kafka_controller(root: &Path, net: &str, id: usize, topics: &[&str]) -> PathB
     );
     std::fs::write(&properties, text).unwrap();
     plimsoll(&properties, &["format", "-t", "test"]);
-    let version =
-        MetadataRecord::from(FeatureLevelRecord { name: "metadata.version".into(), feature_level: 21 });
+    let version = MetadataRecord::from(FeatureLevelRecord { name: "metadata.version".into(), feature_level });
     let topics =
         topics.iter().map(|name| TopicRecord { name: (*name).into(), topic_id: TopicId::random() }.into());
     let mut batch = BatchBuilder::new(Offset(0)).leader_epoch(LeaderEpoch(1));
@@ -44,7 +43,7 @@ async fn a_controller_with_another_import_adopts_the_majoritys() {
     let [a, b, ..] = *random_uuid().as_bytes();
     let net = format!("127.{}.{b}", a.max(1));
     let logs: [&[&str]; 3] = [&["a"], &[], &["a", "uncommitted"]];
-    let files = [1, 2, 3].map(|id| kafka_controller(root.path(), &net, id, logs[id - 1]));
+    let files = [1, 2, 3].map(|id| kafka_controller(root.path(), &net, id, logs[id - 1], 21));
     let refused = Node::start(config::load(&files[0], &[]).unwrap()).await.unwrap_err();
     assert!(refused.to_string().contains("plimsoll migrate import"), "{refused}");
     let save = |file: &PathBuf| {
@@ -75,4 +74,19 @@ async fn a_controller_with_another_import_adopts_the_majoritys() {
         let image = SavedLog::load(save(file).as_ref()).unwrap().image();
         assert_eq!(image.topics().map(|topic| topic.name.as_str()).collect::<Vec<_>>(), ["a"]);
     }
+}
+
+#[test]
+fn an_import_raises_an_older_metadata_version() {
+    let root = tempfile::tempdir().unwrap();
+    let files = [1, 2, 3].map(|id| kafka_controller(root.path(), "127.0.0", id, &["a"], 19));
+    let saved = files.each_ref().map(|file| file.with_extension("saved").to_str().unwrap().to_owned());
+    for (file, saved) in files.iter().zip(&saved) {
+        plimsoll(file, &["migrate", "save", saved]);
+    }
+    plimsoll(&files[0], &["migrate", "import", "--from", &saved[0], &saved[1], &saved[2]]);
+
+    plimsoll(&files[0], &["migrate", "save", &saved[0]]);
+    let image = SavedLog::load(saved[0].as_ref()).unwrap().image();
+    assert_eq!((image.feature("metadata.version"), image.topics().count()), (21, 1));
 }

@@ -4,7 +4,10 @@ mod login;
 
 use std::collections::HashMap;
 use std::io;
+use std::pin::pin;
 use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiVersionsRequest;
@@ -68,6 +71,8 @@ pub struct Client {
     client_id: Option<StrBytes>,
     correlation_id: AtomicI32,
     connection: JoinHandle<()>,
+    /// See [`Client::close_after_timeout`].
+    grace: Arc<OnceLock<Duration>>,
     /// Present if the authentication expires. Locked while a request is queued, so that none interrupts a login.
     session: Option<Mutex<Session>>,
 }
@@ -100,12 +105,14 @@ impl Client {
         client_id: &str,
     ) -> Result<Self, ConnectError> {
         let (outgoing, requests) = mpsc::channel(IN_FLIGHT_MAX);
+        let grace = Arc::<OnceLock<Duration>>::default();
+        let readers_grace = Arc::clone(&grace);
         let connection = tokio::spawn(async move {
             let (awaited, answers) = mpsc::channel(IN_FLIGHT_MAX);
             // Whichever half ends first, the other has no use any more.
             tokio::select! {
                 () = write_requests(writer, requests, awaited) => {}
-                () = read_responses(reader, answers) => {}
+                () = read_responses(reader, answers, &readers_grace) => {}
             }
         });
         let mut client = Self {
@@ -114,6 +121,7 @@ impl Client {
             client_id: Some(StrBytes::from_string(client_id.to_owned())),
             correlation_id: AtomicI32::new(0),
             connection,
+            grace,
             session: None,
         };
         let request = ApiVersionsRequest::default()
@@ -186,6 +194,13 @@ impl Client {
         self.outgoing.send(Outgoing { frame, answer: None }).await.map_err(|_| CallError::Closed)
     }
 
+    /// Closes the connection when a call that its caller has dropped, as after a timeout, still has no response
+    /// after `grace`. A connection to a machine that is gone would otherwise stay open for many minutes. Only the
+    /// first call of this method counts.
+    pub fn close_after_timeout(&self, grace: Duration) {
+        self.grace.get_or_init(|| grace);
+    }
+
     /// Whether the connection is lost: every further call would fail.
     #[must_use]
     pub fn is_closed(&self) -> bool {
@@ -223,15 +238,32 @@ async fn write_requests(
 }
 
 /// Responses come in the order of the requests, so that no correlation id needs to be looked up.
-async fn read_responses(reader: impl AsyncRead + Unpin, mut awaited: mpsc::Receiver<oneshot::Sender<Bytes>>) {
+async fn read_responses(
+    reader: impl AsyncRead + Unpin,
+    mut awaited: mpsc::Receiver<oneshot::Sender<Bytes>>,
+    grace: &OnceLock<Duration>,
+) {
     let mut frames = FrameReader::new(reader, RESPONSE_BYTES_MAX);
     loop {
-        match frames.next().await {
-            Ok(Some(frame)) => match awaited.recv().await {
+        let mut frame = pin!(frames.next());
+        let mut oldest = None;
+        let frame = tokio::select! {
+            biased;
+            frame = &mut frame => frame,
+            () = until_overdue(&mut awaited, &mut oldest, grace) => {
+                tracing::debug!("closing a connection whose request has timed out");
+                return;
+            }
+        };
+        match frame {
+            Ok(Some(frame)) => {
+                if oldest.is_none() {
+                    oldest = awaited.recv().await;
+                }
+                let Some(answer) = oldest else { return };
                 // A caller that waits no longer has dropped its end.
-                Some(answer) => drop(answer.send(frame)),
-                None => return,
-            },
+                drop(answer.send(frame));
+            }
             Ok(None) => return,
             Err(error) => {
                 tracing::debug!(%error, "a connection was lost while receiving");
@@ -239,4 +271,19 @@ async fn read_responses(reader: impl AsyncRead + Unpin, mut awaited: mpsc::Recei
             }
         }
     }
+}
+
+/// Moves the next call into `oldest`, and returns when its caller has been gone for the grace period.
+async fn until_overdue(
+    awaited: &mut mpsc::Receiver<oneshot::Sender<Bytes>>,
+    oldest: &mut Option<oneshot::Sender<Bytes>>,
+    grace: &OnceLock<Duration>,
+) {
+    if let Some(answer) = awaited.recv().await {
+        oldest.insert(answer).closed().await;
+        if let Some(grace) = grace.get() {
+            return tokio::time::sleep(*grace).await;
+        }
+    }
+    std::future::pending().await
 }

@@ -15,6 +15,7 @@ use wire::records::schema::{Field, Layout};
 
 use super::draft::{ApiError, Draft};
 use super::eligibility::Loss;
+use super::incarnation::have_same_lock;
 use super::partition::Election;
 use crate::features::{CORDON_LEVEL, METADATA_VERSION};
 use crate::image::{BrokerImage, PartitionImage, TopicImage};
@@ -22,7 +23,7 @@ use crate::image::{BrokerImage, PartitionImage, TopicImage};
 /// The lowest ids stand for states such as unassigned and lost (KIP-858).
 const RESERVED_DIRECTORY_IDS: u128 = 100;
 
-/// Takes in a broker's process, or an amended registration of a living one: that keeps its epoch, and brings
+/// Registers a new broker process, or amends a running broker's registration: that keeps its epoch, and brings
 /// back directories that were reported as offline.
 ///
 /// # Errors
@@ -40,11 +41,10 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
         ));
     }
     if let (Some(broker), None) = (&registered, &same_life) {
-        // A process locks its directories, so a new process with the same one proves that the old one has
-        // exited.
-        let is_same = |new: &DirectoryId| broker.directories.iter().any(|old| old.reserve() == new.reserve());
-        let took_over = directories.iter().any(is_same);
-        if draft.sessions.is_alive(id, draft.now) && !broker.in_controlled_shutdown && !took_over {
+        // A process records its epoch only as it exits, and no two processes hold one lock.
+        let has_exited = broker.epoch.0 == request.previous_broker_epoch
+            || have_same_lock(broker.incarnation, request.incarnation_id);
+        if draft.sessions.is_alive(id, draft.now) && !has_exited {
             let message = format!("another broker with id {id} has an active session");
             return Err(ApiError::new(ResponseError::DuplicateBrokerRegistration, message));
         }

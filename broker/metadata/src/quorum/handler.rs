@@ -22,6 +22,9 @@ pub(super) async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
         return (is_joining && matches!(request, Request::Status))
             .then(|| rpc::encode(version, &Response::Ok(status)));
     };
+    if request.vote().is_some_and(|vote| instance.refuses(vote)) {
+        return None;
+    }
     let response = async {
         Some(match request {
             Request::Append(request) => rpc::encode(version, &append(&instance, request).await?),

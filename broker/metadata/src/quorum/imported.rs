@@ -2,7 +2,7 @@
 //!
 //! An imported snapshot counts as committed, so voters that imported different logs must never share a quorum.
 //! A voter therefore takes part only once a majority has reported the same import. If a quorum exists
-//! already, the voter discards its import and fetches the metadata like one that lost its files.
+//! already, the voter discards its import and fetches the metadata from it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::supervisor::Supervisor;
 use super::{StartError, Transport, Voter};
 
 impl<T: Transport> Supervisor<T> {
-    /// Starts an instance once the import is confirmed; `None` if the others have elected a leader.
+    /// Starts an instance once the import is confirmed; `None` if the others have begun without this member.
     pub(super) async fn confirm_import(
         &self,
         own: LogId,
@@ -29,7 +29,7 @@ impl<T: Transport> Supervisor<T> {
             if poll.confirms_import(own, &voters) {
                 break self.start_instance(self.inspect().await?).await.map(Some);
             }
-            if poll.responses.iter().any(|status| status.vote.elected) {
+            if poll.has_passed_import(own) {
                 break Ok(None);
             }
             if reported.elapsed() > REPORT_INTERVAL {

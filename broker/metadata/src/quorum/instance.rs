@@ -1,5 +1,6 @@
 //! One run of openraft on a member's files, and the tasks that accompany it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +37,8 @@ pub(super) struct Instance {
     pub(super) floor: Option<records::LogId>,
     /// The last time that a leader's request was accepted, or a vote granted.
     contact: Mutex<Option<Instant>>,
+    /// The voters that this member does not accept as its leader, because it cannot connect to them.
+    refused: Mutex<BTreeSet<u64>>,
     pub(super) reversions: Arc<Reversions>,
     /// Ends the requests that wait for this instance, whose disk may never respond.
     pub(super) closed: CancellationToken,
@@ -66,6 +69,7 @@ impl Instance {
             initial_last,
             floor,
             contact,
+            refused: Mutex::default(),
             reversions,
             closed: CancellationToken::new(),
         })
@@ -89,6 +93,20 @@ impl Instance {
 
     pub(super) fn had_contact_within(&self, period: Duration) -> bool {
         self.contact.lock().is_some_and(|at| at.elapsed() <= period)
+    }
+
+    pub(super) fn refused(&self) -> BTreeSet<u64> {
+        self.refused.lock().clone()
+    }
+
+    pub(super) fn refuse(&self, voters: BTreeSet<u64>) {
+        *self.refused.lock() = voters;
+    }
+
+    /// Whether a request with this vote gets no response. One of an earlier term does, so that its sender steps down.
+    pub(super) fn refuses(&self, vote: records::Vote) -> bool {
+        vote.voted_for.is_some_and(|sender| self.refused.lock().contains(&sender))
+            && vote.term >= self.raft.metrics().borrow().current_term
     }
 
     /// Publishes the leadership and the progress until openraft stops.

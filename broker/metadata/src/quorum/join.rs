@@ -88,11 +88,15 @@ impl<T: Transport> Supervisor<T> {
 
     /// Polls the other controllers until a stateless member can safely take part.
     pub(super) async fn join(&self, opened: Opened) -> Result<Arc<Instance>, StartError> {
+        let mut import = None;
         let (loss, mut members) = match opened {
             Opened::Running(instance) => return Ok(instance),
             Opened::Imported { last, mut members } => match self.confirm_import(last, &mut members).await? {
                 Some(instance) => return Ok(instance),
-                None => (Some("the quorum has started without this controller".to_owned()), members),
+                None => {
+                    import = Some(last);
+                    (Some("the quorum has started without this controller".to_owned()), members)
+                }
             },
             Opened::Stateless { loss, members } => (loss, members),
         };
@@ -108,7 +112,9 @@ impl<T: Transport> Supervisor<T> {
             {
                 return self.bootstrap(self.inspect().await?).await;
             }
-            if let Some(vote) = poll.rejoin_vote(&presumed_voters, old_requests_expired) {
+            let as_importer = || poll.late_import_vote(import.filter(|_| old_requests_expired)?);
+            if let Some(vote) = poll.rejoin_vote(&presumed_voters, old_requests_expired).or_else(as_importer)
+            {
                 return self.rejoin(vote).await;
             }
             if !may_be_new {

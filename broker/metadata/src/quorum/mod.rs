@@ -23,6 +23,7 @@ mod member;
 mod metadata_log;
 pub mod migration;
 mod network;
+mod reachability;
 mod slots;
 mod stall;
 mod state_machine;

@@ -49,6 +49,11 @@ pub trait Transport: Send + Sync + 'static {
     fn version(&self, _voter: &Voter) -> impl Future<Output = Result<u8, CallError>> + Send {
         async { Ok(FORMAT_VERSION) }
     }
+
+    /// Like [`version`](Self::version), for a transport that finds a controller by its id.
+    fn version_of(&self, _to: BrokerId, voter: &Voter) -> impl Future<Output = Result<u8, CallError>> + Send {
+        self.version(voter)
+    }
 }
 
 async fn exchange<R: DeserializeOwned>(
@@ -57,7 +62,7 @@ async fn exchange<R: DeserializeOwned>(
     voter: &Voter,
     request: &Request,
 ) -> Result<Response<R>, CallError> {
-    let request = rpc::encode(transport.version(voter).await?, request);
+    let request = rpc::encode(transport.version_of(to, voter).await?, request);
     let response = transport.call(to, voter, request).await?;
     rpc::decode(&response).map(|(_, response)| response).ok_or_else(malformed)
 }
@@ -80,7 +85,7 @@ fn malformed() -> CallError {
 
 /// Requests a controller's status. `to` is [`BrokerId::NONE`] if only its address is known.
 pub(super) async fn status(transport: &impl Transport, to: BrokerId, voter: &Voter) -> Option<Status> {
-    if transport.version(voter).await.ok()? > 1 {
+    if transport.version_of(to, voter).await.ok()? > 1 {
         return call(transport, to, voter, &Request::Status).await.ok();
     }
     if to == BrokerId::NONE {

@@ -129,6 +129,7 @@ impl<T: Transport> Supervisor<T> {
             () = instance.probe_disk(self.options.stall_timeout) => Exit::Failed,
             () = send_heartbeats(instance, member.config.heartbeat) => Exit::Failed,
             () = campaign => Exit::Failed,
+            () = self.probe_leader(instance) => Exit::Failed,
             () = member.finish_changes(&instance.raft) => Exit::Failed,
             () = member.disk.until_stalled() => Exit::Stalled,
             () = instance.reversions.detected.notified() => Exit::FollowerReverted,

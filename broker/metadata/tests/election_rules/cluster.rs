@@ -104,7 +104,7 @@ impl Cluster {
         self.partition().leader.map(|leader| leader.0)
     }
 
-    fn epoch(&self, id: i32) -> BrokerEpoch {
+    pub(crate) fn epoch(&self, id: i32) -> BrokerEpoch {
         self.image.broker(BrokerId(id)).unwrap().epoch
     }
 
@@ -130,7 +130,7 @@ impl Cluster {
         });
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(id.into())
-            .with_incarnation_id(Uuid::new_v4())
+            .with_incarnation_id(controller::incarnation_id(directories[0].0.as_bytes(), rand::random()))
             .with_features(features.collect())
             .with_log_dirs(directories.iter().map(|directory| directory.0).collect())
             .with_previous_broker_epoch(if is_clean { self.epoch(id).0 } else { -1 });

@@ -2,7 +2,7 @@
 
 use kafka_protocol::ResponseError;
 use metadata::controller::{self, LogEnd, LogState};
-use wire::ids::DirectoryId;
+use wire::ids::{BrokerId, DirectoryId};
 
 use super::cluster::{Cluster, MIN_ISR, TOPIC, directory, ends_at, ids};
 
@@ -110,4 +110,14 @@ fn malformed_requests_are_refused() {
     report.unknown_tagged_fields.values_mut().for_each(|field| field.truncate(9));
     let refusal = cluster.decide(|draft| controller::assign_replicas(draft, report)).unwrap_err();
     assert_eq!(refusal.error, ResponseError::InvalidRequest);
+}
+
+#[test]
+fn a_broker_that_was_wrongly_taken_for_dead_leads_again_after_its_next_heartbeat() {
+    let mut cluster = Cluster::new(&[1]);
+    let epoch = cluster.epoch(1);
+    cluster.decide(|draft| draft.fence_dead(BrokerId(1), epoch));
+    assert_eq!(cluster.leader(), None);
+    cluster.unfence(1);
+    assert_eq!((cluster.leader(), cluster.epoch(1)), (Some(1), epoch));
 }

@@ -20,7 +20,7 @@ use wire::records::metadata::{FeatureLevelRecord, MetadataRecord};
 use crate::cluster::{Cluster, FILE_BYTES};
 use crate::damage::FILES;
 use crate::disk::Files;
-use crate::{known_failures, seeds};
+use crate::seeds;
 
 const TEST: &str = "availability::a_reachable_majority_has_a_leader";
 const CI_SEEDS: Range<u64> = 0..6;
@@ -28,9 +28,6 @@ const SOAK_SEEDS: Range<u64> = 0..60;
 const STEPS: usize = 10;
 /// Simulated time for many elections.
 const ELECTION_TIME: Duration = Duration::from_secs(15);
-
-const UNREACHABLE_LEADER: &str = "unreachable-leader-stays";
-const IMPORT_WITHOUT_LEADER: &str = "imported-majority-has-no-leader";
 
 #[derive(Debug)]
 enum Step {
@@ -59,25 +56,17 @@ fn imported_files(voters: i32) -> Files {
     FILES.iter().map(|name| ((*name).to_owned(), fs::read(kafkas.join(name)).unwrap())).collect()
 }
 
-/// The name of the fault, unless a reachable leader takes a write in time.
-async fn await_leader(
-    cluster: &mut Cluster,
-    firewalled: &BTreeSet<i32>,
-    is_imported: bool,
-) -> Option<&'static str> {
+/// Whether a reachable leader takes a write in time.
+async fn await_leader(cluster: &mut Cluster, firewalled: &BTreeSet<i32>) -> bool {
     let deadline = Instant::now() + ELECTION_TIME;
     while Instant::now() < deadline {
         let is_reachable = cluster.leader().is_some_and(|(id, _)| !firewalled.contains(&id));
         if is_reachable && cluster.write("available".to_owned()).await {
-            return None;
+            return true;
         }
         sleep(Duration::from_millis(200)).await;
     }
-    Some(match cluster.leader() {
-        Some((id, _)) if firewalled.contains(&id) => UNREACHABLE_LEADER,
-        _ if is_imported => IMPORT_WITHOUT_LEADER,
-        _ => "majority-has-no-leader",
-    })
+    false
 }
 
 /// Prints each step on standard error.
@@ -117,11 +106,8 @@ async fn run(seed: u64) {
             let state = cluster.storage_state(*id).filter(|_| !firewalled.contains(id));
             state.is_some_and(|state| is_imported || state == StorageState::Online)
         };
-        if 2 * (1..=voters).filter(counts).count() > voters as usize
-            && let Some(fault) = await_leader(&mut cluster, &firewalled, is_imported).await
-        {
-            eprintln!("{cluster}  fault: {fault}");
-            assert!(known_failures::is_listed(fault), "{fault} is not in ci/known-failures.txt");
+        if 2 * (1..=voters).filter(counts).count() > voters as usize {
+            assert!(await_leader(&mut cluster, &firewalled).await, "{cluster}: no reachable leader");
         }
         cluster.check();
     }
@@ -140,9 +126,5 @@ fn a_reachable_majority_has_a_leader() {
 
 #[test]
 fn soak_a_reachable_majority_has_a_leader() {
-    let stories: Vec<_> = SOAK_SEEDS.map(|seed| seeds::play_in(TEST, seed)).collect();
-    for fault in [UNREACHABLE_LEADER, IMPORT_WITHOUT_LEADER] {
-        let is_found = stories.iter().any(|story| story.contains(fault));
-        assert!(is_found || !known_failures::is_listed(fault), "delete {fault} from ci/known-failures.txt");
-    }
+    SOAK_SEEDS.for_each(|seed| drop(seeds::play_in(TEST, seed)));
 }

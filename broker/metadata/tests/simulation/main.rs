@@ -9,8 +9,6 @@ mod availability;
 mod cluster;
 mod damage;
 mod disk;
-#[path = "../known_failures.rs"]
-mod known_failures;
 mod network;
 mod scenarios;
 mod seeds;

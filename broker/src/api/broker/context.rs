@@ -10,6 +10,7 @@ use wire::ids::BrokerId;
 use crate::api::policy::Authorization;
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties};
 use crate::coordinators::Coordinators;
+use crate::lifecycle::identity::Identity;
 use crate::lifecycle::{Controllers, Metadata};
 use crate::network::{NodeSecurity, RequestErrors};
 use crate::pressure::Pressure;
@@ -35,6 +36,10 @@ pub struct Broker {
     pub metadata: watch::Receiver<Metadata>,
     /// The way to the active controller.
     pub controllers: Arc<Controllers>,
+    /// This process's claim to its id.
+    pub(crate) identity: Arc<Identity>,
+    /// Lists what needs an operator, on the whole node.
+    pub(crate) problems: Box<dyn Fn() -> Vec<String> + Send + Sync>,
     /// The TLS and SASL settings of the node's listeners.
     pub(crate) security: Arc<NodeSecurity>,
     /// The log directories and the logs in them.

@@ -151,9 +151,9 @@ apis! { Broker, permits, left, meter:
     UsageRequest 0..=0 => log_dirs::usage,
 }
 
-/// Every request is decoded, and then authorized by its policy.
-fn permits(_broker: &Broker, _context: &RequestContext) -> bool {
-    true
+/// A process that has lost its id to another one serves nobody. Otherwise each request's policy authorizes it.
+fn permits(broker: &Broker, _context: &RequestContext) -> bool {
+    !broker.identity.is_duplicate()
 }
 
 /// Releases the state of a closed connection.

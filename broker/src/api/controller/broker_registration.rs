@@ -1,12 +1,16 @@
 //! BrokerRegistration: only brokers of this cluster get in.
 
 use std::sync::Arc;
+use std::time::Instant;
 
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use metadata::controller::register;
+use wire::ids::{BrokerId, DirectoryId};
 
 use super::ControllerNode;
+use crate::lifecycle::identity::IS_COPY_TAG;
 use crate::network::RequestContext;
 
 pub(super) async fn handle(
@@ -24,12 +28,34 @@ pub(super) async fn handle(
         );
         return refused(ResponseError::InconsistentClusterId);
     }
+
+    let id = BrokerId(broker);
+    let incarnation = request.incarnation_id;
+    let shares_directory = shares_directory(node, &request);
     match node.controller.decide(|draft| register(draft, request)).await {
-        Ok(Ok(epoch)) => BrokerRegistrationResponse::default().with_broker_epoch(epoch.0),
+        Ok(Ok(epoch)) => {
+            node.broker_claims.registered(id, incarnation);
+            BrokerRegistrationResponse::default().with_broker_epoch(epoch.0)
+        }
         Ok(Err(refusal)) => {
             tracing::warn!(broker, reason = refusal.message, "refused a broker's registration");
-            refused(refusal.error)
+            let is_conflict = refusal.error == ResponseError::DuplicateBrokerRegistration
+                && node.broker_claims.refused(id, incarnation, Instant::now());
+            let mut response = refused(refusal.error);
+            if is_conflict && shares_directory {
+                response.unknown_tagged_fields.insert(IS_COPY_TAG, Bytes::new());
+            }
+            response
         }
         Err(_) => refused(ResponseError::NotController),
     }
+}
+
+/// Whether the request names a directory of the registered process.
+fn shares_directory(node: &ControllerNode, request: &BrokerRegistrationRequest) -> bool {
+    let image = node.committed_image();
+    let registered =
+        image.broker(BrokerId(request.broker_id.0)).into_iter().flat_map(|broker| &broker.directories);
+    let mut registered = registered.map(|directory| directory.reserve());
+    registered.any(|old| request.log_dirs.iter().any(|new| DirectoryId(*new).reserve() == old))
 }

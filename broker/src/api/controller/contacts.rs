@@ -1,13 +1,15 @@
 //! Records when the other controllers last responded to this one.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use metadata::quorum::{CallError, Voter};
 use parking_lot::Mutex;
-use storage::now_ms;
+
+use super::peers::address_of as address;
 
 /// Shorter failures are not logged. A controller has them while it joins the quorum.
-const GRACE_MS: i64 = 3000;
+const GRACE: Duration = Duration::from_secs(3);
 
 /// The contacts by address.
 #[derive(Debug, Default)]
@@ -15,13 +17,13 @@ pub(super) struct Contacts(Mutex<BTreeMap<String, Contact>>);
 
 #[derive(Debug)]
 struct Contact {
-    responded_at_ms: i64,
+    responded_at: Instant,
     is_lost: bool,
 }
 
 impl Contacts {
     pub(super) fn responded(&self, voter: &Voter) {
-        let (address, contact) = (address(voter), Contact { responded_at_ms: now_ms(), is_lost: false });
+        let (address, contact) = (address(voter), Contact { responded_at: Instant::now(), is_lost: false });
         let previous = self.0.lock().insert(address.clone(), contact);
         if previous.is_some_and(|previous| previous.is_lost) {
             tracing::info!(address, "a controller responds again");
@@ -32,19 +34,15 @@ impl Contacts {
     pub(super) fn failed(&self, voter: &Voter, error: &CallError) {
         let address = address(voter);
         if let Some(contact) = self.0.lock().get_mut(&address)
-            && now_ms() - contact.responded_at_ms > GRACE_MS
+            && contact.responded_at.elapsed() > GRACE
             && !std::mem::replace(&mut contact.is_lost, true)
         {
             tracing::warn!(address, %error, "lost contact with a controller");
         }
     }
 
-    /// The time of the last response of a voter, in milliseconds since the Unix epoch.
-    pub(super) fn responded_at_ms(&self, voter: &Voter) -> Option<i64> {
-        self.0.lock().get(&address(voter)).map(|contact| contact.responded_at_ms)
+    /// The time of the last response of a voter.
+    pub(super) fn responded_at(&self, voter: &Voter) -> Option<Instant> {
+        self.0.lock().get(&address(voter)).map(|contact| contact.responded_at)
     }
-}
-
-fn address(voter: &Voter) -> String {
-    wire::address::join(&voter.host, voter.port)
 }

@@ -1,7 +1,7 @@
 //! DescribeQuorum: who votes, who follows, and how far each is (KIP-595).
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_quorum_response::{
@@ -19,7 +19,7 @@ use super::ControllerNode;
 use crate::network::{Answer, RequestContext};
 
 /// Observers that have not asked for the log for so long are not spoken of any more.
-const SILENT_MAX_MS: i64 = 300_000;
+const SILENT_MAX: Duration = Duration::from_secs(300);
 
 /// A broker's position in the metadata log.
 #[derive(Clone, Copy, Debug)]
@@ -27,8 +27,7 @@ pub(super) struct Observer {
     directory: Uuid,
     end_offset: i64,
     fetched_at: Instant,
-    fetched_at_ms: i64,
-    caught_up_at_ms: i64,
+    caught_up_at: Option<Instant>,
 }
 
 pub(super) const METADATA_TOPIC: StrBytes = StrBytes::from_static_str("__cluster_metadata");
@@ -89,8 +88,7 @@ fn known_in(version: i16, mut state: ReplicaState) -> ReplicaState {
 /// A voter is behind by as many entries as it lacks, each of which has at least one record.
 fn voter(node: &ControllerNode, state: &VoterState, leader: BrokerId, end: i64) -> ReplicaState {
     let is_leader = state.id == leader;
-    let time_ms =
-        if is_leader { now_ms() } else { node.contacts.responded_at_ms(&state.voter).unwrap_or(-1) };
+    let time_ms = if is_leader { now_ms() } else { timestamp(node.contacts.responded_at(&state.voter)) };
     let behind = i64::try_from(state.entries_behind.unwrap_or_default()).unwrap_or(end);
     ReplicaState::default()
         .with_replica_id(state.id.0.into())
@@ -99,6 +97,11 @@ fn voter(node: &ControllerNode, state: &VoterState, leader: BrokerId, end: i64) 
         .with_last_fetch_timestamp(time_ms)
         // The quorum does not record when a voter that is behind was last caught up.
         .with_last_caught_up_timestamp(if is_leader || behind == 0 { time_ms } else { -1 })
+}
+
+/// The time by the wall clock as it is set now, or -1.
+fn timestamp(at: Option<Instant>) -> i64 {
+    at.and_then(|at| i64::try_from(at.elapsed().as_millis()).ok()).map_or(-1, |age_ms| now_ms() - age_ms)
 }
 
 fn described(state: VoterState) -> Node {
@@ -115,15 +118,15 @@ impl ControllerNode {
         if replica == BrokerId::NONE {
             return;
         }
-        let (now_ms, end) = (now_ms(), self.member.log().committed().borrow().end.0);
+        let now = Instant::now();
+        let end = self.member.log().committed().borrow().end.0;
         let mut observers = self.observers.lock();
-        let caught_up_at_ms = observers.get(&replica).map_or(-1, |last| last.caught_up_at_ms);
+        let caught_up_at = observers.get(&replica).and_then(|last| last.caught_up_at);
         let observer = Observer {
             directory: partition.replica_directory_id,
             end_offset: partition.fetch_offset,
-            fetched_at: Instant::now(),
-            fetched_at_ms: now_ms,
-            caught_up_at_ms: if partition.fetch_offset >= end { now_ms } else { caught_up_at_ms },
+            fetched_at: now,
+            caught_up_at: if partition.fetch_offset >= end { Some(now) } else { caught_up_at },
         };
         observers.insert(replica, observer);
         drop(observers);
@@ -138,7 +141,7 @@ impl ControllerNode {
 
     fn observers(&self, voters: &[VoterState]) -> Vec<ReplicaState> {
         let mut observers = self.observers.lock();
-        observers.retain(|_, observer| now_ms() - observer.fetched_at_ms < SILENT_MAX_MS);
+        observers.retain(|_, observer| observer.fetched_at.elapsed() < SILENT_MAX);
         let others = observers.iter().filter(|(id, _)| voters.iter().all(|state| state.id != **id));
         others
             .map(|(id, observer)| {
@@ -146,8 +149,8 @@ impl ControllerNode {
                     .with_replica_id(id.0.into())
                     .with_replica_directory_id(observer.directory)
                     .with_log_end_offset(observer.end_offset)
-                    .with_last_fetch_timestamp(observer.fetched_at_ms)
-                    .with_last_caught_up_timestamp(observer.caught_up_at_ms)
+                    .with_last_fetch_timestamp(timestamp(Some(observer.fetched_at)))
+                    .with_last_caught_up_timestamp(timestamp(observer.caught_up_at))
             })
             .collect()
     }

@@ -55,7 +55,7 @@ async fn fetch(node: &ControllerNode, request: FetchRequest) -> FetchResponse {
         .with_topic(topic.topic.clone())
         .with_topic_id(topic.topic_id)
         .with_partitions(vec![data]);
-    FetchResponse::default().with_responses(vec![topic]).with_node_endpoints(endpoints(&leadership))
+    FetchResponse::default().with_responses(vec![topic]).with_node_endpoints(endpoints(node, &leadership))
 }
 
 /// A request has the topic's id or its name, depending on its version, and may have neither.
@@ -66,14 +66,14 @@ fn is_metadata_log((topic, partition): &(&FetchTopic, &FetchPartition)) -> bool 
 }
 
 /// The leader's endpoint, for a client that contacted another controller.
-fn endpoints(leadership: &Leadership) -> Vec<NodeEndpoint> {
+fn endpoints(node: &ControllerNode, leadership: &Leadership) -> Vec<NodeEndpoint> {
     let endpoint = |(id, voter): &(BrokerId, metadata::quorum::Voter)| {
-        NodeEndpoint::default()
-            .with_node_id(id.0.into())
-            .with_host(StrBytes::from_string(voter.host.clone()))
-            .with_port(voter.port.into())
+        let address = node.peers.current_address(*id, voter)?;
+        let (host, port) = wire::address::split(&address)?;
+        let host = StrBytes::from_string(host.to_owned());
+        Some(NodeEndpoint::default().with_node_id(id.0.into()).with_host(host).with_port(port.into()))
     };
-    leadership.leader.iter().map(endpoint).collect()
+    leadership.leader.iter().filter_map(endpoint).collect()
 }
 
 impl ControllerNode {

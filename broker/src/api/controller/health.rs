@@ -1,15 +1,20 @@
 //! The state of a controller, for probes and metrics.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use metadata::quorum::{Member, StorageState, Voter};
-use storage::now_ms;
 
 use super::ControllerNode;
 
 impl ControllerNode {
-    /// The reason why the controller's storage keeps it out of the quorum, if it does.
+    /// The reason why the controller is out of the quorum, if it is.
     pub(crate) fn health(&self) -> Result<(), String> {
+        if self.peers.is_withdrawn() || (self.peers.was_refused() && !self.member.has_leader()) {
+            return Err(format!(
+                "another process was running as controller {}, and this metadata directory is a copy of its own",
+                self.id
+            ));
+        }
         let reason = match self.member.storage_state() {
             StorageState::Online | StorageState::Bootstrapping => return Ok(()),
             StorageState::Repairing => "is being repaired from the other controllers",
@@ -19,13 +24,25 @@ impl ControllerNode {
         Err(format!("the controller's metadata directory {reason}"))
     }
 
+    /// What needs an operator, although this controller works.
+    pub(crate) fn problems(&self) -> Vec<String> {
+        let brokers = self.broker_claims.conflicts(Instant::now());
+        let brokers = brokers.into_iter().map(|id| format!("two processes claim to be broker {id}"));
+        let controllers =
+            self.peers.conflicts().into_iter().map(|id| format!("two processes claim to be controller {id}"));
+        let differences = self.peers.address_differences(&self.member.voters());
+        let differences = differences.into_iter().map(|(id, configured, stored)| {
+            format!("node {} has controller {id} at {configured}, the quorum at {stored}", self.id)
+        });
+        brokers.chain(controllers).chain(differences).collect()
+    }
+
     pub(crate) fn member(&self) -> &Member {
         &self.member
     }
 
     /// The time since another voter responded to this controller, if it ever has.
     pub(crate) fn since_response(&self, voter: &Voter) -> Option<Duration> {
-        let time_ms = now_ms().saturating_sub(self.contacts.responded_at_ms(voter)?);
-        Some(Duration::from_millis(time_ms.try_into().unwrap_or_default()))
+        Some(self.contacts.responded_at(voter)?.elapsed())
     }
 }

@@ -2,8 +2,10 @@
 //! crate `metadata`.
 
 mod acls;
+mod addresses;
 mod api_versions;
 mod bootstrap_servers;
+mod broker_claims;
 mod broker_heartbeat;
 mod broker_registration;
 mod capacity;
@@ -19,11 +21,13 @@ mod fetch;
 mod fetch_snapshot;
 mod full_disk;
 mod health;
+mod identify;
 mod incremental_alter_configs;
 mod mutations;
 mod not_controller;
 mod own_address;
 mod own_registration;
+mod peers;
 mod policy;
 mod prior_state;
 mod quorum_call;
@@ -53,12 +57,16 @@ use crate::credentials::bootstrap;
 use crate::lifecycle::heartbeat::BrokerHeartbeat;
 use crate::network::{Connector, NodeSecurity, RequestContext, RequestErrors, Service as _, apis};
 use crate::quotas::Quotas;
+pub(crate) use addresses::AddressBook;
 pub(crate) use bootstrap_servers::other_controllers;
+use broker_claims::BrokerClaims;
 pub(crate) use capacity::{FILE_BYTES, free_bytes};
 use contacts::Contacts;
 use describe_quorum::Observer;
 use full_disk::ReclaimingDisk;
 pub(crate) use full_disk::{RESERVE_FILE, ReleaseBallast};
+use identify::{IdentifyRequest, Process};
+use peers::{Peers, address_of};
 pub(crate) use prior_state::PriorState;
 use quorum_call::{Network, QuorumCallRequest, ReplicaKey};
 use rules::ConfigRules;
@@ -70,6 +78,7 @@ const HEARTBEATS: u32 = 10;
 apis! { ControllerNode, permits:
     ApiVersionsRequest 0..=5 => api_versions,
     QuorumCallRequest 0..=1 => quorum_call,
+    IdentifyRequest 0..=0 => identify,
     FetchRequest 4..=18 => fetch,
     FetchSnapshotRequest 0..=1 => fetch_snapshot,
     EnvelopeRequest 0..=0 => envelope,
@@ -124,6 +133,8 @@ pub struct ControllerNode {
     replica_key: ReplicaKey,
     /// For connections to the other controllers.
     connector: Connector,
+    peers: Arc<Peers>,
+    broker_claims: BrokerClaims,
     /// Absent if the controller was started outside a node.
     security: Option<Arc<NodeSecurity>>,
     member: Arc<Member>,
@@ -152,6 +163,16 @@ pub struct ControllerSettings {
     pub properties: Properties,
 }
 
+/// What a node gives its controller. One that is started by itself has the default.
+#[derive(Default)]
+pub(crate) struct Surroundings {
+    pub(crate) security: Option<Arc<NodeSecurity>>,
+    pub(crate) release_ballast: Option<ReleaseBallast>,
+    pub(crate) addresses: AddressBook,
+    /// The controller's directory and address in a static quorum, where [`ControllerSettings::own`] has none.
+    pub(crate) static_voter: Option<Voter>,
+}
+
 /// The properties are left out, because they hold passwords.
 impl std::fmt::Debug for ControllerSettings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -170,16 +191,16 @@ impl ControllerNode {
     /// # Errors
     /// When its log cannot be used.
     pub async fn start(config: &BrokerConfig, settings: ControllerSettings) -> Result<Arc<Self>, StartError> {
-        Self::start_with(config, settings, StartOptions::default(), None, None).await
+        Self::start_with(config, settings, StartOptions::default(), Surroundings::default()).await
     }
 
     pub(crate) async fn start_with(
         config: &BrokerConfig,
         settings: ControllerSettings,
         mut options: StartOptions,
-        security: Option<Arc<NodeSecurity>>,
-        release_ballast: Option<ReleaseBallast>,
+        surroundings: Surroundings,
     ) -> Result<Arc<Self>, StartError> {
+        let Surroundings { security, release_ballast, addresses, static_voter } = surroundings;
         let connector = security.as_ref().map(|security| security.to_controllers()).unwrap_or_default();
         let checkpoint = Checkpoint::beside(&settings.folder);
         options.applied_index = checkpoint.read();
@@ -196,7 +217,18 @@ impl ControllerNode {
             seed: rand::random(),
         };
         let replica_key = ReplicaKey::new(quorum.id, settings.own.clone().unwrap_or_default());
-        let network = Network::new(config.node_id, &settings.cluster_id, connector.clone());
+        let incarnation = uuid::Uuid::new_v4();
+        let own = settings.own.clone().or(static_voter);
+        let process = Process {
+            cluster_id: settings.cluster_id.clone(),
+            id: config.node_id,
+            directory: own.as_ref().map(|own| own.directory).unwrap_or_default(),
+            incarnation,
+            address: own.as_ref().map(address_of).unwrap_or_default(),
+            is_withdrawn: false,
+        };
+        let peers = Peers::new(process, connector.clone(), addresses);
+        let network = Network::new(&settings.cluster_id, Arc::clone(&peers));
         let contacts = Arc::clone(&network.contacts);
         let member = Member::start_with(quorum, settings.voters, network, options).await?;
         let filled = disk.clone();
@@ -228,7 +260,6 @@ impl ControllerNode {
             let finish = checkpoint::finish_forced(Arc::clone(&member), settings.folder);
             tokio::spawn(stop.clone().run_until_cancelled_owned(finish));
         }
-        let incarnation = uuid::Uuid::new_v4();
         let committed = member.log().committed();
         let node = Arc::new(Self {
             request_errors: RequestErrors::new(Self::APIS, move || Arc::clone(&committed.borrow().image)),
@@ -241,6 +272,8 @@ impl ControllerNode {
             has_dynamic_quorum: settings.own.is_some(),
             replica_key,
             connector,
+            peers,
+            broker_claims: BrokerClaims::default(),
             security,
             member,
             controller,
@@ -249,13 +282,17 @@ impl ControllerNode {
             stop: stop.clone(),
         });
         let listener = config.controller_listener_names.first().cloned().unwrap_or_default();
-        let register =
-            own_registration::register(Arc::clone(&node), incarnation, listener, settings.own.clone());
+        let register = own_registration::register(Arc::clone(&node), incarnation, listener, own.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(register));
-        if let Some(own) = settings.own {
+        if let Some(mut own) = own {
+            // A static quorum accepts a voter with a new disk, so its directory id is not stored.
+            if settings.own.is_none() {
+                own.directory = uuid::Uuid::nil();
+            }
             let tell = own_address::tell(Arc::clone(&node), NodeId(config.node_id), own);
             tokio::spawn(stop.clone().run_until_cancelled_owned(tell));
         }
+        tokio::spawn(stop.clone().run_until_cancelled_owned(identify::repeat_claims(Arc::clone(&node))));
         tokio::spawn(stop.clone().run_until_cancelled_owned(tokens::sweep(Arc::clone(&node))));
         tokio::spawn(stop.run_until_cancelled_owned(failure_detector::watch(Arc::clone(&node))));
         Ok(node)

@@ -4,10 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use kafka_protocol::messages::UpdateRaftVoterRequest;
 use kafka_protocol::messages::update_raft_voter_request::Listener;
 use kafka_protocol::protocol::StrBytes;
-use metadata::quorum::Voter;
+use metadata::quorum::{Voter, VoterState};
 use tokio::time::{sleep, timeout};
 use wire::ids::BrokerId;
 
@@ -17,25 +18,22 @@ use super::ControllerNode;
 const INTERVAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs until the quorum knows that this controller, if it is a voter, is at `own`.
+/// Has the quorum store that this controller, if it is a voter, is at `own`.
 pub(super) async fn tell(node: Arc<ControllerNode>, id: BrokerId, own: Voter) {
     loop {
         let voters = node.member.voters();
         let (this, others): (Vec<_>, Vec<_>) = voters.into_iter().partition(|state| state.id == id);
         let is_at = |voter: &Voter| (&voter.host, voter.port) == (&own.host, own.port);
         match this.first() {
-            Some(state) if is_at(&state.voter) => return,
-            Some(_) if node.member.update_voter(id, own.clone()).await.is_ok() => return,
-            // While nobody reaches this controller it may not know who leads: the others do.
+            // An outdated log may have this address while the quorum has another.
+            Some(state) if is_at(&state.voter) => {}
+            Some(_) if node.member.update_voter(id, own.clone()).await.is_ok() => {}
+            // While nobody reaches this controller, it may not know who leads.
             Some(_) => {
-                for other in others {
-                    let other = wire::address::join(&other.voter.host, other.voter.port);
-                    if let Some(leader) = ask(&node, id, &own, &other).await
-                        && leader != other
-                    {
-                        ask(&node, id, &own, &leader).await;
-                    }
-                }
+                join_all(
+                    others.iter().map(|other| timeout(RESPONSE_TIMEOUT, request_update(&node, &own, other))),
+                )
+                .await;
             }
             None => {}
         }
@@ -43,22 +41,30 @@ pub(super) async fn tell(node: Arc<ControllerNode>, id: BrokerId, own: Voter) {
     }
 }
 
-/// Asks another controller to make the address known. Says where the leader is.
-async fn ask(node: &ControllerNode, id: BrokerId, own: &Voter, address: &str) -> Option<String> {
+/// Asks another controller to store the address, which only the leader does.
+async fn request_update(node: &ControllerNode, own: &Voter, other: &VoterState) {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
     let listener =
         Listener::default().with_name(text(&own.listener)).with_host(text(&own.host)).with_port(own.port);
     let request = UpdateRaftVoterRequest::default()
         .with_cluster_id(Some(text(&node.cluster_id)))
-        .with_voter_id(id.0)
+        .with_voter_id(node.id.0)
         .with_voter_directory_id(own.directory)
         .with_listeners(vec![listener]);
-    let client_id = format!("controller-{id}");
-    let answer = timeout(RESPONSE_TIMEOUT, async {
-        let client = node.connector.connect(address, &client_id).await.ok()?;
-        client.call(request).await.ok()
-    });
-    let leader = answer.await.ok()??.current_leader;
-    let port = u16::try_from(leader.port).ok().filter(|port| *port > 0)?;
-    Some(wire::address::join(&leader.host, port))
+    let Ok(link) = node.peers.open_apart(other.id, &other.voter).await else { return };
+    let Ok(response) = link.client.call(request.clone()).await else { return };
+
+    // The leader may have been added since this controller last ran.
+    let leader = response.current_leader;
+    let id = BrokerId(leader.leader_id.0);
+    let is_known = node.member.voters().iter().any(|state| state.id == id);
+    if let Some(port) = u16::try_from(leader.port).ok().filter(|port| *port > 0 && !is_known)
+        && let Ok(link) = node
+            .peers
+            .open_apart(id, &Voter { host: leader.host.to_string(), port, ..Voter::default() })
+            .await
+    {
+        // The next round sees whether it has worked.
+        let _ = link.client.call(request).await;
+    }
 }

@@ -70,9 +70,6 @@ async fn send(node: &ControllerNode, request: ControllerRegistrationRequest) -> 
     if leader == node.id {
         return node.controller.decide(|draft| register_controller(draft, request)).await.is_ok();
     }
-    let address = wire::address::join(&at.host, at.port);
-    let Ok(client) = node.connector.connect(&address, &format!("controller-{}", node.id)).await else {
-        return false;
-    };
-    client.call(request).await.is_ok_and(|response| response.error_code == 0)
+    let Ok(link) = node.peers.open_apart(leader, &at).await else { return false };
+    link.client.call(request).await.is_ok_and(|response| response.error_code == 0)
 }

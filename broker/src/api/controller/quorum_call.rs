@@ -1,24 +1,19 @@
 //! The quorum's RPCs, as a private API in Kafka's framing.
 
-use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Once};
-use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, VersionRange};
 use metadata::quorum::{CallError, FORMAT_VERSION, Transport, Voter, is_status_request};
-use parking_lot::Mutex;
 use uuid::Uuid;
-use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::ControllerNode;
 use super::contacts::Contacts;
-use crate::network::{Answer, Connector, RequestContext, opaque_message};
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+use super::peers::{Link, Peers};
+use crate::network::{Answer, RequestContext, opaque_message};
 
 /// The destination, followed by an RPC that only the quorum decodes.
 #[derive(Clone, Debug, PartialEq)]
@@ -115,6 +110,9 @@ pub(super) async fn handle(
     let Some(to) = Address::take(&mut call) else {
         return Answer::Disconnect("a quorum request has no destination replica key".to_owned());
     };
+    if node.peers.is_withdrawn() {
+        return Answer::Disconnect("this process is a copy of a running controller".to_owned());
+    }
     let me = &node.replica_key;
     let is_for_me = to.id == me.id || (to.id == BrokerId::NONE && is_status_request(&call));
     if to.cluster_id != node.cluster_id || !is_for_me || !me.own.is_in(to.directory) {
@@ -133,65 +131,43 @@ pub(super) async fn handle(
     Answer::Now(QuorumCallResponse(node.member.answer(&call).await.unwrap_or_default()))
 }
 
-/// Locked while it connects, so that only one attempt runs at a time.
-type Connection = Arc<tokio::sync::Mutex<Option<Arc<Client>>>>;
-
-/// One connection to each other controller.
+/// Carries the quorum's RPCs to the other controllers.
 #[derive(Debug)]
 pub(super) struct Network {
-    client_id: String,
-    connector: Connector,
     cluster_id: Bytes,
-    connections: Mutex<HashMap<String, Connection>>,
+    peers: Arc<Peers>,
     pub(super) contacts: Arc<Contacts>,
 }
 
 impl Network {
-    pub(super) fn new(node_id: i32, cluster_id: &str, connector: Connector) -> Self {
-        let cluster_id = cluster_id.to_owned().into();
-        Self {
-            connector,
-            client_id: format!("controller-{node_id}"),
-            cluster_id,
-            connections: Mutex::default(),
-            contacts: Arc::default(),
-        }
+    pub(super) fn new(cluster_id: &str, peers: Arc<Peers>) -> Self {
+        Self { cluster_id: cluster_id.to_owned().into(), peers, contacts: Arc::default() }
     }
 
-    async fn connected(&self, voter: &Voter) -> Result<Arc<Client>, CallError> {
-        let address = wire::address::join(&voter.host, voter.port);
-        let connection = Arc::clone(self.connections.lock().entry(address.clone()).or_default());
-        let mut connection = connection.lock_owned().await;
-        if let Some(client) = connection.as_ref().filter(|client| !client.is_closed()) {
-            return Ok(Arc::clone(client));
-        }
-        let (connector, client_id) = (self.connector.clone(), self.client_id.clone());
-        // Connecting takes several round trips. It outlives a call that times out, or a slow link would never get
-        // connected.
-        let connecting = tokio::spawn(async move {
-            let client =
-                tokio::time::timeout(CONNECT_TIMEOUT, connector.connect(&address, &client_id)).await?;
-            Ok(Arc::clone(connection.insert(Arc::new(client.map_err(io::Error::other)?))))
-        });
-        let connected = connecting.await.unwrap_or_else(|error| Err(error.into()));
-        connected.map_err(CallError::Unreachable).inspect_err(|error| self.contacts.failed(voter, error))
+    async fn link(&self, id: BrokerId, voter: &Voter) -> Result<Arc<Link>, CallError> {
+        let link = self.peers.link(id, voter).await;
+        link.map_err(CallError::Unreachable).inspect_err(|error| self.contacts.failed(voter, error))
     }
 }
 
 impl Transport for Network {
-    async fn version(&self, voter: &Voter) -> Result<u8, CallError> {
-        let version = self.connected(voter).await?.version::<QuorumCallRequest>();
+    async fn version_of(&self, id: BrokerId, voter: &Voter) -> Result<u8, CallError> {
+        let version = self.link(id, voter).await?.client.version::<QuorumCallRequest>();
         let version = version.map_err(|error| CallError::Unreachable(io::Error::other(error)))?;
         Ok(u8::try_from(version + 1).unwrap_or(FORMAT_VERSION))
     }
 
     async fn call(&self, id: BrokerId, voter: &Voter, request: Bytes) -> Result<Bytes, CallError> {
-        let client = self.connected(voter).await?;
+        let link = self.link(id, voter).await?;
         let to = Address { cluster_id: self.cluster_id.clone(), id, directory: voter.directory };
-        let response = match client.call(QuorumCallRequest(to.before(&request))).await {
-            Ok(QuorumCallResponse(answer)) if answer.is_empty() => Err(CallError::Unreachable(
-                io::Error::other("it is out of the quorum, or another controller is at its address"),
-            )),
+        let response = match link.client.call(QuorumCallRequest(to.before(&request))).await {
+            Ok(QuorumCallResponse(answer)) if answer.is_empty() => {
+                if !link.process.as_ref().is_some_and(|process| process.is(id, voter)) {
+                    self.peers.disconnect(id, voter);
+                }
+                let reason = "it is out of the quorum, or another controller is at its address";
+                Err(CallError::Unreachable(io::Error::other(reason)))
+            }
             Ok(QuorumCallResponse(answer)) => Ok(answer),
             Err(error) => Err(CallError::Failed(io::Error::other(error))),
         };

@@ -27,6 +27,8 @@ use environment::Variables;
 /// The id that the apache/kafka image uses without `CLUSTER_ID`. Nodes that have none must agree on one.
 const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 const MOUNTED_CONFIG: &str = "/mnt/shared/config/server.properties";
+/// The image sets this variable. Unlike `KAFKA_METRICS_LISTENER`, it does not override the mounted file.
+const DEFAULT_METRICS_LISTENER: &str = "PLIMSOLL_DEFAULT_METRICS_LISTENER";
 const SECRETS: &str = "/etc/kafka/secrets";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -39,7 +41,8 @@ pub(super) struct Container {
     /// Instead of running a node, exit with 0 if this container's node is ready.
     #[arg(long)]
     check_ready: bool,
-    /// Further options of `plimsoll format` for the first start, such as --standalone or --add-scram.
+    /// Further options of `plimsoll format` for the first start, such as --standalone or --add-scram. With
+    /// --ignore-formatted, a volume that was replaced by an empty one is formatted too.
     #[arg(last = true, value_name = "FORMAT-OPTION")]
     format_options: Vec<String>,
 }
@@ -60,7 +63,10 @@ impl Container {
             tracing::warn!(path = %self.config.display(), "the file does not exist, so only the variables apply");
         }
         let mounted = if is_absent { Properties::new() } else { config::load(&self.config, &[])? };
-        let properties = environment::properties(mounted, &variables, Path::new(SECRETS))?;
+        let mut properties = environment::properties(mounted, &variables, Path::new(SECRETS))?;
+        if let Ok(address) = std::env::var(DEFAULT_METRICS_LISTENER) {
+            properties.entry("metrics.listener".to_owned()).or_insert(address);
+        }
         // The file is only in memory: it holds passwords, and the root filesystem may be read-only.
         let mut file = File::from(memfd_create("server.properties", MemfdFlags::CLOEXEC)?);
         file.write_all(environment::to_file(&properties).as_bytes())?;
@@ -74,12 +80,20 @@ impl Container {
             log_levels::change(&[("root", Some(level))], false).context("KAFKA_LOG4J_ROOT_LOGLEVEL")?;
         }
         let properties = load_checked(Path::new(&path), &[])?;
-        if is_new(&BrokerConfig::read(&properties)?, given("CLUSTER_ID"))? {
-            let cluster_id = format!("--cluster-id={}", given("CLUSTER_ID").unwrap_or(DEFAULT_CLUSTER_ID));
+        let (is_new, formatted_for) = survey(&BrokerConfig::read(&properties)?, given("CLUSTER_ID"))?;
+        if is_new
+            || self.format_options.iter().any(|option| ["-g", "--ignore-formatted"].contains(&&**option))
+        {
+            let cluster_id = formatted_for.as_deref().or(given("CLUSTER_ID")).unwrap_or(DEFAULT_CLUSTER_ID);
+            let cluster_id = format!("--cluster-id={cluster_id}");
             let arguments = ["plimsoll format".to_owned(), cluster_id, format!("--config={path}")];
             FormatCommand::try_parse_from(arguments.into_iter().chain(self.format_options))?.format.run()?;
         }
-        run_node(properties, |_| {}).await
+        run_node(properties, |_| {}).await.inspect_err(|error| {
+            if format!("{error:#}").contains("--ignore-formatted") {
+                tracing::error!("to format a replaced volume, start this container once as `plimsoll container -- --ignore-formatted`");
+            }
+        })
     }
 }
 
@@ -93,10 +107,11 @@ fn variables() -> anyhow::Result<Variables> {
     relevant.map(text).collect()
 }
 
-/// Whether no directory is formatted. Otherwise none is touched here: an empty one may be a volume that is
-/// not mounted, and the node decides what becomes of it and of an unreadable one.
-fn is_new(config: &BrokerConfig, cluster_id: Option<&str>) -> anyhow::Result<bool> {
+/// Whether no directory is formatted, and the cluster id of those that are. An empty one beside them may be a
+/// volume that is not mounted, so the node decides what becomes of it and of an unreadable one.
+fn survey(config: &BrokerConfig, cluster_id: Option<&str>) -> anyhow::Result<(bool, Option<String>)> {
     let mut is_new = true;
+    let mut formatted_for = None;
     for directory in directories(config) {
         let found = MetaProperties::read(&directory);
         if let (Ok(Some(found)), Some(cluster_id)) = (&found, cluster_id)
@@ -109,8 +124,9 @@ fn is_new(config: &BrokerConfig, cluster_id: Option<&str>) -> anyhow::Result<boo
             );
         }
         is_new &= matches!(found, Ok(None));
+        formatted_for = formatted_for.or(found.ok().flatten().map(|found| found.cluster_id));
     }
-    Ok(is_new)
+    Ok((is_new, formatted_for))
 }
 
 async fn check_ready(config: &BrokerConfig) -> anyhow::Result<()> {

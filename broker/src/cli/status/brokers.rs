@@ -50,6 +50,7 @@ async fn add_directories(client: &Client, broker: &mut Broker) -> anyhow::Result
     }
     let pressure = PressureReport::request(client).await?.unwrap_or_default();
     broker.remote_storage = pressure.remote_storage;
+    broker.problems = pressure.problems;
     broker.damaged_replicas = report.damaged.len();
     for directory in report.directories {
         let measured = pressure.directories.iter().find(|measured| measured.path == directory.path);

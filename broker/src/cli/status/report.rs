@@ -1,5 +1,6 @@
 //! The state of a cluster. These types are the output of `--json`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use metadata::pressure::Level;
@@ -54,6 +55,8 @@ pub(super) struct Broker {
     pub(super) directories: Vec<Directory>,
     /// Absent without tiered storage.
     pub(super) remote_storage: Option<RemoteStorageReport>,
+    /// What it reports of its coordinators, its node's controller and the active controller.
+    pub(super) problems: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -159,11 +162,17 @@ impl Partitions {
 }
 
 impl Report {
+    /// The problems that the brokers report, each once.
+    pub(super) fn reported_problems(&self) -> BTreeSet<&String> {
+        self.brokers.iter().flat_map(|broker| &broker.problems).collect()
+    }
+
     /// Fills in `problems` and `healthy` from the other fields.
     pub(super) fn assessed(self) -> Self {
         let mut problems = Vec::from_iter(self.quorum.error.iter().map(|error| format!("quorum: {error}")));
         let silent = self.quorum.voters.iter().filter(|voter| !voter.responds);
         problems.extend(silent.map(|voter| format!("controller {} does not respond", voter.id)));
+        problems.extend(self.reported_problems().into_iter().cloned());
         for broker in &self.brokers {
             problems.extend(broker.problem().map(|problem| format!("broker {} is {problem}", broker.id)));
             let remote = broker.remote_storage.as_ref().and_then(RemoteStorageReport::problem);

@@ -17,8 +17,13 @@ struct Table {
 /// Unless `is_complete`, the rows and the ends of lines that do not fit are left out.
 pub(super) fn render(report: &Report, is_complete: bool) -> String {
     let mut lines = summary(report);
-    let tables =
-        [brokers(&report.brokers), directories(&report.brokers), partitions(&report.partitions.at_risk)];
+    let reported = report.reported_problems().into_iter().cloned().collect();
+    let tables = [
+        Table { header: "reported by the nodes".to_owned(), rows: reported },
+        brokers(&report.brokers),
+        directories(&report.brokers),
+        partitions(&report.partitions.at_risk),
+    ];
     let tables = Vec::from_iter(tables.into_iter().filter(|table| !table.rows.is_empty()));
     // Each table also takes an empty line and its header.
     let room = if is_complete { usize::MAX } else { LINES.saturating_sub(lines.len() + 2 * tables.len()) };

@@ -77,7 +77,7 @@ impl Pressure {
                     let address = self.replicas.endpoint(broker, &self.listener)?;
                     self.replicas
                         .connector()
-                        .connect_to(address, &format!("pressure-{}", self.node_id))
+                        .connect_to(broker, address, &format!("pressure-{}", self.node_id))
                         .await
                         .ok()?
                 }

@@ -213,10 +213,16 @@ impl State {
         if eligible {
             std::mem::take(&mut self.awaiting_eligibility).into_iter().for_each(|place| self.pend(place));
         }
+        // The fetches of a restored copy say nothing about the registered follower's log.
+        let is_registered = replicas.is_registered(follower.id, follower.epoch);
         for place in &self.pending {
             if let Some(wanted) = self.wanted.get_mut(place) {
                 wanted.find(replicas, dirty_partitions, *place);
-                wanted.note(follower, eligible);
+                if is_registered {
+                    wanted.note(follower, eligible);
+                } else {
+                    self.awaiting_eligibility.insert(*place);
+                }
             }
         }
     }

@@ -98,6 +98,6 @@ impl ReplicaManager {
         let request = ListOffsetsRequest::default()
             .with_replica_id(self.node_id().0.into())
             .with_topics(topics.collect());
-        Ok(self.connector().connect_to(address, "replica-log-start").await?.call(request).await?)
+        Ok(self.connector().connect_to(leader, address, "replica-log-start").await?.call(request).await?)
     }
 }

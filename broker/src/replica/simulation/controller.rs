@@ -95,7 +95,7 @@ impl World {
             });
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(id.into())
-            .with_incarnation_id(Uuid::from_u128(broker.incarnation))
+            .with_incarnation_id(controller::incarnation_id(&id.to_be_bytes(), broker.incarnation as u64))
             .with_features(features.collect())
             .with_log_dirs(sorted(directories.iter().copied()))
             .with_previous_broker_epoch(if broker.stopped_cleanly { broker.epoch.0 } else { -1 });

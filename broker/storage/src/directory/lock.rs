@@ -49,6 +49,11 @@ impl DirectoryLock {
         }
     }
 
+    /// The device and inode of the locked file.
+    pub(super) fn identity(&self, directory: &Path) -> Option<Identity> {
+        Identity::of(&self.file, &directory.join(FILE)).ok()
+    }
+
     /// Whether the locked file is the one that others would lock.
     pub(super) fn is_in_place(&self, directory: &Path) -> Result<bool, FileError> {
         let path = directory.join(FILE);

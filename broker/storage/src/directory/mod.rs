@@ -153,6 +153,12 @@ impl LogDirectory {
         checkpoint::write(&self.path, &offsets()).inspect_err(|_| self.outdate_checkpoints())
     }
 
+    /// The device and inode of the file that it has locked.
+    pub(crate) fn lock_identity(&self) -> Option<(u64, u64)> {
+        let identity = self.lock.lock().as_ref()?.identity(&self.path)?;
+        Some((identity.device, identity.inode))
+    }
+
     /// Leaves the directory to others.
     pub(crate) fn unlock(&self) {
         self.lock.lock().take();

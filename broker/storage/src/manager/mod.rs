@@ -190,6 +190,12 @@ impl LogManager {
         self.last_epoch
     }
 
+    /// The device and inode of the first directory's lock file. A copy of the directory has others.
+    #[must_use]
+    pub fn lock_identity(&self) -> Option<(u64, u64)> {
+        self.directories.iter().find_map(|directory| directory.lock_identity())
+    }
+
     fn directory(&self, id: DirectoryId) -> Option<&Arc<LogDirectory>> {
         self.directories.iter().find(|directory| directory.id == Some(id))
     }

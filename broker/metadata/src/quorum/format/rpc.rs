@@ -47,6 +47,18 @@ pub(crate) enum Request {
     Status,
 }
 
+impl Request {
+    /// The vote of the leader or candidate that sends it.
+    pub(crate) const fn vote(&self) -> Option<Vote> {
+        match self {
+            Self::Append(Append { vote, .. })
+            | Self::Vote { vote, .. }
+            | Self::Snapshot(SnapshotChunk { vote, .. }) => Some(*vote),
+            Self::Status => None,
+        }
+    }
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Response<T> {
     Ok(T),

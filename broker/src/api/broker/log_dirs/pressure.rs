@@ -13,5 +13,6 @@ pub(in crate::api::broker) async fn handle(
     _request: PressureRequest,
 ) -> PressureResponse {
     let remote_storage = broker.tiering.as_ref().map(|tiering| tiering.report(&broker.replicas));
-    PressureResponse(to_json(&PressureReport { remote_storage, ..broker.pressure.report() }))
+    let problems = (broker.problems)();
+    PressureResponse(to_json(&PressureReport { remote_storage, problems, ..broker.pressure.report() }))
 }

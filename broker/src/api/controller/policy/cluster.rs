@@ -12,6 +12,7 @@ use security::acl::Resource;
 
 use super::ControllerPolicy;
 use crate::api::controller::acls;
+use crate::api::controller::identify::IdentifyRequest;
 use crate::api::controller::quorum_call::QuorumCallRequest;
 use crate::api::policy::Access;
 use crate::api::policy::refusal::{message, refused_fetch, with_error};
@@ -20,12 +21,22 @@ use crate::network::{Answer, Screening};
 
 impl ControllerPolicy for QuorumCallRequest {
     fn screen(&mut self, access: &Access) -> Screening<Self::Response> {
-        if access.allows(ClusterAction, Resource::CLUSTER) {
-            return Screening::Allow;
-        }
-        let reason = "quorum requests need ClusterAction on the cluster: add every controller to super.users";
-        Screening::Refuse(Answer::Disconnect(reason.to_owned()))
+        screen_controller(access)
     }
+}
+
+impl ControllerPolicy for IdentifyRequest {
+    fn screen(&mut self, access: &Access) -> Screening<Self::Response> {
+        screen_controller(access)
+    }
+}
+
+fn screen_controller<R>(access: &Access) -> Screening<R> {
+    if access.allows(ClusterAction, Resource::CLUSTER) {
+        return Screening::Allow;
+    }
+    let reason = "quorum requests need ClusterAction on the cluster: add every controller to super.users";
+    Screening::Refuse(Answer::Disconnect(reason.to_owned()))
 }
 
 impl ControllerPolicy for FetchRequest {

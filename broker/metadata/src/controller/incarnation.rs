@@ -1,0 +1,50 @@
+//! Incarnation ids that show which file lock their process holds.
+//!
+//! A copy of a log directory has the same directory id, so that id does not prove that the previous process has
+//! exited. Holding the very lock that the previous process held does.
+
+use crc_fast::{CrcAlgorithm, checksum};
+use uuid::Uuid;
+
+/// An id has 48 bits of the lock's hash, 48 random bits, and a checksum that tells it from a wholly random id.
+const PART_BYTES: usize = 6;
+
+/// An incarnation id for a process that holds the lock that `lock` identifies, on a machine and since its boot.
+#[must_use]
+pub fn incarnation_id(lock: &[u8], random: u64) -> Uuid {
+    let mut bytes = [0; 16];
+    let hash = checksum(CrcAlgorithm::Crc64Nvme, lock);
+    bytes[..PART_BYTES].copy_from_slice(&hash.to_le_bytes()[..PART_BYTES]);
+    bytes[PART_BYTES..2 * PART_BYTES].copy_from_slice(&random.to_le_bytes()[..PART_BYTES]);
+    let check = check(&bytes);
+    bytes[2 * PART_BYTES..].copy_from_slice(&check);
+    Uuid::from_bytes(bytes)
+}
+
+/// Whether both processes have held the same lock, so that the earlier one has exited.
+pub(super) fn have_same_lock(first: Uuid, second: Uuid) -> bool {
+    lock_of(&first).is_some_and(|lock| lock_of(&second) == Some(lock))
+}
+
+fn lock_of(id: &Uuid) -> Option<&[u8]> {
+    let bytes = id.as_bytes();
+    (bytes[2 * PART_BYTES..] == check(bytes)).then_some(&bytes[..PART_BYTES])
+}
+
+fn check(bytes: &[u8; 16]) -> [u8; 4] {
+    (checksum(CrcAlgorithm::Crc32Iscsi, &bytes[..2 * PART_BYTES]) as u32).to_be_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_ids_of_the_same_lock_match() {
+        assert_ne!(incarnation_id(b"a", 1), incarnation_id(b"a", 2));
+        assert!(have_same_lock(incarnation_id(b"a", 1), incarnation_id(b"a", 2)));
+        assert!(!have_same_lock(incarnation_id(b"a", 1), incarnation_id(b"b", 1)));
+        assert!(!have_same_lock(Uuid::from_u128(1), Uuid::from_u128(2)));
+        assert!(!have_same_lock(Uuid::nil(), Uuid::nil()));
+    }
+}

@@ -1,0 +1,126 @@
+//! Decides, without I/O, where the other controllers are dialled.
+//!
+//! The configuration comes first, because the addresses in the quorum's files may be outdated, or belong to the
+//! cluster that a backup was taken from.
+
+use std::collections::BTreeMap;
+
+use wire::ids::BrokerId;
+
+/// The addresses of controllers, each as `host:port`.
+#[derive(Debug, Default)]
+pub(crate) struct AddressBook {
+    /// `controller.quorum.voters`.
+    voters: BTreeMap<BrokerId, String>,
+    /// `controller.quorum.bootstrap.servers`.
+    bootstrap: Vec<String>,
+    /// Where each controller says that it is.
+    announced: BTreeMap<BrokerId, String>,
+    /// What was announced at each configured address.
+    aliases: BTreeMap<String, String>,
+    /// The stored addresses have led to a cluster in which another process has this controller's id.
+    distrusts_stored: bool,
+}
+
+impl AddressBook {
+    pub(crate) fn new(voters: BTreeMap<BrokerId, String>, bootstrap: Vec<String>) -> Self {
+        Self { voters, bootstrap, ..Self::default() }
+    }
+
+    /// The addresses to try for a controller, the most trusted first.
+    pub(super) fn candidates(&self, id: BrokerId, stored: Option<&str>) -> Vec<String> {
+        let announced = self.announced.get(&id).map(String::as_str);
+        let stored = stored.filter(|_| !self.voters.contains_key(&id) && !self.distrusts_stored);
+        let mut candidates = Vec::<String>::new();
+        for address in [self.configured(id), stored, announced].into_iter().flatten() {
+            if !candidates.iter().any(|known| known == address) {
+                candidates.push(address.to_owned());
+            }
+        }
+        candidates
+    }
+
+    /// The addresses at which the first process that responds is controller `id`, for a claimant at `claimed`.
+    pub(super) fn witnesses(&self, id: BrokerId, stored: Option<&str>, claimed: &str) -> Vec<String> {
+        let mut candidates = self.candidates(id, stored);
+        if self.bootstrap.iter().any(|server| server == claimed) {
+            candidates.retain(|address| address != claimed);
+            candidates.insert(0, claimed.to_owned());
+        }
+        candidates
+    }
+
+    /// A bootstrap server has no id, so it is a controller's address once that controller announces it.
+    pub(super) fn configured(&self, id: BrokerId) -> Option<&str> {
+        let announced = self.announced.get(&id).filter(|address| self.bootstrap.contains(address));
+        self.voters.get(&id).or(announced).map(String::as_str)
+    }
+
+    pub(super) fn is_configured(&self, address: &str) -> bool {
+        self.voters.values().chain(&self.bootstrap).any(|configured| configured == address)
+    }
+
+    /// Every configured address, with its id where that is configured too.
+    pub(super) fn all_configured(&self) -> Vec<(BrokerId, String)> {
+        let servers = self.bootstrap.iter().map(|address| (BrokerId::NONE, address.clone()));
+        self.voters.iter().map(|(id, address)| (*id, address.clone())).chain(servers).collect()
+    }
+
+    /// Records that controller `id` has responded at `dialled`, and announces `address`.
+    pub(super) fn reached(&mut self, dialled: &str, id: BrokerId, address: &str) {
+        self.announce(id, address);
+        if self.is_configured(dialled) {
+            self.aliases.insert(dialled.to_owned(), address.to_owned());
+        }
+    }
+
+    /// Whether the controller that last responded at `configured` announced `address`.
+    pub(super) fn is_alias(&self, configured: &str, address: &str) -> bool {
+        self.aliases.get(configured).is_some_and(|announced| announced == address)
+    }
+
+    pub(super) fn announce(&mut self, id: BrokerId, address: &str) {
+        if !address.is_empty() {
+            self.announced.insert(id, address.to_owned());
+        }
+    }
+
+    /// Leaves only the configured addresses.
+    pub(super) fn distrust_stored(&mut self) {
+        self.distrusts_stored = true;
+        self.announced.retain(|_, address| self.bootstrap.contains(address));
+    }
+
+    pub(super) const fn distrusts_stored(&self) -> bool {
+        self.distrusts_stored
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TWO: BrokerId = BrokerId(2);
+
+    #[test]
+    fn a_configured_voter_is_never_dialled_at_its_stored_address() {
+        let mut book = AddressBook::new([(TWO, "new:1".to_owned())].into(), Vec::new());
+        assert_eq!(book.candidates(TWO, Some("old:1")), ["new:1"]);
+        assert_eq!(book.candidates(BrokerId(4), Some("added:1")), ["added:1"]);
+        book.announce(TWO, "moved:1");
+        assert_eq!(book.candidates(TWO, Some("old:1")), ["new:1", "moved:1"]);
+    }
+
+    #[test]
+    fn an_announced_address_precedes_the_stored_one_only_if_it_is_a_bootstrap_server() {
+        let mut book = AddressBook::new(BTreeMap::new(), vec!["new:1".to_owned()]);
+        assert_eq!(book.witnesses(TWO, Some("old:1"), "copy:1"), ["old:1"]);
+        assert_eq!(book.witnesses(TWO, Some("old:1"), "new:1"), ["new:1", "old:1"]);
+        book.announce(TWO, "copy:1");
+        assert_eq!(book.candidates(TWO, Some("old:1")), ["old:1", "copy:1"]);
+        book.distrust_stored();
+        assert!(book.candidates(TWO, Some("old:1")).is_empty());
+        book.announce(TWO, "new:1");
+        assert_eq!(book.candidates(TWO, Some("old:1")), ["new:1"]);
+    }
+}

@@ -1,0 +1,79 @@
+//! The processes that were refused a broker id because another one has a session.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use uuid::Uuid;
+use wire::ids::BrokerId;
+
+/// A heartbeat that arrives sooner after a claim may have been sent by a process that has exited since.
+const IN_FLIGHT_MAX: Duration = Duration::from_secs(1);
+/// A claim that is not repeated is forgotten after this long.
+const EXPIRY: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+struct Claim {
+    first: Instant,
+    last: Instant,
+    /// The registered process has been seen running beside the claimant.
+    is_conflict: bool,
+}
+
+/// The claims by broker and incarnation.
+#[derive(Debug, Default)]
+pub(super) struct BrokerClaims(Mutex<BTreeMap<(BrokerId, Uuid), Claim>>);
+
+impl BrokerClaims {
+    /// Records a refusal, and returns whether the registered process is known to be running.
+    pub(super) fn refused(&self, id: BrokerId, incarnation: Uuid, now: Instant) -> bool {
+        let mut claims = self.0.lock();
+        claims.retain(|_, claim| now - claim.last < EXPIRY);
+        let claim =
+            claims.entry((id, incarnation)).or_insert(Claim { first: now, last: now, is_conflict: false });
+        claim.last = now;
+        claim.is_conflict
+    }
+
+    pub(super) fn registered(&self, id: BrokerId, incarnation: Uuid) {
+        let mut claims = self.0.lock();
+        if claims.contains_key(&(id, incarnation)) {
+            claims.retain(|(claimed, _), _| *claimed != id);
+        }
+    }
+
+    /// Records a heartbeat of the registered process that arrived at `at`.
+    pub(super) fn heartbeat(&self, id: BrokerId, at: Instant) {
+        for (_, claim) in self.0.lock().range_mut((id, Uuid::nil())..=(id, Uuid::max())) {
+            claim.is_conflict |= at > claim.first + IN_FLIGHT_MAX;
+        }
+    }
+
+    /// The ids that two running processes claim.
+    pub(super) fn conflicts(&self, now: Instant) -> BTreeSet<BrokerId> {
+        let claims = self.0.lock();
+        let current = claims.iter().filter(|(_, claim)| claim.is_conflict && now - claim.last < EXPIRY);
+        current.map(|((id, _), _)| *id).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_heartbeat_shows_that_both_processes_run() {
+        let claims = BrokerClaims::default();
+        let (id, incarnation, start) = (BrokerId(2), Uuid::from_u128(7), Instant::now());
+        let at = |ms| start + Duration::from_millis(ms);
+        assert!(!claims.refused(id, incarnation, start));
+        claims.heartbeat(id, at(500));
+        claims.heartbeat(BrokerId(3), at(2000));
+        assert!(!claims.refused(id, incarnation, at(2100)));
+
+        claims.heartbeat(id, at(2500));
+        assert!(claims.refused(id, incarnation, at(2600)));
+        assert_eq!(claims.conflicts(at(3000)), [id].into());
+        assert!(claims.conflicts(at(2600) + EXPIRY).is_empty());
+    }
+}

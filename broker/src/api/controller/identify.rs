@@ -1,0 +1,109 @@
+//! The private API by which controllers say who they are, before they exchange the quorum's RPCs.
+//!
+//! A copy of a controller's disk has its node id and directory id, and could vote or lead in its name. So the
+//! receiver of a claim asks whoever is at that controller's address, and refuses the claim if it is another process.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::protocol::Request;
+use metadata::quorum::Voter;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+use wire::client::{CallError, Client};
+use wire::ids::BrokerId;
+
+use super::ControllerNode;
+use crate::network::{Answer, RequestContext, opaque_message};
+
+/// The interval of claims while a controller has no leader, or its addresses differ from the stored ones.
+const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A [`Claim`] in JSON.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct IdentifyRequest(Bytes);
+
+/// A [`Verdict`] in JSON.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct IdentifyResponse(Bytes);
+
+opaque_message!(IdentifyRequest: 1, IdentifyResponse: 0);
+
+impl Request for IdentifyRequest {
+    const KEY: i16 = 10_040;
+    type Response = IdentifyResponse;
+}
+
+/// A controller's process.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Process {
+    pub(super) cluster_id: String,
+    pub(super) id: i32,
+    pub(super) directory: Uuid,
+    pub(super) incarnation: Uuid,
+    /// The `host:port` at which it expects to be reached; empty if it does not know.
+    pub(super) address: String,
+    /// It has found that it is a copy, and takes no part in the quorum.
+    pub(super) is_withdrawn: bool,
+}
+
+impl Process {
+    /// Whether it is the controller that the quorum knows as `id` and `voter`.
+    pub(super) fn is(&self, id: BrokerId, voter: &Voter) -> bool {
+        (id == BrokerId::NONE || id.0 == self.id) && voter.is_in(self.directory) && !self.is_withdrawn
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Claim {
+    /// Absent if the sender only asks who the receiver is.
+    sender: Option<Process>,
+}
+
+/// The response to a claim.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Verdict {
+    pub(super) receiver: Process,
+    /// Another running process has the sender's id and directory id.
+    pub(super) is_duplicate: bool,
+}
+
+/// Sends a claim. A controller of an earlier release gives no verdict.
+pub(super) async fn claim(client: &Client, sender: Option<Process>) -> std::io::Result<Option<Verdict>> {
+    match client.call(IdentifyRequest(serde_json::to_vec(&Claim { sender })?.into())).await {
+        Ok(IdentifyResponse(json)) => Ok(Some(serde_json::from_slice(&json)?)),
+        Err(CallError::Unsupported { .. }) => Ok(None),
+        Err(error) => Err(std::io::Error::other(error)),
+    }
+}
+
+pub(super) async fn handle(
+    node: &Arc<ControllerNode>,
+    _context: &RequestContext,
+    IdentifyRequest(json): IdentifyRequest,
+) -> Answer<IdentifyResponse> {
+    let Ok(Claim { sender }) = serde_json::from_slice(&json) else {
+        return Answer::Disconnect("a controller's claim is malformed".to_owned());
+    };
+    let is_duplicate = match sender.filter(|sender| sender.cluster_id == node.cluster_id) {
+        Some(sender) => {
+            let stored = node.member.voters().into_iter().find(|state| state.id.0 == sender.id);
+            node.peers.judge(&sender, stored.map(|state| state.voter).as_ref()).await
+        }
+        None => false,
+    };
+    let verdict = Verdict { receiver: node.peers.own(), is_duplicate };
+    Answer::Now(IdentifyResponse(serde_json::json!(verdict).to_string().into()))
+}
+
+/// Repeats this controller's claim whenever the others may not know where it is, or it where they are.
+pub(super) async fn repeat_claims(node: Arc<ControllerNode>) {
+    loop {
+        let voters = node.member.voters();
+        if !node.member.has_leader() || !node.peers.address_differences(&voters).is_empty() {
+            node.peers.claim_everywhere(&voters).await;
+        }
+        tokio::time::sleep(CLAIM_INTERVAL).await;
+    }
+}

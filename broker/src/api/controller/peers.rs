@@ -1,0 +1,287 @@
+//! A controller's connections to the others. Each begins with a [claim](super::identify).
+
+use std::collections::{BTreeMap, HashMap};
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use futures::stream::{FuturesOrdered, StreamExt as _};
+use metadata::quorum::{Voter, VoterState};
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use wire::client::Client;
+use wire::ids::BrokerId;
+
+use super::addresses::AddressBook;
+use super::identify::{Process, claim};
+use crate::network::Connector;
+use crate::network::connector::first_success;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// A process that has not responded by then counts as gone.
+const WITNESS_TIMEOUT: Duration = Duration::from_millis(1500);
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
+/// A conflict that is not seen again is forgotten after this long.
+const CONFLICT_EXPIRY: Duration = Duration::from_secs(10);
+
+/// An open connection.
+#[derive(Debug)]
+pub(super) struct Link {
+    pub(super) client: Client,
+    address: String,
+    /// Unknown for a controller of an earlier release.
+    pub(super) process: Option<Process>,
+}
+
+/// The connection to one controller.
+#[derive(Debug, Default)]
+struct Slot {
+    link: Mutex<Option<Arc<Link>>>,
+    /// Held while it connects, so that only one attempt runs at a time.
+    connecting: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Slot {
+    fn open_link(&self) -> Option<Arc<Link>> {
+        self.link.lock().clone().filter(|link| !link.client.is_closed())
+    }
+}
+
+/// The other controllers, as this one reaches them.
+#[derive(Debug)]
+pub(super) struct Peers {
+    own: Process,
+    connector: Connector,
+    addresses: Mutex<AddressBook>,
+    /// By id and stored address. A bootstrap server has [`BrokerId::NONE`].
+    slots: Mutex<HashMap<(BrokerId, String), Arc<Slot>>>,
+    is_withdrawn: AtomicBool,
+    /// When a second process last claimed each id.
+    conflicts: Mutex<BTreeMap<BrokerId, Instant>>,
+}
+
+pub(super) fn address_of(voter: &Voter) -> String {
+    wire::address::join(&voter.host, voter.port)
+}
+
+impl Peers {
+    pub(super) fn new(own: Process, connector: Connector, addresses: AddressBook) -> Arc<Self> {
+        Arc::new(Self {
+            own,
+            connector,
+            addresses: Mutex::new(addresses),
+            slots: Mutex::default(),
+            is_withdrawn: AtomicBool::new(false),
+            conflicts: Mutex::default(),
+        })
+    }
+
+    pub(super) fn own(&self) -> Process {
+        Process { is_withdrawn: self.is_withdrawn(), ..self.own.clone() }
+    }
+
+    /// Whether this process is a copy of a running controller, and stays out of the quorum.
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.is_withdrawn.load(Ordering::Relaxed)
+    }
+
+    /// Whether a controller has refused this one's claim.
+    pub(super) fn was_refused(&self) -> bool {
+        self.is_withdrawn() || self.addresses.lock().distrusts_stored()
+    }
+
+    fn slot(&self, id: BrokerId, voter: &Voter) -> Arc<Slot> {
+        Arc::clone(self.slots.lock().entry((id, address_of(voter))).or_default())
+    }
+
+    /// The connection to a controller, which is opened if necessary.
+    pub(super) async fn link(self: &Arc<Self>, id: BrokerId, voter: &Voter) -> io::Result<Arc<Link>> {
+        let slot = self.slot(id, voter);
+        let connecting = Arc::clone(&slot.connecting).lock_owned().await;
+        if let Some(link) = slot.open_link() {
+            return Ok(link);
+        }
+
+        let peers = Arc::clone(self);
+        let voter = voter.clone();
+        // Connecting takes several round trips. It outlives a call that times out, or a slow link would never get
+        // connected.
+        let connected = tokio::spawn(async move {
+            let _connecting = connecting;
+            let link = peers.open_apart(id, &voter).await?;
+            Ok(Arc::clone(slot.link.lock().insert(Arc::new(link))))
+        });
+        connected.await?
+    }
+
+    /// A new connection, for a request that must not delay the quorum's RPCs.
+    pub(super) async fn open_apart(&self, id: BrokerId, voter: &Voter) -> io::Result<Link> {
+        if self.is_withdrawn() {
+            return Err(io::Error::other("this process is a copy of a running controller"));
+        }
+        let stored = address_of(voter);
+        let candidates = match id {
+            BrokerId::NONE => vec![stored],
+            id => self.addresses.lock().candidates(id, Some(&stored)),
+        };
+        first_success(candidates.into_iter().map(|address| self.open(id, address)).collect()).await
+    }
+
+    /// Makes the next call dial anew.
+    pub(super) fn disconnect(&self, id: BrokerId, voter: &Voter) {
+        self.slot(id, voter).link.lock().take();
+    }
+
+    /// The address at which this controller reaches a voter, or is configured to. A stored address is not passed on
+    /// unchecked, because it may belong to the cluster that a backup was taken from.
+    pub(super) fn current_address(&self, id: BrokerId, voter: &Voter) -> Option<String> {
+        if id.0 == self.own.id {
+            return Some(if self.own.address.is_empty() {
+                address_of(voter)
+            } else {
+                self.own.address.clone()
+            });
+        }
+        let reached = self.slot(id, voter).open_link().map(|link| link.address.clone());
+        reached.or_else(|| self.addresses.lock().configured(id).map(str::to_owned))
+    }
+
+    async fn connect(&self, address: &str) -> io::Result<Client> {
+        let client_id = format!("controller-{}", self.own.id);
+        timeout(CONNECT_TIMEOUT, self.connector.connect(address, &client_id)).await?.map_err(io::Error::other)
+    }
+
+    /// Connects, and checks that controller `id` of this cluster responds and accepts this one.
+    async fn open(&self, id: BrokerId, address: String) -> io::Result<Link> {
+        let client = self.connect(&address).await?;
+        let Some(verdict) = timeout(CLAIM_TIMEOUT, claim(&client, Some(self.own()))).await?? else {
+            return Ok(Link { client, address, process: None });
+        };
+        let receiver = verdict.receiver;
+        if receiver.cluster_id != self.own.cluster_id {
+            return Err(io::Error::other(format!("{address} belongs to another cluster")));
+        }
+        if verdict.is_duplicate {
+            self.give_way(&address);
+            return Err(io::Error::other(format!(
+                "{address} knows another process with this controller's id"
+            )));
+        }
+        if !receiver.is(id, &Voter::default()) {
+            return Err(io::Error::other(format!("controller {id} is not the one at {address}")));
+        }
+        self.addresses.lock().reached(&address, BrokerId(receiver.id), &receiver.address);
+        Ok(Link { client, address, process: Some(receiver) })
+    }
+
+    /// Leaves the cluster at `address` to the original. A cluster restored at other configured addresses goes on.
+    fn give_way(&self, address: &str) {
+        let mut addresses = self.addresses.lock();
+        let is_news = if addresses.is_configured(address) {
+            !self.is_withdrawn.swap(true, Ordering::Relaxed)
+        } else {
+            !addresses.distrusts_stored()
+        };
+        addresses.distrust_stored();
+        drop(addresses);
+        self.slots.lock().clear();
+        if is_news {
+            tracing::error!(
+                address,
+                "another process is running as this controller, so this metadata directory is a copy; staying out \
+                 of that cluster until a restart"
+            );
+        }
+    }
+
+    /// Claims this controller's id at every address that it knows, and learns who is there.
+    pub(super) async fn claim_everywhere(&self, voters: &[VoterState]) {
+        let mut targets = self.addresses.lock().all_configured();
+        for VoterState { id, voter, .. } in voters {
+            let candidates = self.addresses.lock().candidates(*id, Some(&address_of(voter)));
+            targets.extend(candidates.into_iter().map(|address| (*id, address)));
+        }
+        targets.retain(|(id, _)| id.0 != self.own.id);
+        targets.sort_unstable_by(|a, b| a.1.cmp(&b.1));
+        targets.dedup_by(|a, b| a.1 == b.1);
+        join_all(targets.into_iter().map(|(id, address)| self.open(id, address))).await;
+    }
+
+    /// Whether another running process has the claimant's id and directory id. If not, its address is learned.
+    pub(super) async fn judge(&self, claimant: &Process, stored: Option<&Voter>) -> bool {
+        let id = BrokerId(claimant.id);
+        let slot = stored.map(|voter| self.slot(id, voter));
+        let linked = slot.as_ref().and_then(|slot| slot.open_link()?.process.clone());
+        let holder = if claimant.id == self.own.id {
+            Some(self.own()).filter(|own| !own.is_withdrawn)
+        } else if linked.as_ref().is_some_and(|linked| linked.incarnation == claimant.incarnation) {
+            None
+        } else {
+            self.holder(claimant, stored).await
+        };
+
+        match holder.filter(|holder| holder.incarnation != claimant.incarnation) {
+            Some(holder) if holder.directory == claimant.directory => {
+                if self.conflicts.lock().insert(id, Instant::now()).is_none() {
+                    tracing::warn!(controller = %id, address = claimant.address, "refusing a copy of a running controller");
+                }
+                return true;
+            }
+            // A controller with a new disk is another voter, which `kafka-metadata-quorum` has to add.
+            Some(_) => {}
+            None if claimant.is_withdrawn => {}
+            None => {
+                self.addresses.lock().announce(id, &claimant.address);
+                if let Some(slot) =
+                    slot.filter(|_| linked.is_some_and(|it| it.incarnation != claimant.incarnation))
+                {
+                    slot.link.lock().take();
+                }
+            }
+        }
+        false
+    }
+
+    /// The process that responds under the claimant's id at the most trusted address.
+    async fn holder(&self, claimant: &Process, stored: Option<&Voter>) -> Option<Process> {
+        let id = BrokerId(claimant.id);
+        let stored = stored.map(address_of);
+        let witnesses = self.addresses.lock().witnesses(id, stored.as_deref(), &claimant.address);
+        let ask = async |address: String| {
+            let verdict = async { claim(&self.connect(&address).await?, None).await };
+            let receiver = timeout(WITNESS_TIMEOUT, verdict).await.ok()?.ok()??.receiver;
+            (receiver.cluster_id == self.own.cluster_id && receiver.is(id, &Voter::default()))
+                .then_some(receiver)
+        };
+        let mut responses: FuturesOrdered<_> = witnesses.into_iter().map(ask).collect();
+        while let Some(response) = responses.next().await {
+            if response.is_some() {
+                return response;
+            }
+        }
+        None
+    }
+
+    /// The ids that a second process has claimed lately.
+    pub(super) fn conflicts(&self) -> Vec<BrokerId> {
+        let mut conflicts = self.conflicts.lock();
+        conflicts.retain(|_, at| at.elapsed() < CONFLICT_EXPIRY);
+        conflicts.keys().copied().collect()
+    }
+
+    /// The voters whose configured address is not the stored one, each with both. Another name for a voter that
+    /// responds under it is no difference.
+    pub(super) fn address_differences(&self, voters: &[VoterState]) -> Vec<(BrokerId, String, String)> {
+        let difference = |VoterState { id, voter, .. }: &VoterState| {
+            let stored = address_of(voter);
+            let addresses = self.addresses.lock();
+            let own = Some(self.own.address.as_str()).filter(|own| id.0 == self.own.id && !own.is_empty());
+            let configured = own.or_else(|| addresses.configured(*id))?;
+            (configured != stored && !addresses.is_alias(configured, &stored))
+                .then(|| (*id, configured.to_owned(), stored.clone()))
+        };
+        voters.iter().filter_map(difference).collect()
+    }
+}

@@ -1,0 +1,24 @@
+//! SIGHUP, which shuts a node down as it does Apache Kafka.
+
+use std::io;
+
+use tokio::signal::unix::{SignalKind, signal};
+
+/// A future that completes at the first SIGHUP. It never does if the process inherited the signal as ignored, as
+/// under `nohup`.
+pub(super) fn listen() -> io::Result<impl Future<Output = ()>> {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let signals = if is_ignored(&status) { None } else { Some(signal(SignalKind::hangup())?) };
+    Ok(async move {
+        match signals {
+            Some(mut signals) => signals.recv().await.unwrap_or_default(),
+            None => std::future::pending().await,
+        }
+    })
+}
+
+/// SIGHUP is the lowest bit of the mask.
+fn is_ignored(status: &str) -> bool {
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
+}

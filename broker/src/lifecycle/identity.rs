@@ -1,0 +1,85 @@
+//! This process's claim to its broker id, and the conflicts that the controller reports.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use metadata::controller::incarnation_id;
+use parking_lot::Mutex;
+use uuid::Uuid;
+use wire::ids::BrokerId;
+
+/// A tagged field of a refused registration: the registered process is running, on the same directories.
+pub(crate) const IS_COPY_TAG: i32 = 10_967;
+/// A tagged field of a heartbeat's response: the active controller's problems, as a JSON array of strings.
+pub(crate) const PROBLEMS_TAG: i32 = 10_968;
+
+const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
+/// Shared by the registrar, the listeners and the health checks.
+#[derive(Debug)]
+pub(crate) struct Identity {
+    id: BrokerId,
+    /// A registration with the same one amends the previous registration.
+    pub(super) incarnation: Uuid,
+    /// The last registration was refused because another process has a session.
+    is_duplicate: AtomicBool,
+    /// It was started on a copy of a running broker's directories, and never registers.
+    is_copy: AtomicBool,
+    controller_problems: Mutex<Vec<String>>,
+}
+
+impl Identity {
+    /// `lock` has the device and inode of a file that the process has locked.
+    pub(super) fn new(id: BrokerId, lock: Option<(u64, u64)>) -> Self {
+        Self {
+            id,
+            incarnation: lock.and_then(incarnation_with_lock).unwrap_or_else(wire::ids::random_uuid),
+            is_duplicate: AtomicBool::new(false),
+            is_copy: AtomicBool::new(false),
+            controller_problems: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn is_duplicate(&self) -> bool {
+        self.is_duplicate.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_duplicate(&self, is_duplicate: bool) {
+        self.is_duplicate.store(is_duplicate, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_copy(&self) -> bool {
+        self.is_copy.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn mark_as_copy(&self) {
+        if !self.is_copy.swap(true, Ordering::Relaxed) {
+            tracing::error!("{}", self.conflict().unwrap_or_default());
+        }
+    }
+
+    /// The reason why this process does not have its id, if it has not.
+    pub(crate) fn conflict(&self) -> Option<String> {
+        let id = self.id;
+        if self.is_copy() {
+            return Some(format!(
+                "another process was running as broker {id}, and these log directories are a copy of its own; this \
+                 one stays out of the cluster until it is restarted"
+            ));
+        }
+        self.is_duplicate().then(|| format!("another process is registered as broker {id}"))
+    }
+
+    pub(crate) fn controller_problems(&self) -> Vec<String> {
+        self.controller_problems.lock().clone()
+    }
+
+    pub(super) fn set_controller_problems(&self, problems: Vec<String>) {
+        *self.controller_problems.lock() = problems;
+    }
+}
+
+/// A device and an inode name one file only on one machine, and until it boots again.
+fn incarnation_with_lock((device, inode): (u64, u64)) -> Option<Uuid> {
+    let boot_id = std::fs::read_to_string(BOOT_ID).ok().filter(|id| !id.trim().is_empty())?;
+    Some(incarnation_id(format!("{} {device} {inode}", boot_id.trim()).as_bytes(), rand::random()))
+}

@@ -1,0 +1,132 @@
+//! A quorum whose voters are found through `controller.quorum.bootstrap.servers`.
+
+use std::process::Command;
+
+use rustix::process::Signal;
+use wire::ids::DirectoryId;
+
+use super::{BOTH, create_topic, has_problem};
+use crate::monitoring::process::{Process, cluster};
+
+fn servers(nodes: &[Process]) -> String {
+    Vec::from_iter(nodes.iter().map(|node| format!("{}:9093", node.host))).join(",")
+}
+
+async fn started() -> [Process; 3] {
+    let mut nodes = cluster([BOTH; 3], &[("KAFKA_BROKER_HEARTBEAT_INTERVAL_MS", "300")]);
+    let voter = |(id, node): (i32, &Process)| format!("{id}@{}:9093:{}", node.host, DirectoryId::random());
+    let voters = format!("--initial-controllers={}", Vec::from_iter((1..).zip(&nodes).map(voter)).join(","));
+    let servers = servers(&nodes);
+    for node in &mut nodes {
+        node.variables.retain(|(name, _)| name != "KAFKA_CONTROLLER_QUORUM_VOTERS");
+        node.set(&[
+            ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &servers),
+            ("KAFKA_BROKER_SESSION_TIMEOUT_MS", "4000"),
+        ]);
+        node.spawn(&["container", "--", &voters]);
+    }
+    until_healthy(&nodes).await;
+    create_topic(&nodes[0], "before", 3).await;
+    nodes
+}
+
+async fn until_healthy(nodes: &[Process]) {
+    for node in nodes {
+        node.until_response("/health", 200, "ok").await;
+    }
+    nodes[0].until_status("all is well", |status| status["healthy"] == true).await;
+}
+
+/// A node with a snapshot of the disk, at a new address. It keeps the bootstrap servers.
+fn copy_of(node: &Process, is_running: bool) -> Process {
+    let mut copy = Process::new();
+    is_running.then(|| node.signal(Signal::STOP));
+    assert!(Command::new("cp").arg("-a").arg(node.data()).arg(copy.data()).status().unwrap().success());
+    is_running.then(|| node.signal(Signal::CONT));
+
+    copy.variables = node.variables.clone();
+    let (host, data) = (copy.host.clone(), copy.data());
+    copy.set(&[
+        ("KAFKA_LISTENERS", &format!("PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093")),
+        ("KAFKA_METRICS_LISTENER", &format!("{host}:9404")),
+        ("KAFKA_LOG_DIRS", data.to_str().unwrap()),
+    ]);
+    copy
+}
+
+fn start_together(nodes: &mut [Process]) {
+    let servers = servers(nodes);
+    for node in nodes {
+        node.set(&[("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &servers)]);
+        node.start();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn voters_move_one_at_a_time_and_all_at_once() {
+    let mut nodes = started().await;
+    for index in 0..3 {
+        nodes[index].stop(Signal::TERM).await;
+        create_topic(&nodes[(index + 1) % 3], &format!("without-{index}"), 1).await;
+        let servers = servers(&nodes);
+        nodes[index] = copy_of(&nodes[index], false);
+        nodes[index].set(&[("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &servers)]);
+        nodes[index].start();
+        until_healthy(&nodes).await;
+    }
+
+    for node in &mut nodes {
+        node.stop(Signal::KILL).await;
+    }
+    let mut moved = nodes.each_ref().map(|node| copy_of(node, false));
+    start_together(&mut moved);
+    until_healthy(&moved).await;
+    moved[0].until_status("the topics are there", |status| status["partitions"]["topics"] == 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_running_node_is_reported_and_takes_no_place() {
+    let mut nodes = started().await;
+    let mut copy = copy_of(&nodes[1], true);
+    copy.start();
+    copy.until_response("/health", 503, "are a copy of its own").await;
+    let is_reported = |status: &_| {
+        has_problem(status, "two processes claim to be broker 2")
+            && has_problem(status, "two processes claim to be controller 2")
+    };
+    nodes[0].until_status("both conflicts are reported", is_reported).await;
+    nodes[0].until_response("/health", 503, "two processes claim").await;
+    nodes[1].until_ready().await;
+
+    nodes[1].stop(Signal::KILL).await;
+    let status = nodes[0]
+        .until_status("the original is fenced", |status| status["brokers"][1]["fenced"] == true)
+        .await;
+    assert_eq!(status["brokers"][1]["address"], nodes[1].address());
+    nodes[1].start();
+    nodes[1].until_ready().await;
+
+    // The quorum now needs the original's vote, at its own address.
+    nodes[2].stop(Signal::KILL).await;
+    create_topic(&nodes[0], "after", 2).await;
+    assert_eq!(copy.get("/health/ready").await.unwrap().0, 503);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_starts_beside_its_cluster() {
+    let nodes = started().await;
+    let mut restored = nodes.each_ref().map(|node| copy_of(node, true));
+    let before = nodes[0].until_status("the replicas are in sync", |status| status["healthy"] == true).await;
+    start_together(&mut restored);
+    until_healthy(&restored).await;
+    create_topic(&restored[0], "only-restored", 3).await;
+    restored[0].until_status("it has both topics", |status| status["partitions"]["topics"] == 2).await;
+
+    let after =
+        nodes[0].until_status("the original responds", |status| status["quorum"]["error"].is_null()).await;
+    assert_eq!(after["partitions"]["topics"], 1);
+    assert_eq!(after["quorum"]["epoch"], before["quorum"]["epoch"]);
+    for (broker, node) in after["brokers"].as_array().unwrap().iter().zip(&nodes) {
+        assert_eq!((&broker["address"], &broker["fenced"]), (&node.address().into(), &false.into()));
+    }
+}

@@ -1,0 +1,99 @@
+//! Signals, and starts on the same or on replaced volumes.
+
+use std::fs;
+
+use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use rustix::process::Signal;
+
+use super::{BOTH, create_topic, has_problem};
+use crate::monitoring::process::{Process, cluster, started};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_killed_broker_registers_again_within_its_session() {
+    let mut nodes = started([BOTH, "broker"], &[("KAFKA_BROKER_SESSION_TIMEOUT_MS", "3600000")]).await;
+    // A paused controller cannot notice that the broker's port was closed.
+    nodes[0].signal(Signal::STOP);
+    nodes[1].stop(Signal::KILL).await;
+    nodes[1].start();
+    nodes[1].until_response("/health", 503, "waiting for the controller").await;
+    nodes[0].signal(Signal::CONT);
+    nodes[1].until_ready().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_does_not_stay_connected_to_the_wrong_broker() {
+    let mut nodes = cluster([BOTH, "broker", "broker"], &[]);
+    // Broker 2's name still leads to the machine that broker 1 has now.
+    let stale = format!("PLAINTEXT://{}", nodes[0].address());
+    nodes[1].set(&[("KAFKA_ADVERTISED_LISTENERS", &stale)]);
+    nodes[2].set(&[("KAFKA_LOG4J_ROOT_LOGLEVEL", "DEBUG")]);
+    nodes.iter_mut().for_each(Process::start);
+    for node in &nodes {
+        node.until_ready().await;
+    }
+    let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![2.into(), 3.into()]);
+    let topic = CreatableTopic::default()
+        .with_name(TopicName("t".into()))
+        .with_num_partitions(-1)
+        .with_replication_factor(-1)
+        .with_assignments(vec![replicas]);
+    nodes[0].client().await.call(CreateTopicsRequest::default().with_topics(vec![topic])).await.unwrap();
+    nodes[2].until_logged(&["another node than broker 2 responds"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sighup_shuts_a_node_down_cleanly() {
+    let [mut node] = started([BOTH], &[]).await;
+    node.stop(Signal::HUP).await;
+    assert!(node.data().join(".kafka_cleanshutdown").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sigterm_does_not_wait_for_a_replica_that_is_down() {
+    let settings = [("KAFKA_CONTROLLED_SHUTDOWN_WAIT_MS", "3600000"), ("KAFKA_MIN_INSYNC_REPLICAS", "2")];
+    let mut nodes = started([BOTH, "broker", "broker"], &settings).await;
+    create_topic(&nodes[0], "t", 3).await;
+    nodes[2].stop(Signal::KILL).await;
+    nodes[1]
+        .until_status("the partition is at its minimum", |status| has_problem(status, "at-min-isr"))
+        .await;
+    nodes[1].stop(Signal::TERM).await;
+    assert!(!nodes[1].log().contains("delaying shutdown"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_container_formats_a_replaced_volume_on_request() {
+    let [mut node] = cluster([BOTH], &[("CLUSTER_ID", "AAECAwQFBgcICQoLDA0ODw")]);
+    let second = node.disk.path().join("second");
+    node.set(&[("KAFKA_LOG_DIRS", &format!("{},{}", node.data().display(), second.display()))]);
+    node.start();
+    node.until_ready().await;
+    node.stop(Signal::TERM).await;
+
+    fs::remove_dir_all(&second).unwrap();
+    fs::create_dir(&second).unwrap();
+    node.set(&[("CLUSTER_ID", "")]);
+    let output = node.run(&["container"]).await;
+    let said = [output.stdout, output.stderr].concat();
+    assert!(String::from_utf8(said).unwrap().contains("plimsoll container -- --ignore-formatted"));
+    node.spawn(&["container", "--", "--ignore-formatted"]);
+    node.until_ready().await;
+    assert!(fs::read_to_string(second.join("meta.properties")).unwrap().contains("AAECAwQFBgcICQoLDA0ODw"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_images_metrics_listener_applies_only_if_the_mounted_file_has_none() {
+    let [mut node] = cluster([BOTH], &[]);
+    let host = node.host.clone();
+    node.variables.retain(|(name, _)| name != "KAFKA_METRICS_LISTENER");
+    node.set(&[("PLIMSOLL_DEFAULT_METRICS_LISTENER", &format!("{host}:9404"))]);
+    node.start();
+    node.until_ready().await;
+    node.stop(Signal::TERM).await;
+
+    node.set(&[("PLIMSOLL_DEFAULT_METRICS_LISTENER", &format!("{host}:9405"))]);
+    fs::write(node.home.path().join("server.properties"), format!("metrics.listener={host}:9404")).unwrap();
+    node.start();
+    node.until_ready().await;
+}
