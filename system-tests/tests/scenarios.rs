@@ -78,6 +78,14 @@ scenarios! {
     soak_nodes_stand_still: "nodes-stand-still",
     #[ignore = "needs libfaketime, which ci/lib/tools installs as root"]
     soak_clocks_set_back: "clocks-set-back",
+    #[ignore = "needs root"]
+    soak_names_move: "names-move",
+    soak_voters_move: "voters-move",
+    soak_running_copy: "running-copy",
+    soak_backup_restores: "backup-restores",
+    soak_unreachable_controller: "unreachable-controller",
+    soak_clients_crowd: "clients-crowd",
+    soak_another_program_fills: "another-program-fills",
     soak_coordinators_fill: "coordinators-fill",
     soak_transactions_survive: "transactions-survive",
     soak_rolling_upgrade: "rolling-upgrade",

@@ -14,7 +14,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::process::LocalProcess;
 use super::volume::{Folder, QuotaVolume};
-use super::{Host, Link, Medium, Process, Volume};
+use super::{Host, Link, Medium, Process, Skip, Volume};
 
 /// The network that makes a local address reachable.
 pub(super) trait Network: fmt::Debug + Send + Sync {
@@ -26,6 +26,11 @@ pub(super) trait Network: fmt::Debug + Send + Sync {
     /// See [`Host::link`].
     fn link(&self, _link: &Link) -> anyhow::Result<()> {
         bail!("the loopback network cannot be partitioned: use network namespaces")
+    }
+
+    /// See [`Host::replace_second_address`].
+    fn replace_second_address(&self, _old: Option<IpAddr>, _new: IpAddr) -> anyhow::Result<()> {
+        Err(Skip("a second address needs network namespaces").into())
     }
 }
 
@@ -89,5 +94,9 @@ impl Host for LocalHost {
 
     fn link(&self, link: &Link) -> anyhow::Result<()> {
         self.network.link(link)
+    }
+
+    fn replace_second_address(&self, old: Option<IpAddr>, new: IpAddr) -> anyhow::Result<()> {
+        self.network.replace_second_address(old, new)
     }
 }

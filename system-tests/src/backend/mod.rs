@@ -101,6 +101,14 @@ pub trait Host: fmt::Debug + Send + Sync {
     fn link(&self, _link: &Link) -> anyhow::Result<()> {
         bail!("the network of {} cannot be changed", self.address())
     }
+
+    /// Gives the host a second address, in place of the `old` one if it had one.
+    ///
+    /// # Errors
+    /// When nobody can change this network.
+    fn replace_second_address(&self, _old: Option<IpAddr>, _new: IpAddr) -> anyhow::Result<()> {
+        Err(Skip("a second address needs network namespaces").into())
+    }
 }
 
 /// The backing of a disk.

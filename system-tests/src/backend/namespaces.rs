@@ -120,6 +120,11 @@ impl Network for Spoke {
         };
         shell(&commands, Some(self.namespace.as_fd()))
     }
+
+    fn replace_second_address(&self, old: Option<IpAddr>, new: IpAddr) -> anyhow::Result<()> {
+        let removal = old.map(|old| format!("ip addr del {old}/24 dev eth0; ")).unwrap_or_default();
+        shell(&format!("{removal}ip addr add {new}/24 dev eth0"), Some(self.namespace.as_fd()))
+    }
 }
 
 fn own_namespace() -> io::Result<File> {

@@ -1,6 +1,7 @@
 //! Copies of a node's disks, as a snapshot or a cloned machine has them.
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -8,8 +9,10 @@ use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 
 use super::disk::STRANGER;
-use super::{Disk, Node, properties};
+use super::properties::Properties;
+use super::{Cluster, Disk, Node, metrics, properties};
 use crate::backend::{Backend as _, Host, Loopback, Medium, Process, Skip};
+use crate::operator::Operator;
 
 /// A second process with a node's id, at another address. It is killed when this is dropped.
 pub(crate) struct CopiedNode {
@@ -17,6 +20,7 @@ pub(crate) struct CopiedNode {
     pub(crate) process: Box<dyn Process>,
     pub(crate) ip: IpAddr,
     _disks: Vec<Disk>,
+    _host: Arc<dyn Host>,
 }
 
 impl Node {
@@ -44,19 +48,33 @@ impl Node {
 
     /// Starts a second process on a copy of all its disks. Its output is kept like that of a node.
     pub(crate) fn start_copy(&self) -> anyhow::Result<CopiedNode> {
+        self.start_copy_on(&self.host_for_copy()?, self.settings.clone())
+    }
+
+    fn copy_home(&self) -> anyhow::Result<PathBuf> {
+        let home = self.log.parent().context("the node has no directory")?;
+        Ok(home.with_file_name(format!("node-{}-copy", self.id)))
+    }
+
+    fn host_for_copy(&self) -> anyhow::Result<Arc<dyn Host>> {
         if !self.address.ip().is_loopback() {
             return Err(Skip("starting a copy of a node needs the loopback backend").into());
         }
-        let home = self.log.parent().context("the node has no directory")?;
-        let copy_home = home.with_file_name(format!("node-{}-copy", self.id));
-        let host =
-            Loopback.hosts(&copy_home, &[u8::try_from(self.id)?])?.pop().context("there is no host")?;
-        let originals: Vec<_> = self.disks().collect();
-        let disks = self.copy_disks_to(&host, &originals)?;
+        Loopback.hosts(&self.copy_home()?, &[u8::try_from(self.id)?])?.pop().context("there is no host")
+    }
 
-        let mut settings = self.settings.clone();
+    fn start_copy_on(&self, host: &Arc<dyn Host>, mut settings: Properties) -> anyhow::Result<CopiedNode> {
+        let originals: Vec<_> = self.disks().collect();
+        let disks = self.copy_disks_to(host, &originals)?;
+
         // No proxy stands before the copy.
-        settings.insert("listeners".into(), self.setting("advertised.listeners").unwrap_or_default());
+        let advertised = self.setting("advertised.listeners").unwrap_or_default();
+        let listeners = self.setting("listeners").unwrap_or_default();
+        let name = |listener: &str| listener.split(':').next().map(str::to_owned);
+        let direct = listeners.split(',').map(|listener| {
+            advertised.split(',').find(|other| name(other) == name(listener)).unwrap_or(listener)
+        });
+        settings.insert("listeners".into(), direct.collect::<Vec<_>>().join(","));
         for key in ["listeners", "advertised.listeners", "metrics.listener"] {
             let Some(value) = settings.get_mut(key) else { continue };
             for ip in [self.address.ip(), self.peer_ip] {
@@ -68,8 +86,35 @@ impl Node {
         settings.insert("log.dirs".into(), paths.join(","));
 
         let file = host.write("server.properties", &properties::to_text(&settings))?;
-        let process = host.start(self.target.server(&file), &copy_home.join("server.log"))?;
-        Ok(CopiedNode { process, ip: host.address(), _disks: disks })
+        let process = host.start(self.target.server(&file), &self.copy_home()?.join("server.log"))?;
+        Ok(CopiedNode { process, ip: host.address(), _disks: disks, _host: Arc::clone(host) })
+    }
+}
+
+impl CopiedNode {
+    /// The status line and the body of its `/health`.
+    pub(crate) fn health(&self) -> anyhow::Result<String> {
+        metrics::get(self.ip, "/health").context("reading /health")
+    }
+}
+
+impl Cluster {
+    /// Restores a snapshot of every node at new addresses, which `controller.quorum.voters` has too. Returns the
+    /// copies and an operator of theirs.
+    pub(crate) fn restore_beside(&self) -> anyhow::Result<(Vec<CopiedNode>, Operator)> {
+        let hosts = self.nodes.iter().map(Node::host_for_copy).collect::<anyhow::Result<Vec<_>>>()?;
+        let placed = || self.nodes.iter().zip(&hosts);
+        let voters = placed()
+            .map(|(node, host)| format!("{}@{}:{}", node.id, host.address(), properties::CONTROLLER_PORT));
+        let voters = voters.collect::<Vec<_>>().join(",");
+
+        let copies = placed().map(|(node, host)| {
+            let mut settings = node.settings.clone();
+            settings.insert("controller.quorum.voters".into(), voters.clone());
+            node.start_copy_on(host, settings)
+        });
+        let addresses = placed().map(|(node, host)| (node.id, (host.address(), node.address.port()).into()));
+        Ok((copies.collect::<anyhow::Result<_>>()?, Operator::new(addresses.collect())))
     }
 }
 

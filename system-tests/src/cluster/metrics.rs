@@ -13,9 +13,15 @@ const STATE: &str = "log_directory_state{";
 
 /// Everything that a broker tells Prometheus.
 pub(super) fn scrape(broker: IpAddr) -> io::Result<String> {
+    get(broker, "/metrics")
+}
+
+/// The whole response to an HTTP request.
+pub(super) fn get(broker: IpAddr, path: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect_timeout(&SocketAddr::new(broker, PORT), TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: broker\r\nConnection: close\r\n\r\n")?;
+    stream
+        .write_all(format!("GET {path} HTTP/1.1\r\nHost: broker\r\nConnection: close\r\n\r\n").as_bytes())?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
     Ok(answer)

@@ -9,6 +9,7 @@ mod layout;
 mod link_proxy;
 mod metrics;
 mod mounted_store;
+mod names;
 mod node;
 mod properties;
 mod remote_store;
@@ -26,6 +27,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
+pub(crate) use copies::CopiedNode;
 pub(crate) use delay::DelayProxy;
 pub use disk::Disk;
 pub(crate) use disk::is_blocking;
@@ -75,6 +77,8 @@ pub(crate) struct Features {
     pub(crate) remote_storage: bool,
     /// Brokers replicate through a listener of their own, so that its address can change.
     pub(crate) internal_listener: bool,
+    /// Nodes reach each other by name. It needs `internal_listener` and network namespaces.
+    pub(crate) names: bool,
 }
 
 /// A running cluster. Dropping it ends every process and unmounts every disk.
@@ -91,6 +95,8 @@ pub struct Cluster {
     isolated: Vec<i32>,
     /// The nodes whose controller listener no other node reaches now.
     firewalled: Vec<i32>,
+    /// The addresses that nodes have left, which drop all packets.
+    former_addresses: Vec<IpAddr>,
     link_proxies: Option<LinkProxies>,
     journal: Arc<Journal>,
     // After the nodes, so that it ends after them.
@@ -145,6 +151,9 @@ impl Cluster {
             node.next = cast.next.clone().filter(|_| role != Role::Controller);
             nodes.push(node);
         }
+        if features.names {
+            names::assign(&mut nodes)?;
+        }
         let link_proxies = has_proxies.then(|| LinkProxies::start(&mut nodes)).transpose()?;
         let security = features.secure.then(|| Security::configure(&mut nodes)).transpose()?;
         // The controller is there before those who look for it.
@@ -160,6 +169,7 @@ impl Cluster {
             doubtful: Vec::new(),
             isolated: Vec::new(),
             firewalled: Vec::new(),
+            former_addresses: Vec::new(),
             link_proxies,
             journal: Arc::default(),
             store,
@@ -438,6 +448,7 @@ fn create_node(
         id: i32::from(id),
         address: SocketAddr::new(host.address(), properties::CLIENT_PORT),
         peer_ip: host.address(),
+        hosts_file: None,
         directories,
         metadata,
         properties: host.write("server.properties", &properties::to_text(&all))?,

@@ -14,7 +14,7 @@ use rustix::process::Signal;
 use super::disk::{Disk, Suspension};
 use super::events::EventSource;
 use super::wall_clock::WallClock;
-use super::{metrics, properties};
+use super::{metrics, names, properties};
 use crate::backend::{Host, Link, Process, Skip};
 use crate::target::Target;
 use crate::wait::{self, TIMEOUT, WaitError};
@@ -33,6 +33,8 @@ pub struct Node {
     pub address: SocketAddr,
     /// Where other nodes reach its controller and replication listeners.
     pub(super) peer_ip: IpAddr,
+    /// Its `/etc/hosts`, if it has one of its own.
+    pub(super) hosts_file: Option<PathBuf>,
     /// Its log directories, each a filesystem of its own size.
     pub directories: Vec<Disk>,
     /// The disk that holds its metadata.
@@ -115,6 +117,9 @@ impl Node {
         let mut command = self.target.server(&self.properties);
         if let Some(clock) = &self.clock {
             clock.give_to(&mut command);
+        }
+        if let Some(hosts) = &self.hosts_file {
+            command = names::resolving_by(hosts, &command);
         }
         let process = self.host.start(command, &self.log);
         let process = process.with_context(|| format!("starting node {}", self.id))?;
@@ -270,6 +275,11 @@ impl Node {
         let error = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "`log-dirs {}` failed: {}", arguments.join(" "), error.trim());
         Ok(output.stdout)
+    }
+
+    /// The status line and the body of its `/health`.
+    pub(crate) fn health(&self) -> anyhow::Result<String> {
+        metrics::get(self.address.ip(), "/health").context("reading /health")
     }
 
     /// Deletes the node's configuration by hand.

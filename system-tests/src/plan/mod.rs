@@ -185,6 +185,7 @@ impl Plan {
     /// The optional parts of its cluster.
     pub(crate) fn features(&self) -> Features {
         Features {
+            names: false,
             secure: self.cluster.secure,
             link_proxies: true,
             control_sockets: false,

@@ -44,7 +44,6 @@ fn an_error_names_its_line_and_cause() {
         ("\n[[steps]]", 2, "unknown key `steps` in the file"),
         ("[[step]]\ndo = “rejoin”", 2, "typographic quotes"),
         ("[[step]]\ndo = \"unmount-store\"", 2, "needs `remote_storage = true`"),
-        ("[[step]]\ndo = \"start-copy\"\nnode = 1", 2, "needs `separate_controller = true`"),
         ("[[step]]\ndo = \"follow-advice\"\nnode = 1\nrisk = \"none\"", 4, "one of lossless, "),
         ("[cluster]\nnodes = 0", 2, "from 1 to 99, found 0"),
         ("[cluster]\ndirectory_size = 96", 2, "a size from \"1MiB\""),

@@ -76,6 +76,15 @@ impl TestContext {
         message
     }
 
+    pub(crate) fn until_healthy(&self, cluster: &Cluster) -> anyhow::Result<()> {
+        self.until("no node reports a problem", || {
+            let responses =
+                cluster.nodes().iter().map(|node| node.health()).collect::<Result<Vec<_>, _>>()?;
+            let failed = responses.into_iter().find(|response| !response.starts_with("HTTP/1.1 200"));
+            Ok(failed.map_or(Probe::Ready(()), Probe::NotYet))
+        })
+    }
+
     /// Waits until every voter has the whole metadata log, and returns the active controller.
     pub(crate) fn quorum_in_sync(&self, cluster: &Cluster) -> anyhow::Result<i32> {
         self.until("every voter has caught up", || {

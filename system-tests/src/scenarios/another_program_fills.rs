@@ -29,14 +29,15 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let [first, second, third] = DOOMED;
 
     fill(context, &cluster)?;
-    delete(context, &cluster, first)?;
-    fill(context, &cluster)?;
     context.kill_all(&mut cluster)?;
     let flood = context.load(&cluster, &Load::new("flood", 1))?;
     context.directory_state(&mut cluster, 1, "saturated")?;
     context.give_up(flood);
     commit(context, &cluster, 2)?;
 
+    // From here on the program has the reserve, so commits would be refused.
+    fill(context, &cluster)?;
+    delete(context, &cluster, first)?;
     fill(context, &cluster)?;
     delete(context, &cluster, second)?;
     fill(context, &cluster)?;

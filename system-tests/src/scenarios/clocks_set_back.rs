@@ -3,11 +3,13 @@
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
+use crate::wait::Probe;
+use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "clocks-set-back",
     shows: "Setting clocks back by an hour, on one node and then on all, changes neither the leaders nor \
-            the records, also across a restart.",
+            the records, also across a restart. Groups and transactions go on after a start with a wrong time.",
     tier: Tier::Long,
     play: run,
 };
@@ -40,7 +42,27 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
     orders.go_on(context, 300)?;
     orders.verify(context, &cluster)?;
+
+    correct_after_start(context, &mut cluster)?;
     context.finish(&cluster)
+}
+
+/// The machines boot with a time that is further ahead than a record's timestamp may be.
+fn correct_after_start(context: &TestContext, cluster: &mut Cluster) -> anyhow::Result<()> {
+    set(context, cluster, &[1, 2, 3], 3 * HOUR_S)?;
+    context.kill_all(cluster)?;
+    context.create(cluster, &NewTopic::on_three_nodes("payments"))?;
+    let load =
+        Load { transaction_records: Some(10), records_per_second: Some(200), ..Load::new("payments", 3) };
+    let payments = context.load(cluster, &load)?;
+    context.progress("transactions are committed", &payments, 100)?;
+
+    set(context, cluster, &[1, 2, 3], 0)?;
+    context.progress("transactions continue", &payments, 600)?;
+    context.until("an offset is committed", || {
+        Ok(Probe::Ready(cluster.operator().commit_offsets("audit", ("payments", 3), 1, "")?))
+    })?;
+    context.verify(cluster, payments.stop(), Vec::new()).map(drop)
 }
 
 /// The nodes notice within a second, long before the producers have come far.

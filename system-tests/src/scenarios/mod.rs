@@ -1,5 +1,6 @@
 //! One scenario a file.
 
+pub(crate) mod addresses_change;
 pub(crate) mod another_program_fills;
 pub(crate) mod ballast;
 pub(crate) mod clocks_set_back;
@@ -11,6 +12,7 @@ pub(crate) mod delete_records_frees;
 pub(crate) mod deleted_everywhere;
 pub(crate) mod deleted_files;
 pub(crate) mod deletion_reaches_all;
+pub(crate) mod disks_are_copied;
 pub(crate) mod error_is_not_full;
 pub(crate) mod every_broker_fills;
 pub(crate) mod every_directory_fills;
@@ -37,6 +39,7 @@ pub(crate) mod nodes_die;
 pub(crate) mod nodes_stand_still;
 pub(crate) mod one_directory_fills;
 pub(crate) mod power_loss;
+pub(crate) mod quorum_is_kept_out;
 pub(crate) mod quota_flaps;
 pub(crate) mod reassignment_frees;
 pub(crate) mod refused_starts;

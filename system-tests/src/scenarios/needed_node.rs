@@ -1,4 +1,4 @@
-//! Someone stops a node while another one is down, as an update does that does not look.
+//! A node is stopped while another one still catches up, as in a rolling restart that does not wait.
 
 use std::time::Duration;
 
@@ -18,8 +18,12 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
+const THROTTLED: &str = "follower.replication.throttled.replicas";
+
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
+    let layout =
+        Layout::new(3, 1).directory_bytes(256 * MIB).property("controlled.shutdown.wait.ms", 120_000);
+    let mut cluster = context.cluster(&layout)?;
     context
         .create(&cluster, &NewTopic::new("orders", vec![vec![1, 2, 3]]).config("min.insync.replicas", 2))?;
     let orders = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("orders", 1) })?;
@@ -30,13 +34,21 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context
         .partitions("it is out of sync", &cluster, "orders", |partition| !partition.in_sync.contains(&3))?;
+    context.progress("the producers continue", &orders, 600)?;
+    let operator = cluster.operator();
+    context.step("throttle its replica", || {
+        operator.configure_brokers(None, &[("follower.replication.throttled.rate", "1")])?;
+        Ok(operator.configure_topic("orders", &[(THROTTLED, "0:3")])?)
+    })?;
+    context.start(&mut cluster, 3)?;
     context.step("ask node 2 to stop", || {
         cluster.node(2)?.signal(Signal::TERM);
         Ok(())
     })?;
     wait::pause(Duration::from_secs(3));
     context.progress("the producers continue", &orders, 200)?;
-    context.step("start node 3", || cluster.node(3)?.start())?;
+    anyhow::ensure!(cluster.node(2)?.is_running(), "node 2 has not waited");
+    context.step("let node 3 catch up", || Ok(operator.configure_topic("orders", &[(THROTTLED, "")])?))?;
     context.until("node 2 stops", || {
         Ok(Probe::holds(!cluster.node(2)?.is_running(), || "it runs".to_owned()))
     })?;

@@ -176,7 +176,7 @@ impl<'a> Choices<'a> {
                 let actions = [DiskAction::Copy, DiskAction::RestoreCopy];
                 vec![actions.map(|action| Action::Disk(action, self.losing_node().into(), disks)).into()]
             }
-            Feature::RunningCopy if shape.separate_controller => each(vec![self.on_node(StartCopy)]),
+            Feature::RunningCopy => each(vec![self.on_node(StartCopy)]),
             Feature::UnmountedStore if shape.remote_storage => each(
                 [StoreAction::Unmount, StoreAction::Unmount, StoreAction::Repair].map(Action::Store).into(),
             ),

@@ -133,9 +133,6 @@ impl Reader<'_, '_> {
 
     fn check_roles(&self, field: Field<'_>, action: NodeAction) -> Result<()> {
         match (action, self.plan.cluster.separate_controller) {
-            (NodeAction::StartCopy, false) => Err(field.invalid(
-                "it needs `separate_controller = true`, since no quorum tolerates two voters with one id",
-            )),
             (NodeAction::CloseControllerPort, true) => {
                 Err(field.invalid("steps cannot select a separate controller"))
             }
