@@ -242,3 +242,18 @@ async fn damage_in_a_segment_larger_than_the_reserve_can_be_dropped_while_satura
     assert_eq!(numbers(&log).await, Vec::from_iter((0..count).filter(|number| ![10, 30].contains(number))));
     manager.stop(None).await;
 }
+
+#[tokio::test]
+async fn a_follower_copies_what_its_leader_accepts_last() {
+    let disk = disk(32 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let offsets = create(&manager, "__consumer_offsets", LogConfig::default()).await;
+    fill(&create(&manager, "topic", LogConfig::default()).await, 0).await;
+    let tombstones = || storage::Incoming::from(batch(0, 4000)).freeing_space();
+    while offsets.append_leader(tombstones(), LeaderEpoch(0), Origin::Coordinator).await.is_ok() {}
+
+    let mut copy = BatchBuilder::new(offsets.end_offset()).leader_epoch(LeaderEpoch(0));
+    copy.append(storage::now_ms(), Some(b"key"), Some(&[0; 4000]));
+    offsets.append_follower_from_reserve(copy.build(), LeaderEpoch(0)).await.unwrap();
+    manager.stop(None).await;
+}

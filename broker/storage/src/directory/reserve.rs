@@ -31,11 +31,11 @@ pub(crate) enum ReserveUse {
     NewLog,
     /// The records that a coordinator writes.
     Coordination,
-    /// The records of an internal topic that the leader has accepted.
-    Replication,
     /// The records after which space can be freed: transaction markers and decisions, tombstones, and snapshots
     /// of share state.
     Completion,
+    /// The records of an internal topic that the leader has accepted, and the markers of any topic.
+    Replication,
 }
 
 /// The free space at which each use stops.
@@ -57,9 +57,9 @@ impl Levels {
     const fn floor_bytes(self, purpose: ReserveUse) -> u64 {
         match purpose {
             ReserveUse::CatchUp => 5 * self.share_bytes,
-            ReserveUse::NewLog | ReserveUse::Coordination => 3 * self.share_bytes + self.share_bytes / 4,
-            ReserveUse::Replication => 3 * self.share_bytes + self.share_bytes / 8,
-            ReserveUse::Completion => 3 * self.share_bytes,
+            ReserveUse::NewLog | ReserveUse::Coordination => 3 * self.share_bytes + self.share_bytes / 2,
+            ReserveUse::Completion => 3 * self.share_bytes + self.share_bytes / 4,
+            ReserveUse::Replication => 3 * self.share_bytes,
         }
     }
 
@@ -181,8 +181,9 @@ impl LogDirectory {
             step_bytes == 0 || step_bytes + levels.share_bytes <= free_bytes,
             "a step takes the space that is left to deletion"
         );
-        let step_bytes =
-            if self.state() == State::Online { step_bytes.max(free_bytes / 2) } else { step_bytes };
+        // A directory that lacks only inodes has bytes beyond its reserve.
+        let kept_bytes = if self.state() == State::Online { 0 } else { self.ballast.size_bytes() };
+        let step_bytes = step_bytes.max(free_bytes.saturating_sub(kept_bytes) / 2);
         crate::simulation::current()
             .map_or(step_bytes, |environment| step_bytes.min(environment.step_bytes_max()))
     }
@@ -215,10 +216,10 @@ mod tests {
     fn appends_and_a_step_together_leave_deletion_its_share() {
         for ballast_bytes in [0, 1 << 20, 40 << 20, 1 << 30] {
             let levels = Levels::of(ballast_bytes);
-            let after_appends = levels.floor_bytes(ReserveUse::Completion);
+            let after_appends = levels.floor_bytes(ReserveUse::Replication);
             let uses = [
-                ReserveUse::Completion,
                 ReserveUse::Replication,
+                ReserveUse::Completion,
                 ReserveUse::Coordination,
                 ReserveUse::CatchUp,
             ];

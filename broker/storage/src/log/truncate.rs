@@ -226,7 +226,7 @@ impl Log {
         match io::rename(&kind.path(&self.folder, offset), &deleted) {
             Err(error) if io::is_not_found(&error) => {}
             // A copy-on-write filesystem needs space for a rename.
-            Err(error) if io::is_full(&error) => io::remove(&kind.path(&self.folder, offset))?,
+            Err(error) if io::is_full(&error) => io::remove_to_free(&kind.path(&self.folder, offset))?,
             result => {
                 result?;
                 self.deleted.push((deleted, now_ms));

@@ -43,9 +43,7 @@ impl PartitionLog {
     ) -> Result<Appended, PartitionError> {
         let are_markers =
             || Batches::new(batches.clone()).flatten().all(|batch| batch.header.attributes.is_control());
-        let purpose = if are_markers() {
-            ReserveUse::Completion
-        } else if self.0.name.topic.is_internal() {
+        let purpose = if self.0.name.topic.is_internal() || are_markers() {
             ReserveUse::Replication
         } else {
             ReserveUse::CatchUp

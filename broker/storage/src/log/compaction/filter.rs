@@ -1,6 +1,6 @@
 //! Selects the records of a batch that compaction retains.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use bytes::Bytes;
 use wire::batch::{Batch, BatchBuilder, BatchHeader, Record, RecordError};
@@ -24,6 +24,8 @@ pub(super) struct Filter<'a> {
     pub(super) keys: &'a Keys,
     pub(super) transactions: Transactions,
     pub(super) last_of_producers: &'a LastOfProducers,
+    /// The producers whose markers stay, because a recovery may have to replay them.
+    pub(super) open_in_snapshots: &'a BTreeSet<ProducerId>,
     /// The keys are those of the records before this offset; what comes later stays.
     pub(super) end_offset: Offset,
     pub(super) now_ms: i64,
@@ -96,7 +98,10 @@ impl Filter<'_> {
             return (stays.then(|| batch.bytes.clone()), None);
         };
         let (ends_records, aborted) = self.transactions.end(header, marker);
-        if ends_records || header.base_offset >= self.end_offset {
+        if ends_records
+            || header.base_offset >= self.end_offset
+            || self.open_in_snapshots.contains(&header.producer_id)
+        {
             return (Some(batch.bytes.clone()), aborted);
         }
         if self.is_past_horizon(header) {

@@ -25,13 +25,14 @@ pub(crate) use steps::Step;
 pub(super) use swap::{complete as complete_swap, finish_interrupted};
 pub(super) use upgrade::upgrade;
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use wire::batch::{Batch, BatchError};
-use wire::ids::Offset;
+use wire::ids::{Offset, ProducerId};
 
 use super::names::Kind;
 use super::roll::is_countable;
@@ -60,6 +61,8 @@ pub struct Compaction {
     open: Open,
     last_of_producers: LastOfProducers,
     aborted: Vec<AbortedTransaction>,
+    /// The producers whose markers a recovery may have to replay.
+    open_in_snapshots: BTreeSet<ProducerId>,
     now_ms: i64,
     keeps_tombstones: bool,
     damage_count: u64,
@@ -220,6 +223,7 @@ impl Log {
                 .map(|(id, p)| (id, (p.epoch, p.last_offset())))
                 .collect(),
             aborted: Vec::new(),
+            open_in_snapshots: BTreeSet::new(),
             shared: self.shared.clone(),
             now_ms,
             // A tombstone behind an open transaction may apply to its records.
@@ -309,7 +313,7 @@ impl Compaction {
     fn write(mut self, memory_bytes: usize, stop: &AtomicBool) -> Result<Compacted, CompactionError> {
         // Lowered where there is no room for all keys.
         let next_offset = self.end_offset;
-        self.aborted = aborted::between(&self.shared, Offset(0), next_offset)??;
+        self.read_transactions(next_offset)?;
         let keys = self.read_keys(memory_bytes, stop)?;
         let mut filter = self.filter(&keys, Transactions::new(&self.aborted, &self.open));
         let mut groups = Vec::new();
@@ -329,6 +333,13 @@ impl Compaction {
         Ok(self.result(groups, self.end_offset))
     }
 
+    fn read_transactions(&mut self, end_offset: Offset) -> Result<(), CompactionError> {
+        self.aborted = aborted::between(&self.shared, Offset(0), end_offset)??;
+        let base_offsets: Vec<_> = self.shared.read().segments().map(|segment| segment.base_offset).collect();
+        self.open_in_snapshots = transactions::open_in_snapshots(&self.folder, &base_offsets)?;
+        Ok(())
+    }
+
     fn result(&self, groups: Vec<Group>, end_offset: Offset) -> Compacted {
         Compacted {
             groups,
@@ -343,6 +354,7 @@ impl Compaction {
             keys,
             transactions,
             last_of_producers: &self.last_of_producers,
+            open_in_snapshots: &self.open_in_snapshots,
             end_offset: self.end_offset,
             now_ms: self.now_ms,
             keeps_tombstones: self.keeps_tombstones,

@@ -14,7 +14,6 @@ use super::keys::Keys;
 use super::output::Output;
 use super::transactions::Transactions;
 use super::{Compacted, Compaction, CompactionError, Group, for_each_batch, swap};
-use crate::log::aborted;
 use crate::log::roll::is_countable;
 use crate::log::segment::Segment;
 
@@ -71,7 +70,7 @@ impl Compaction {
         let generation = self.shared.read().generation;
         // The last segment may reach beyond the part that is cleaned, and keeps its index entries there.
         let (_, end_offset) = self.shared.read().segment_at(self.end_offset.plus(-1));
-        self.aborted = aborted::between(&self.shared, Offset(0), end_offset)??;
+        self.read_transactions(end_offset)?;
         let keys = self.read_keys(memory_bytes, stop)?;
         let segments = std::mem::take(&mut self.segments);
         let next_offset = segments.first().map_or(self.end_offset, |first| first.base_offset);

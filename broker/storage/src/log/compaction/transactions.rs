@@ -2,11 +2,15 @@
 //! left.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use wire::batch::{BatchHeader, Marker};
 use wire::ids::{Offset, ProducerId};
 
-use crate::log::AbortedTransaction;
+use crate::FileError;
+use crate::log::names::Kind;
+use crate::log::producers::Producers;
+use crate::log::{AbortedTransaction, io};
 
 /// The first offset of each producer's open transaction.
 pub(super) type Open = BTreeMap<ProducerId, Offset>;
@@ -49,4 +53,24 @@ impl Transactions {
         let aborted = self.aborted.remove(&header.base_offset);
         (had_records, aborted.filter(|_| had_records && !marker.committed))
     }
+}
+
+/// The producers with an open transaction in any snapshot, if a segment lacks its own. The state there is then
+/// replayed from an earlier snapshot, and without its marker such a transaction would stay open for good.
+pub(super) fn open_in_snapshots(
+    folder: &Path,
+    base_offsets: &[Offset],
+) -> Result<BTreeSet<ProducerId>, FileError> {
+    let files = io::list(folder)?.into_iter().filter_map(|name| Kind::parse(&name));
+    let snapshots: BTreeSet<_> =
+        files.filter_map(|(offset, kind)| (kind == Kind::Snapshot).then_some(offset)).collect();
+    let mut open = BTreeSet::new();
+    if base_offsets.iter().skip(1).all(|offset| snapshots.contains(offset)) {
+        return Ok(open);
+    }
+    for offset in snapshots {
+        let producers = Producers::load(folder, offset)?.unwrap_or_default();
+        open.extend(producers.iter().filter_map(|(id, producer)| producer.transaction_start.map(|_| id)));
+    }
+    Ok(open)
 }

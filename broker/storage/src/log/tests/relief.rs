@@ -244,6 +244,38 @@ fn a_split_behind_deleted_damage_keeps_the_other_records() {
     assert_eq!(committed(&recover(log)), before);
 }
 
+#[test]
+fn a_marker_stays_while_recovery_would_start_from_a_snapshot_with_its_transaction_open() {
+    let folder = in_memory();
+    let mut log = with_open_transaction(&folder, &[], &[]);
+    log = reopen(log, true);
+    let marker = wire::batch::Marker { committed: true, coordinator_epoch: 0 };
+    let marker = BatchBuilder::marker(ProducerId(2), wire::ids::ProducerEpoch(0), marker, NOW_MS);
+    log.append_leader(marker, EPOCH, Origin::Coordinator, NOW_MS).unwrap();
+    append(&mut log, &["newer\u{1}"]);
+
+    // The transaction's producer expires, and the others make each snapshot too large for a saturated directory.
+    let days_ms = |days: i64| NOW_MS + days * 86_400_000;
+    log.producers.expire(days_ms(2), 86_400_000);
+    for round in 1..=3 {
+        for producer in 0..100 {
+            let id = ProducerId(100 * round + producer);
+            let mut batch = BatchBuilder::new(Offset(0)).producer(id, wire::ids::ProducerEpoch(0), 0);
+            batch.append(NOW_MS, Some(b"z"), Some(b"value"));
+            log.append_leader(batch.build(), EPOCH, Origin::Client, NOW_MS).unwrap();
+        }
+        log.reader().set_high_watermark(log.reader().end_offset());
+        log.roll_sparingly(NOW_MS).unwrap();
+        let plan = log.plan_compaction(days_ms(round)).unwrap().unwrap();
+        let compacted = plan.run(1 << 20, &RUN).unwrap();
+        assert!(log.install(compacted, NOW_MS).unwrap());
+    }
+
+    let reader = recover(log).reader();
+    reader.set_high_watermark(reader.end_offset());
+    assert_eq!(reader.last_stable_offset(), reader.end_offset());
+}
+
 /// A log with a transaction of producer 2 for the key 1 that stays open, between two series of writes.
 fn with_open_transaction(folder: &TempDir, earlier: &[Write], later: &[Write]) -> Log {
     let mut log = create(folder, LogConfig { segment_bytes: 1 << 20, ..config() });
