@@ -7,9 +7,11 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 use wire::ids::BrokerId;
 
-/// A tagged field of a refused registration: the registered process is running, on the same directories.
+/// A tagged field of a refused registration: the registered process is running, on the same directories. A request
+/// asks for it by the same tag.
 pub(crate) const IS_COPY_TAG: i32 = 10_967;
-/// A tagged field of a heartbeat's response: the active controller's problems, as a JSON array of strings.
+/// A tagged field of a heartbeat's response: the active controller's problems, as a JSON array of strings. A request
+/// asks for it by the same tag.
 pub(crate) const PROBLEMS_TAG: i32 = 10_968;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
@@ -62,8 +64,8 @@ impl Identity {
         let id = self.id;
         if self.is_copy() {
             return Some(format!(
-                "another process was running as broker {id}, and these log directories are a copy of its own; this \
-                 one stays out of the cluster until it is restarted"
+                "another process was running as broker {id}, and one of the two is a copy; this broker \
+                 stays out of the cluster until it is restarted"
             ));
         }
         self.is_duplicate().then(|| format!("another process is registered as broker {id}"))

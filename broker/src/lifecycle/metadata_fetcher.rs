@@ -89,6 +89,9 @@ pub(super) struct MetadataFetcher {
     pub(super) connector: Connector,
     /// Where controllers may be found: `host:port`.
     pub(super) bootstrap: Vec<Arc<str>>,
+    /// The voters' stored addresses that the configuration replaces; unknown until the metadata is whole. In a
+    /// restored backup they are those of the original cluster.
+    pub(super) superseded: Option<BTreeSet<Arc<str>>>,
     pub(super) active: watch::Sender<Option<ActiveController>>,
     pub(super) metadata: watch::Sender<Metadata>,
     pub(super) replay: Replay,
@@ -105,7 +108,10 @@ impl MetadataFetcher {
         loop {
             if others.is_empty() {
                 // All that it was started with may have been replaced since.
-                others.extend(self.bootstrap.iter().cloned().chain(self.replay.controllers()));
+                let stored = self.replay.controllers().filter(|address| {
+                    self.superseded.as_ref().is_some_and(|superseded| !superseded.contains(address))
+                });
+                others.extend(self.bootstrap.iter().cloned().chain(stored));
             }
             let Some(address) = next.take().or_else(|| others.pop_first()) else { return };
             let before = self.replay.applied();
@@ -245,6 +251,11 @@ impl MetadataFetcher {
     fn take(&mut self, records: Bytes, committed: Offset) -> Result<(), ReplayError> {
         self.replay.take(records, committed)?;
         let offset = self.replay.applied().offset;
+        if committed == offset && self.superseded.is_none() {
+            let stored: BTreeSet<_> = self.replay.controllers().collect();
+            let is_list_complete = BTreeSet::from_iter(&self.bootstrap).len() >= stored.len();
+            self.superseded = Some(if is_list_complete { stored } else { BTreeSet::new() });
+        }
         if committed >= offset {
             self.metadata.send_if_modified(|shown| {
                 let has_changed = (shown.offset, shown.committed) != (offset, committed);
@@ -370,6 +381,7 @@ mod tests {
             cluster_id: String::new(),
             client_id: String::new(),
             bootstrap: Vec::new(),
+            superseded: None,
             connector: Connector::default(),
             active: watch::Sender::new(None),
             metadata: published,

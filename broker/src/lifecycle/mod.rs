@@ -91,6 +91,7 @@ impl Lifecycle {
             client_id,
             connector: to_controllers,
             bootstrap: config.controllers.iter().map(|address| address.as_str().into()).collect(),
+            superseded: None,
             active,
             metadata: published,
             replay: replay::Replay::default(),

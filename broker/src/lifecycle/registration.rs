@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -303,6 +304,7 @@ impl Registrar {
             .with_features(features.collect())
             .with_rack(self.config.rack.as_deref().map(text))
             .with_log_dirs(log_dirs)
+            .with_unknown_tagged_field(IS_COPY_TAG, Bytes::new())
             .with_previous_broker_epoch(self.config.previous_epoch.map_or(-1, |epoch| epoch.0))
     }
 
@@ -325,7 +327,8 @@ impl Registrar {
             .with_current_metadata_offset(offset.0 - 1)
             .with_want_fence(!can_lead)
             .with_want_shut_down(state == State::Leaving)
-            .with_offline_log_dirs(lost);
+            .with_offline_log_dirs(lost)
+            .with_unknown_tagged_field(PROBLEMS_TAG, Bytes::new());
         let request = BrokerHeartbeat::new(request, directories.cordoned.clone());
         let BrokerHeartbeatReply(response) = self.controllers.call(request).await?;
         match ResponseError::try_from_code(response.error_code) {

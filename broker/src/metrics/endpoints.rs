@@ -65,7 +65,9 @@ impl Endpoints {
 
     pub(super) fn health(&self) -> Result<(), String> {
         let health = Arc::clone(&self.checks.lock().health);
-        let reasons: Vec<_> = health().err().into_iter().chain(self.problems()).collect();
+        let (failure, problems) = (health().err(), self.problems());
+        let failure = failure.filter(|failure| !problems.contains(failure));
+        let reasons: Vec<_> = failure.into_iter().chain(problems).collect();
         if reasons.is_empty() { Ok(()) } else { Err(reasons.join("; ")) }
     }
 

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{Endpoints, Health};
+use crate::network::descriptors::{self, Priority};
 
 /// A connection is closed after this long without a request. It exceeds the usual scrape intervals.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(150);
@@ -46,6 +47,9 @@ pub(crate) async fn serve_endpoints(
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
+        if !descriptors::may_keep(&stream, Priority::Cluster) {
+            continue;
+        }
         let (endpoints, scraping) = (Arc::clone(&endpoints), Arc::clone(&scraping));
         let service =
             service_fn(move |request| respond(request, Arc::clone(&endpoints), Arc::clone(&scraping)));

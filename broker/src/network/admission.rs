@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::os::fd::RawFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -13,6 +12,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::connection_limits::ConnectionLimits;
+use super::descriptors::Priority;
 
 /// The part of `RLIMIT_AS` that the memory budget may be. Buffers grow by doubling, and a request and a
 /// response may each exceed the budget.
@@ -20,10 +20,6 @@ const ADDRESS_SPACE_DIVISOR: u64 = 8;
 /// Responses may take half of the budget, but at least this much, so that a small budget does not disconnect
 /// slow consumers.
 const RESPONSE_BYTES_MIN: usize = 16 << 20;
-
-/// Clients leave this part of `RLIMIT_NOFILE` to the quorum, to replication and to new segments.
-const KEPT_DESCRIPTORS_DIVISOR: u64 = 8;
-const KEPT_DESCRIPTORS_MAX: u64 = 1024;
 
 /// The limits of a broker or of a controller, over all its listeners.
 #[derive(Clone, Copy, Debug)]
@@ -140,14 +136,14 @@ impl Admission {
         dynamic.as_mut().map_or(Duration::ZERO, |(limits, turn)| limits.delay(listener, turn, Instant::now()))
     }
 
-    /// Whether a new connection may keep its descriptor. The kernel hands out the lowest free one, so all below it
-    /// are in use.
-    pub(super) fn may_keep(&self, listener: &str, descriptor: RawFd) -> bool {
-        let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
-        let kept = (limit / KEPT_DESCRIPTORS_DIVISOR).min(KEPT_DESCRIPTORS_MAX);
-        u64::from(descriptor.unsigned_abs()) < limit - kept
-            || self.is_controller
-            || self.dynamic.lock().as_ref().is_some_and(|(limits, _)| limits.is_inter_broker(listener))
+    /// The claim of a listener's connections to the last file descriptors.
+    pub(super) fn priority(&self, listener: &str) -> Priority {
+        if self.is_controller {
+            return Priority::Quorum;
+        }
+        let is_inter_broker =
+            self.dynamic.lock().as_ref().is_some_and(|(limits, _)| limits.is_inter_broker(listener));
+        if is_inter_broker { Priority::Cluster } else { Priority::Client }
     }
 
     /// A place for a connection from `ip`, if there is one.

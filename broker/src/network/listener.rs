@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -162,7 +161,7 @@ impl Listener {
                 tracing::debug!(listener = %self.name, peer = %address, "closed a connection: connection_creation_rate exceeded");
                 continue;
             };
-            if !server.admission.may_keep(&self.name, stream.as_raw_fd()) {
+            if !super::descriptors::may_keep(&stream, server.admission.priority(&self.name)) {
                 tracing::warn!(listener = %self.name, peer = %address, "closed a connection: the limit of open files is near");
                 continue;
             }

@@ -6,6 +6,7 @@ mod backoff;
 mod connection;
 mod connection_limits;
 pub(crate) mod connector;
+pub(crate) mod descriptors;
 mod error_codes;
 mod listener;
 mod login;

@@ -61,7 +61,9 @@ impl ServedMetrics {
         registry.register_collector(Box::new(collector));
         let requests = ServerMetrics::new(&mut registry, ControllerNode::APIS);
         let controller = Arc::clone(controller);
-        self.add_problems(Arc::new(move || controller.problems()));
+        self.add_problems(Arc::new(move || {
+            controller.conflict().into_iter().chain(controller.problems()).collect()
+        }));
         self.endpoints.publish(registry);
         requests
     }

@@ -1,6 +1,7 @@
 //! A quorum whose voters are found through `controller.quorum.bootstrap.servers`.
 
 use std::process::Command;
+use std::time::Duration;
 
 use rustix::process::Signal;
 use wire::ids::DirectoryId;
@@ -21,7 +22,7 @@ async fn started() -> [Process; 3] {
         node.variables.retain(|(name, _)| name != "KAFKA_CONTROLLER_QUORUM_VOTERS");
         node.set(&[
             ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &servers),
-            ("KAFKA_BROKER_SESSION_TIMEOUT_MS", "4000"),
+            ("KAFKA_BROKER_SESSION_TIMEOUT_MS", "7000"),
         ]);
         node.spawn(&["container", "--", &voters]);
     }
@@ -56,8 +57,12 @@ fn copy_of(node: &Process, is_running: bool) -> Process {
 
 fn start_together(nodes: &mut [Process]) {
     let servers = servers(nodes);
+    start_together_with(nodes, &servers);
+}
+
+fn start_together_with(nodes: &mut [Process], servers: &str) {
     for node in nodes {
-        node.set(&[("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &servers)]);
+        node.set(&[("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", servers)]);
         node.start();
     }
 }
@@ -89,7 +94,7 @@ async fn a_copy_of_a_running_node_is_reported_and_takes_no_place() {
     let mut nodes = started().await;
     let mut copy = copy_of(&nodes[1], true);
     copy.start();
-    copy.until_response("/health", 503, "are a copy of its own").await;
+    copy.until_response("/health", 503, "this broker stays out").await;
     let is_reported = |status: &_| {
         has_problem(status, "two processes claim to be broker 2")
             && has_problem(status, "two processes claim to be controller 2")
@@ -129,4 +134,35 @@ async fn a_backup_starts_beside_its_cluster() {
     for (broker, node) in after["brokers"].as_array().unwrap().iter().zip(&nodes) {
         assert_eq!((&broker["address"], &broker["fenced"]), (&node.address().into(), &false.into()));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_node_does_not_join_the_original_cluster_in_place_of_one_that_is_down() {
+    let mut nodes = started().await;
+    let mut restored = nodes.each_ref().map(|node| copy_of(node, true));
+    nodes[2].stop(Signal::KILL).await;
+    let servers = servers(&restored);
+    restored[2].set(&[("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &servers)]);
+    restored[2].start();
+    let is_missed = |status: &_| has_problem(status, "controller 3 does not respond");
+    nodes[0].until_status("the original misses its third voter", is_missed).await;
+
+    start_together_with(&mut restored[..2], &servers);
+    until_healthy(&restored).await;
+    let status = nodes[0].until_status("it still does", is_missed).await;
+    assert_eq!(status["brokers"][2]["address"], nodes[2].address());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_paused_controller_keeps_its_place() {
+    let nodes = started().await;
+    nodes[2].signal(Signal::STOP);
+    let mut copy = copy_of(&nodes[2], false);
+    copy.start();
+    // Longer than the others wait for one response of the original.
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    nodes[2].signal(Signal::CONT);
+    copy.until_response("/health", 503, "stays out of the quorum").await;
+    drop(copy);
+    until_healthy(&nodes).await;
 }

@@ -44,6 +44,10 @@ async fn clients_leave_the_controller_its_descriptors() {
     prlimit(Some(node.pid()), Resource::Nofile, Rlimit { current: Some(256), maximum: Some(256) }).unwrap();
     let _clients = connections(&node, 300).await;
     node.until_logged(&["the limit of open files is near"]).await;
+    let mut scrapers = Vec::new();
+    for _ in 0..100 {
+        scrapers.push(TcpStream::connect((&*node.host, 9404)).await.unwrap());
+    }
     controller_responds(&node).await;
 }
 

@@ -32,7 +32,7 @@ fn start_copy(context: &TestContext) -> anyhow::Result<()> {
         context.step(&format!("start a copy of node {leader}"), || cluster.find(leader)?.start_copy())?;
     context.until("the copy knows what it is", || {
         let health = copy.health()?;
-        Ok(Probe::holds(health.contains("are a copy of its own"), || health))
+        Ok(Probe::holds(health.contains("this broker stays out"), || health))
     })?;
     context.until("the cluster reports both conflicts", || {
         let health = cluster.find(leader % 3 + 1)?.health()?;

@@ -3,7 +3,7 @@
 //! The configuration comes first, because the addresses in the quorum's files may be outdated, or belong to the
 //! cluster that a backup was taken from.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use wire::ids::BrokerId;
 
@@ -16,6 +16,12 @@ pub(crate) struct AddressBook {
     bootstrap: Vec<String>,
     /// Where each controller says that it is.
     announced: BTreeMap<BrokerId, String>,
+    /// This controller's own address.
+    own: String,
+    /// The id of the controller at each bootstrap server, as far as it is known.
+    owners: BTreeMap<String, BrokerId>,
+    /// The addresses that an operator has given with AddRaftVoter.
+    added: BTreeSet<String>,
     /// What was announced at each configured address.
     aliases: BTreeMap<String, String>,
     /// The stored addresses have led to a cluster in which another process has this controller's id.
@@ -27,10 +33,36 @@ impl AddressBook {
         Self { voters, bootstrap, ..Self::default() }
     }
 
+    pub(super) fn set_own(&mut self, id: BrokerId, address: &str) {
+        address.clone_into(&mut self.own);
+        self.note_owner(address, id);
+    }
+
+    pub(super) fn add(&mut self, address: String) {
+        self.added.insert(address);
+    }
+
+    fn note_owner(&mut self, address: &str, id: BrokerId) {
+        if self.bootstrap.iter().any(|server| server == address) {
+            self.owners.insert(address.to_owned(), id);
+        }
+    }
+
+    /// A list of bootstrap servers that has this controller's address names the others by theirs. A stored address
+    /// that it lacks is then dialled only if no entry of it can be that controller's new address.
+    fn trusts(&self, id: BrokerId, stored: &str) -> bool {
+        let is_another = |server: &String| self.owners.get(server).is_some_and(|owner| *owner != id);
+        let is_unlisted = !self.bootstrap.contains(&self.own) || self.bootstrap.iter().all(is_another);
+        self.added.contains(stored)
+            || self.bootstrap.iter().any(|server| server == stored)
+            || (is_unlisted && !self.voters.contains_key(&id) && !self.distrusts_stored)
+    }
+
     /// The addresses to try for a controller, the most trusted first.
-    pub(super) fn candidates(&self, id: BrokerId, stored: Option<&str>) -> Vec<String> {
+    pub(super) fn candidates(&mut self, id: BrokerId, stored: Option<&str>) -> Vec<String> {
+        stored.inspect(|stored| self.note_owner(stored, id));
         let announced = self.announced.get(&id).map(String::as_str);
-        let stored = stored.filter(|_| !self.voters.contains_key(&id) && !self.distrusts_stored);
+        let stored = stored.filter(|stored| self.trusts(id, stored));
         let mut candidates = Vec::<String>::new();
         for address in [self.configured(id), stored, announced].into_iter().flatten() {
             if !candidates.iter().any(|known| known == address) {
@@ -41,7 +73,7 @@ impl AddressBook {
     }
 
     /// The addresses at which the first process that responds is controller `id`, for a claimant at `claimed`.
-    pub(super) fn witnesses(&self, id: BrokerId, stored: Option<&str>, claimed: &str) -> Vec<String> {
+    pub(super) fn witnesses(&mut self, id: BrokerId, stored: Option<&str>, claimed: &str) -> Vec<String> {
         let mut candidates = self.candidates(id, stored);
         if self.bootstrap.iter().any(|server| server == claimed) {
             candidates.retain(|address| address != claimed);
@@ -69,6 +101,7 @@ impl AddressBook {
     /// Records that controller `id` has responded at `dialled`, and announces `address`.
     pub(super) fn reached(&mut self, dialled: &str, id: BrokerId, address: &str) {
         self.announce(id, address);
+        self.note_owner(dialled, id);
         if self.is_configured(dialled) {
             self.aliases.insert(dialled.to_owned(), address.to_owned());
         }
@@ -82,6 +115,7 @@ impl AddressBook {
     pub(super) fn announce(&mut self, id: BrokerId, address: &str) {
         if !address.is_empty() {
             self.announced.insert(id, address.to_owned());
+            self.note_owner(address, id);
         }
     }
 
@@ -109,6 +143,18 @@ mod tests {
         assert_eq!(book.candidates(BrokerId(4), Some("added:1")), ["added:1"]);
         book.announce(TWO, "moved:1");
         assert_eq!(book.candidates(TWO, Some("old:1")), ["new:1", "moved:1"]);
+    }
+
+    #[test]
+    fn a_stored_address_is_dialled_only_if_the_list_has_no_place_for_its_controller() {
+        let mut book = AddressBook::new(BTreeMap::new(), vec!["new:1".to_owned(), "new:2".to_owned()]);
+        book.set_own(BrokerId(1), "new:1");
+        assert!(book.candidates(TWO, Some("old:2")).is_empty());
+        assert!(book.candidates(BrokerId(3), Some("unlisted:3")).is_empty());
+
+        book.reached("new:2", TWO, "new:2");
+        assert_eq!(book.candidates(TWO, Some("old:2")), ["new:2"]);
+        assert_eq!(book.candidates(BrokerId(3), Some("unlisted:3")), ["unlisted:3"]);
     }
 
     #[test]

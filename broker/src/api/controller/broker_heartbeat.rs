@@ -17,13 +17,14 @@ pub(super) async fn handle(
 ) -> Answer<BrokerHeartbeatReply> {
     let arrived_at = Instant::now();
     let id = BrokerId(request.0.broker_id.0);
+    let wants_problems = request.0.unknown_tagged_fields.contains_key(&PROBLEMS_TAG);
     match decisions::handle(node, context, request.0).await {
         Answer::Now(mut response) => {
             if response.error_code == 0 {
                 node.broker_claims.heartbeat(id, arrived_at);
             }
             let problems = node.problems();
-            if !problems.is_empty() {
+            if wants_problems && !problems.is_empty() {
                 response
                     .unknown_tagged_fields
                     .insert(PROBLEMS_TAG, serde_json::json!(problems).to_string().into());

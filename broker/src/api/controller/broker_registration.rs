@@ -31,7 +31,8 @@ pub(super) async fn handle(
 
     let id = BrokerId(broker);
     let incarnation = request.incarnation_id;
-    let shares_directory = shares_directory(node, &request);
+    let may_be_copy =
+        request.unknown_tagged_fields.contains_key(&IS_COPY_TAG) && shares_directory(node, &request);
     match node.controller.decide(|draft| register(draft, request)).await {
         Ok(Ok(epoch)) => {
             node.broker_claims.registered(id, incarnation);
@@ -42,7 +43,7 @@ pub(super) async fn handle(
             let is_conflict = refusal.error == ResponseError::DuplicateBrokerRegistration
                 && node.broker_claims.refused(id, incarnation, Instant::now());
             let mut response = refused(refusal.error);
-            if is_conflict && shares_directory {
+            if is_conflict && may_be_copy {
                 response.unknown_tagged_fields.insert(IS_COPY_TAG, Bytes::new());
             }
             response

@@ -9,12 +9,7 @@ use super::ControllerNode;
 impl ControllerNode {
     /// The reason why the controller is out of the quorum, if it is.
     pub(crate) fn health(&self) -> Result<(), String> {
-        if self.peers.is_withdrawn() || (self.peers.was_refused() && !self.member.has_leader()) {
-            return Err(format!(
-                "another process was running as controller {}, and this metadata directory is a copy of its own",
-                self.id
-            ));
-        }
+        self.conflict().map_or(Ok(()), Err)?;
         let reason = match self.member.storage_state() {
             StorageState::Online | StorageState::Bootstrapping => return Ok(()),
             StorageState::Repairing => "is being repaired from the other controllers",
@@ -24,12 +19,26 @@ impl ControllerNode {
         Err(format!("the controller's metadata directory {reason}"))
     }
 
+    /// The reason why this process has left its node id to another one, if it has.
+    pub(crate) fn conflict(&self) -> Option<String> {
+        (self.peers.is_withdrawn() || (self.peers.was_refused() && !self.member.has_leader())).then(|| {
+            format!(
+                "another process was running as controller {}, and one of the two is a copy; this one stays out of \
+                 the quorum until it is restarted",
+                self.id
+            )
+        })
+    }
+
     /// What needs an operator, although this controller works.
     pub(crate) fn problems(&self) -> Vec<String> {
         let brokers = self.broker_claims.conflicts(Instant::now());
         let brokers = brokers.into_iter().map(|id| format!("two processes claim to be broker {id}"));
-        let controllers =
-            self.peers.conflicts().into_iter().map(|id| format!("two processes claim to be controller {id}"));
+        let controllers = self
+            .controller_claims
+            .conflicts()
+            .into_iter()
+            .map(|id| format!("two processes claim to be controller {id}"));
         let differences = self.peers.address_differences(&self.member.voters());
         let differences = differences.into_iter().map(|(id, configured, stored)| {
             format!("node {} has controller {id} at {configured}, the quorum at {stored}", self.id)

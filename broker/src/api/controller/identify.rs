@@ -4,7 +4,7 @@
 //! receiver of a claim asks whoever is at that controller's address, and refuses the claim if it is another process.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kafka_protocol::protocol::Request;
@@ -15,10 +15,13 @@ use wire::client::{CallError, Client};
 use wire::ids::BrokerId;
 
 use super::ControllerNode;
+use super::controller_claims::Decision;
 use crate::network::{Answer, RequestContext, opaque_message};
 
 /// The interval of claims while a controller has no leader, or its addresses differ from the stored ones.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval otherwise. A copy that was accepted while its original was silent so learns of its return.
+const SETTLED_CLAIM_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A [`Claim`] in JSON.
 #[derive(Clone, Debug, PartialEq)]
@@ -53,6 +56,11 @@ impl Process {
     pub(super) fn is(&self, id: BrokerId, voter: &Voter) -> bool {
         (id == BrokerId::NONE || id.0 == self.id) && voter.is_in(self.directory) && !self.is_withdrawn
     }
+
+    /// Whether it runs under the other's cluster id and node id.
+    pub(super) fn is_namesake_of(&self, other: &Self) -> bool {
+        (&self.cluster_id, self.id) == (&other.cluster_id, other.id) && !self.is_withdrawn
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -67,6 +75,8 @@ pub(super) struct Verdict {
     pub(super) receiver: Process,
     /// Another running process has the sender's id and directory id.
     pub(super) is_duplicate: bool,
+    /// The receiver cannot tell yet.
+    pub(super) is_undecided: bool,
 }
 
 /// Sends a claim. A controller of an earlier release gives no verdict.
@@ -86,23 +96,32 @@ pub(super) async fn handle(
     let Ok(Claim { sender }) = serde_json::from_slice(&json) else {
         return Answer::Disconnect("a controller's claim is malformed".to_owned());
     };
-    let is_duplicate = match sender.filter(|sender| sender.cluster_id == node.cluster_id) {
+    let decision = match sender.filter(|sender| sender.cluster_id == node.cluster_id) {
         Some(sender) => {
             let stored = node.member.voters().into_iter().find(|state| state.id.0 == sender.id);
-            node.peers.judge(&sender, stored.map(|state| state.voter).as_ref()).await
+            node.controller_claims
+                .decide(&node.peers, &sender, stored.map(|state| state.voter).as_ref())
+                .await
         }
-        None => false,
+        None => Decision::Accepted,
     };
-    let verdict = Verdict { receiver: node.peers.own(), is_duplicate };
+    let verdict = Verdict {
+        receiver: node.peers.own(),
+        is_duplicate: decision == Decision::Duplicate,
+        is_undecided: decision == Decision::Undecided,
+    };
     Answer::Now(IdentifyResponse(serde_json::json!(verdict).to_string().into()))
 }
 
-/// Repeats this controller's claim whenever the others may not know where it is, or it where they are.
+/// Repeats this controller's claim, and so learns where the others are.
 pub(super) async fn repeat_claims(node: Arc<ControllerNode>) {
+    let mut claimed_at = Instant::now();
     loop {
         let voters = node.member.voters();
-        if !node.member.has_leader() || !node.peers.address_differences(&voters).is_empty() {
+        let is_settled = node.member.has_leader() && node.peers.address_differences(&voters).is_empty();
+        if !is_settled || claimed_at.elapsed() >= SETTLED_CLAIM_INTERVAL {
             node.peers.claim_everywhere(&voters).await;
+            claimed_at = Instant::now();
         }
         tokio::time::sleep(CLAIM_INTERVAL).await;
     }

@@ -11,6 +11,7 @@ mod broker_registration;
 mod capacity;
 mod checkpoint;
 mod contacts;
+mod controller_claims;
 mod decisions;
 mod describe_cluster;
 mod describe_configs;
@@ -62,6 +63,7 @@ pub(crate) use bootstrap_servers::other_controllers;
 use broker_claims::BrokerClaims;
 pub(crate) use capacity::{FILE_BYTES, free_bytes};
 use contacts::Contacts;
+use controller_claims::ControllerClaims;
 use describe_quorum::Observer;
 use full_disk::ReclaimingDisk;
 pub(crate) use full_disk::{RESERVE_FILE, ReleaseBallast};
@@ -135,6 +137,7 @@ pub struct ControllerNode {
     connector: Connector,
     peers: Arc<Peers>,
     broker_claims: BrokerClaims,
+    controller_claims: ControllerClaims,
     /// Absent if the controller was started outside a node.
     security: Option<Arc<NodeSecurity>>,
     member: Arc<Member>,
@@ -274,6 +277,7 @@ impl ControllerNode {
             connector,
             peers,
             broker_claims: BrokerClaims::default(),
+            controller_claims: ControllerClaims::default(),
             security,
             member,
             controller,

@@ -1,13 +1,12 @@
 //! A controller's connections to the others. Each begins with a [claim](super::identify).
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
-use futures::stream::{FuturesOrdered, StreamExt as _};
 use metadata::quorum::{Voter, VoterState};
 use parking_lot::Mutex;
 use tokio::time::timeout;
@@ -20,11 +19,7 @@ use crate::network::Connector;
 use crate::network::connector::first_success;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// A process that has not responded by then counts as gone.
-const WITNESS_TIMEOUT: Duration = Duration::from_millis(1500);
-const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
-/// A conflict that is not seen again is forgotten after this long.
-const CONFLICT_EXPIRY: Duration = Duration::from_secs(10);
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// An open connection.
 #[derive(Debug)]
@@ -58,8 +53,6 @@ pub(super) struct Peers {
     /// By id and stored address. A bootstrap server has [`BrokerId::NONE`].
     slots: Mutex<HashMap<(BrokerId, String), Arc<Slot>>>,
     is_withdrawn: AtomicBool,
-    /// When a second process last claimed each id.
-    conflicts: Mutex<BTreeMap<BrokerId, Instant>>,
 }
 
 pub(super) fn address_of(voter: &Voter) -> String {
@@ -67,14 +60,14 @@ pub(super) fn address_of(voter: &Voter) -> String {
 }
 
 impl Peers {
-    pub(super) fn new(own: Process, connector: Connector, addresses: AddressBook) -> Arc<Self> {
+    pub(super) fn new(own: Process, connector: Connector, mut addresses: AddressBook) -> Arc<Self> {
+        addresses.set_own(BrokerId(own.id), &own.address);
         Arc::new(Self {
             own,
             connector,
             addresses: Mutex::new(addresses),
             slots: Mutex::default(),
             is_withdrawn: AtomicBool::new(false),
-            conflicts: Mutex::default(),
         })
     }
 
@@ -148,7 +141,7 @@ impl Peers {
         reached.or_else(|| self.addresses.lock().configured(id).map(str::to_owned))
     }
 
-    async fn connect(&self, address: &str) -> io::Result<Client> {
+    pub(super) async fn connect(&self, address: &str) -> io::Result<Client> {
         let client_id = format!("controller-{}", self.own.id);
         timeout(CONNECT_TIMEOUT, self.connector.connect(address, &client_id)).await?.map_err(io::Error::other)
     }
@@ -167,6 +160,11 @@ impl Peers {
             self.give_way(&address);
             return Err(io::Error::other(format!(
                 "{address} knows another process with this controller's id"
+            )));
+        }
+        if verdict.is_undecided {
+            return Err(io::Error::other(format!(
+                "{address} cannot tell yet whether this process is a copy"
             )));
         }
         if !receiver.is(id, &Voter::default()) {
@@ -190,8 +188,8 @@ impl Peers {
         if is_news {
             tracing::error!(
                 address,
-                "another process is running as this controller, so this metadata directory is a copy; staying out \
-                 of that cluster until a restart"
+                "another process is running as this controller, and one of the two has a copy of the other's \
+                 metadata directory; staying out of that cluster until a restart"
             );
         }
     }
@@ -209,66 +207,30 @@ impl Peers {
         join_all(targets.into_iter().map(|(id, address)| self.open(id, address))).await;
     }
 
-    /// Whether another running process has the claimant's id and directory id. If not, its address is learned.
-    pub(super) async fn judge(&self, claimant: &Process, stored: Option<&Voter>) -> bool {
-        let id = BrokerId(claimant.id);
-        let slot = stored.map(|voter| self.slot(id, voter));
-        let linked = slot.as_ref().and_then(|slot| slot.open_link()?.process.clone());
-        let holder = if claimant.id == self.own.id {
-            Some(self.own()).filter(|own| !own.is_withdrawn)
-        } else if linked.as_ref().is_some_and(|linked| linked.incarnation == claimant.incarnation) {
-            None
-        } else {
-            self.holder(claimant, stored).await
-        };
-
-        match holder.filter(|holder| holder.incarnation != claimant.incarnation) {
-            Some(holder) if holder.directory == claimant.directory => {
-                if self.conflicts.lock().insert(id, Instant::now()).is_none() {
-                    tracing::warn!(controller = %id, address = claimant.address, "refusing a copy of a running controller");
-                }
-                return true;
-            }
-            // A controller with a new disk is another voter, which `kafka-metadata-quorum` has to add.
-            Some(_) => {}
-            None if claimant.is_withdrawn => {}
-            None => {
-                self.addresses.lock().announce(id, &claimant.address);
-                if let Some(slot) =
-                    slot.filter(|_| linked.is_some_and(|it| it.incarnation != claimant.incarnation))
-                {
-                    slot.link.lock().take();
-                }
-            }
-        }
-        false
+    /// Has a voter that an operator adds dialled at the given address.
+    pub(super) fn add(&self, voter: &Voter) {
+        self.addresses.lock().add(address_of(voter));
     }
 
-    /// The process that responds under the claimant's id at the most trusted address.
-    async fn holder(&self, claimant: &Process, stored: Option<&Voter>) -> Option<Process> {
-        let id = BrokerId(claimant.id);
+    /// The process to which this controller is connected under that id.
+    pub(super) fn linked(&self, id: BrokerId, stored: Option<&Voter>) -> Option<Process> {
+        self.slot(id, stored?).open_link()?.process.clone()
+    }
+
+    /// The addresses at which the first process that responds has the claimant's id.
+    pub(super) fn witnesses(&self, claimant: &Process, stored: Option<&Voter>) -> Vec<String> {
         let stored = stored.map(address_of);
-        let witnesses = self.addresses.lock().witnesses(id, stored.as_deref(), &claimant.address);
-        let ask = async |address: String| {
-            let verdict = async { claim(&self.connect(&address).await?, None).await };
-            let receiver = timeout(WITNESS_TIMEOUT, verdict).await.ok()?.ok()??.receiver;
-            (receiver.cluster_id == self.own.cluster_id && receiver.is(id, &Voter::default()))
-                .then_some(receiver)
-        };
-        let mut responses: FuturesOrdered<_> = witnesses.into_iter().map(ask).collect();
-        while let Some(response) = responses.next().await {
-            if response.is_some() {
-                return response;
-            }
-        }
-        None
+        self.addresses.lock().witnesses(BrokerId(claimant.id), stored.as_deref(), &claimant.address)
     }
 
-    /// The ids that a second process has claimed lately.
-    pub(super) fn conflicts(&self) -> Vec<BrokerId> {
-        let mut conflicts = self.conflicts.lock();
-        conflicts.retain(|_, at| at.elapsed() < CONFLICT_EXPIRY);
-        conflicts.keys().copied().collect()
+    /// Learns a claimant's address, and drops the connection to another process with its id.
+    pub(super) fn accept(&self, claimant: &Process, stored: Option<&Voter>) {
+        let id = BrokerId(claimant.id);
+        self.addresses.lock().announce(id, &claimant.address);
+        let is_replaced = self.linked(id, stored).is_some_and(|it| it.incarnation != claimant.incarnation);
+        if let Some(voter) = stored.filter(|_| is_replaced) {
+            self.disconnect(id, voter);
+        }
     }
 
     /// The voters whose configured address is not the stored one, each with both. Another name for a voter that

@@ -78,6 +78,7 @@ pub(super) mod add {
             let id = subject(node, request.cluster_id.as_deref(), request.voter_id)?;
             let at = request.listeners.first().ok_or(ChangeError::Incomplete)?;
             let voter = voter(request.voter_directory_id, &at.name, &at.host, at.port);
+            node.peers.add(&voter);
             let max_wait = milliseconds(request.timeout_ms.into()).min(VOTER_CHANGE_MAX);
             Ok(node.member.add_voter(id, voter, max_wait).await?)
         };

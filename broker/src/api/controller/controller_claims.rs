@@ -1,0 +1,124 @@
+//! Decides whether a controller's process that claims an id is the only one.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
+
+use futures::stream::{FuturesOrdered, StreamExt as _};
+use metadata::quorum::Voter;
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use uuid::Uuid;
+use wire::ids::BrokerId;
+
+use super::identify::{Process, claim};
+use super::peers::Peers;
+
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(3);
+/// A process that is paused, as for a snapshot, keeps its id for this long. It is a broker's default session.
+const SILENCE_MAX: Duration = Duration::from_secs(9);
+/// A conflict that is not seen again is forgotten after this long.
+const CONFLICT_EXPIRY: Duration = Duration::from_secs(10);
+
+/// The decision on a claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    Accepted,
+    /// Another process with that id may be running. The claimant tries again.
+    Undecided,
+    /// Another running process has the same id and directory id.
+    Duplicate,
+}
+
+/// What is at the addresses of a claimed id.
+enum Holder {
+    Process(Process),
+    /// A controller of an earlier release, which the claimant is not.
+    Unidentified,
+    /// Something that neither responds nor refuses the connection.
+    Silent,
+    Nobody,
+}
+
+/// What this controller has seen of the others' claims.
+#[derive(Debug, Default)]
+pub(super) struct ControllerClaims {
+    /// For each id, the last claimant whose predecessor was silent, and since when.
+    waiting: Mutex<BTreeMap<BrokerId, (Uuid, Instant)>>,
+    /// When a second process last claimed each id.
+    conflicts: Mutex<BTreeMap<BrokerId, Instant>>,
+}
+
+impl ControllerClaims {
+    pub(super) async fn decide(&self, peers: &Peers, claimant: &Process, stored: Option<&Voter>) -> Decision {
+        let id = BrokerId(claimant.id);
+        let arrived_at = Instant::now();
+        let own = Some(peers.own()).filter(|own| own.id == claimant.id && !own.is_withdrawn);
+        let linked = peers.linked(id, stored).filter(|linked| linked.incarnation == claimant.incarnation);
+        let holder = match own.or(linked) {
+            Some(process) => Holder::Process(process),
+            None => find_holder(peers, claimant, stored).await,
+        };
+
+        match holder {
+            Holder::Process(holder) if holder.incarnation == claimant.incarnation => {
+                self.waiting.lock().remove(&id);
+            }
+            Holder::Process(holder) if holder.directory == claimant.directory => {
+                if self.conflicts.lock().insert(id, Instant::now()).is_none() {
+                    tracing::warn!(controller = %id, address = claimant.address, "refusing a copy of a running controller");
+                }
+                return Decision::Duplicate;
+            }
+            // A controller with a new disk is another voter, which `kafka-metadata-quorum` has to add.
+            Holder::Process(_) => return Decision::Accepted,
+            Holder::Unidentified => return Decision::Undecided,
+            Holder::Silent if self.first_silence(claimant, arrived_at).elapsed() < SILENCE_MAX => {
+                return Decision::Undecided;
+            }
+            Holder::Silent | Holder::Nobody => {}
+        }
+        if !claimant.is_withdrawn {
+            peers.accept(claimant, stored);
+        }
+        Decision::Accepted
+    }
+
+    fn first_silence(&self, claimant: &Process, now: Instant) -> Instant {
+        let mut waiting = self.waiting.lock();
+        let entry = waiting.entry(BrokerId(claimant.id)).or_insert((claimant.incarnation, now));
+        if entry.0 != claimant.incarnation {
+            *entry = (claimant.incarnation, now);
+        }
+        entry.1
+    }
+
+    /// The ids that a second process has claimed lately.
+    pub(super) fn conflicts(&self) -> Vec<BrokerId> {
+        let mut conflicts = self.conflicts.lock();
+        conflicts.retain(|_, at| at.elapsed() < CONFLICT_EXPIRY);
+        conflicts.keys().copied().collect()
+    }
+}
+
+/// Asks all addresses at once. The most trusted one at which something is decides.
+async fn find_holder(peers: &Peers, claimant: &Process, stored: Option<&Voter>) -> Holder {
+    let ask = async |address: String| {
+        let verdict = async { claim(&peers.connect(&address).await?, None).await };
+        match timeout(WITNESS_TIMEOUT, verdict).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(Some(verdict)) if verdict.receiver.is_namesake_of(claimant) => {
+                Holder::Process(verdict.receiver)
+            }
+            Ok(None) => Holder::Unidentified,
+            Err(error) if error.kind() == ErrorKind::TimedOut => Holder::Silent,
+            Ok(Some(_)) | Err(_) => Holder::Nobody,
+        }
+    };
+    let mut holders: FuturesOrdered<_> = peers.witnesses(claimant, stored).into_iter().map(ask).collect();
+    while let Some(holder) = holders.next().await {
+        if !matches!(holder, Holder::Nobody) {
+            return holder;
+        }
+    }
+    Holder::Nobody
+}
