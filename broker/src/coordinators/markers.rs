@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use coordinator::transaction::{Decision, Ending, Transactions};
 use futures::StreamExt as _;
@@ -23,6 +23,9 @@ use crate::network::Backoff;
 
 /// The maximum backoff before markers are sent again.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
+
+/// An attempt that has failed after this long has waited for followers, and so will the next.
+const SLOW_ATTEMPT: Duration = Duration::from_secs(1);
 
 /// Sees to the ends of a coordinator's transactions, for as long as it leads.
 pub(super) async fn end_transactions(
@@ -51,11 +54,17 @@ pub(super) async fn end_transactions(
 async fn mark(ending: &Ending, epoch: LeaderEpoch, peers: &Peers, metadata: &watch::Receiver<Metadata>) {
     let mut missing = ending.partitions.clone();
     let mut backoff = Backoff::up_to(BACKOFF_MAX);
+    let mut has_timed_out = false;
     loop {
         let leaders = by_leader(&mut missing, &metadata.borrow());
         let told = leaders.into_iter().map(async |(leader, partitions)| {
             let request = WriteTxnMarkersRequest { markers: vec![marker(ending, epoch, &partitions)] };
-            match peers.call(leader, request).await {
+            let response = if has_timed_out {
+                peers.retry(leader, request).await
+            } else {
+                peers.call(leader, request).await
+            };
+            match response {
                 Ok(response) => marked(&response),
                 Err(error) => {
                     tracing::debug!(%leader, %error, "cannot send transaction markers to a broker");
@@ -63,12 +72,14 @@ async fn mark(ending: &Ending, epoch: LeaderEpoch, peers: &Peers, metadata: &wat
                 }
             }
         });
+        let began = Instant::now();
         for partition in join_all(told).await.into_iter().flatten() {
             missing.remove(&partition);
         }
         if missing.is_empty() {
             return;
         }
+        has_timed_out = began.elapsed() >= SLOW_ATTEMPT;
         backoff.wait().await;
     }
 }

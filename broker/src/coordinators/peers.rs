@@ -1,4 +1,7 @@
-//! The way to other brokers, and to this one as the others reach it.
+//! Connections to other brokers, and to this one as the others reach it.
+//!
+//! A connection's responses come in order, so a request that waits for one partition would delay all others.
+//! Concurrent requests therefore use several connections.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,6 +19,9 @@ use crate::network::Connector;
 /// The connect and request timeout.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The connections to one broker, apart from the one for retries.
+const CONNECTIONS_MAX: usize = 8;
+
 /// Why a broker gave no response. All of them pass: ask again.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PeerError {
@@ -29,8 +35,25 @@ pub(super) enum PeerError {
     Timeout(#[from] tokio::time::error::Elapsed),
 }
 
-/// One connection to a broker, made when it is first needed.
+/// One connection to a broker, made when it is first needed. Each call holds a reference to it.
 type Connection = Arc<tokio::sync::Mutex<Option<Arc<Client>>>>;
+
+#[derive(Debug, Default)]
+struct Pool {
+    connections: [Connection; CONNECTIONS_MAX],
+    for_retries: Connection,
+}
+
+impl Pool {
+    /// The first of the connections with the fewest calls.
+    fn least_busy(&self) -> Connection {
+        self.connections
+            .iter()
+            .min_by_key(|connection| Arc::strong_count(connection))
+            .cloned()
+            .unwrap_or_default()
+    }
+}
 
 /// Calls other brokers by the listener that is theirs.
 #[derive(Debug)]
@@ -39,7 +62,7 @@ pub(super) struct Peers {
     client_id: String,
     connector: Connector,
     metadata: watch::Receiver<Metadata>,
-    connections: Mutex<HashMap<BrokerId, Connection>>,
+    pools: Mutex<HashMap<BrokerId, Pool>>,
 }
 
 impl Peers {
@@ -50,7 +73,7 @@ impl Peers {
             connector,
             client_id: format!("coordinator-{me}"),
             metadata,
-            connections: Mutex::default(),
+            pools: Mutex::default(),
         }
     }
 
@@ -59,20 +82,31 @@ impl Peers {
         broker: BrokerId,
         request: R,
     ) -> Result<R::Response, PeerError> {
-        let client = self.connected(broker).await?;
-        let answer = tokio::time::timeout(TIMEOUT, client.call(request)).await;
-        if answer.is_err() {
-            // A connection to a machine that is gone does not close by itself for many minutes.
-            self.connections.lock().remove(&broker);
-        }
-        Ok(answer??)
+        let connection = self.pools.lock().entry(broker).or_default().least_busy();
+        self.call_on(&connection, broker, request).await
     }
 
-    async fn connected(&self, broker: BrokerId) -> Result<Arc<Client>, PeerError> {
-        let connection = {
-            let mut connections = self.connections.lock();
-            Arc::clone(connections.entry(broker).or_default())
-        };
+    /// Like [`call`](Self::call), for a request that has failed before. However many wait, they delay no others.
+    pub(super) async fn retry<R: Request>(
+        &self,
+        broker: BrokerId,
+        request: R,
+    ) -> Result<R::Response, PeerError> {
+        let connection = Arc::clone(&self.pools.lock().entry(broker).or_default().for_retries);
+        self.call_on(&connection, broker, request).await
+    }
+
+    async fn call_on<R: Request>(
+        &self,
+        connection: &Connection,
+        broker: BrokerId,
+        request: R,
+    ) -> Result<R::Response, PeerError> {
+        let client = self.connected(connection, broker).await?;
+        Ok(tokio::time::timeout(TIMEOUT, client.call(request)).await??)
+    }
+
+    async fn connected(&self, connection: &Connection, broker: BrokerId) -> Result<Arc<Client>, PeerError> {
         let mut connection = connection.lock().await;
         if let Some(client) = connection.as_ref().filter(|client| !client.is_closed()) {
             return Ok(Arc::clone(client));

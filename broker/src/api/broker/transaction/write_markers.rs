@@ -73,7 +73,8 @@ async fn write_to(broker: &Broker, to: TopicPartition, end: End) -> Result<(), R
         let step = |groups: &mut coordinator::group::Groups, reply, _| {
             groups.write_end(producer, marker, is_of_next_epoch, reply);
         };
-        return broker.coordinators.ask_groups_of(to.partition, step).await.flatten();
+        let written = tokio::time::timeout(TIMEOUT, broker.coordinators.ask_groups_of(to.partition, step));
+        return written.await.map_err(|_| ResponseError::RequestTimedOut)?.flatten();
     }
     let replica = broker.replicas.find(to.topic.as_str(), Uuid::nil(), to.partition);
     let replica = replica.map_err(|error| error.response_error())?;
