@@ -40,7 +40,7 @@ use crate::lifecycle::{Lifecycle, Metadata};
 use crate::replica::ReplicaManager;
 
 pub use config::CoordinatorConfig;
-pub(crate) use persister::Persister;
+pub(crate) use persister::{Persister, WRITE_TOKEN_TAG};
 pub use verification::{VerificationGuard, VerificationRequest, VerificationResults};
 
 use leaders::Leaders;

@@ -36,9 +36,14 @@ const IN_FLIGHT_MAX: usize = 256;
 /// FindCoordinator's number for a share partition.
 const SHARE_PARTITION: i8 = 2;
 
+/// A tagged field of ReadShareGroupState, which asks for the state's write token in place of its epoch. Other
+/// coordinators ignore it.
+pub(crate) const WRITE_TOKEN_TAG: i32 = 10_932;
+
 /// The persisted state of a share partition.
 #[derive(Clone, Debug)]
 pub(crate) struct KeptState {
+    /// The state epoch or the token to write with. It changes when the group begins again.
     pub(crate) state_epoch: i32,
     /// Everything before is done with; `None` where nobody has read yet.
     pub(crate) start: Option<Offset>,
@@ -137,7 +142,8 @@ impl Persister {
         let topic = ReadStateData::default().with_topic_id(key.topic_id.0).with_partitions(vec![asked]);
         let request = ReadShareGroupStateRequest::default()
             .with_group_id(key.group_id.clone())
-            .with_topics(vec![topic]);
+            .with_topics(vec![topic])
+            .with_unknown_tagged_field(WRITE_TOKEN_TAG, bytes::Bytes::new());
         let results = self.ask(key, request).await?.results.into_iter().flat_map(|topic| topic.partitions);
         let read = results.into_iter().next().ok_or(ResponseError::UnknownServerError)?;
         let batch = |batch: read_share_group_state_response::StateBatch| StateBatch {

@@ -121,8 +121,11 @@ impl SharePartition {
     /// Closes it where the group was made to begin elsewhere meanwhile: its members are to continue from
     /// there.
     pub(crate) async fn check(&self, shares: &Shares) -> Result<(), ResponseError> {
-        if shares.persister.summary(&self.key).await?.state_epoch != self.state_epoch {
-            self.close();
+        match shares.persister.read(&self.key, self.epoch).await {
+            Ok(kept) if kept.state_epoch == self.state_epoch => {}
+            // The first error says that the state was deleted.
+            Ok(_) | Err(ResponseError::InvalidRequest | ResponseError::FencedLeaderEpoch) => self.close(),
+            Err(error) => return Err(error),
         }
         Ok(())
     }

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use wire::batch::Marker;
-use wire::ids::{Offset, ProducerId, TopicPartition};
+use wire::ids::{Offset, ProducerId, TopicName, TopicPartition};
 use wire::records::group::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
 
 use crate::journal::{Appended, Content, Entry, Millis, Producer, Record, Reply, owned_text};
 
 use super::kind::{Group, Kind};
+use super::offsets::TopicOffset;
 use super::{CommittedOffset, Groups, PostCommit, Step, entry};
 
 /// The first versions of OffsetCommit and TxnOffsetCommit that know the errors of member epochs.
@@ -41,6 +42,14 @@ impl Commit {
     }
 }
 
+/// A commit whose records are on their way to the log.
+#[derive(Debug)]
+pub(super) struct PendingCommit {
+    pub(super) group_id: StrBytes,
+    pub(super) offsets: Vec<(TopicPartition, TopicOffset)>,
+    producer: Option<ProducerId>,
+}
+
 impl Groups {
     /// OffsetCommit and TxnOffsetCommit, with the errors of their newest versions.
     pub fn commit(&mut self, commit: Commit, reply: Reply<Result<(), ResponseError>>, now: Millis) {
@@ -61,13 +70,26 @@ impl Groups {
             return reply.send(allowed);
         }
         let group_id = owned_text(&commit.group_id);
-        let record = |(partition, committed): &(TopicPartition, CommittedOffset)| {
-            GroupRecord::OffsetCommit(offset_key(&group_id, partition), Some(committed.into()))
+        let with_id = |(partition, committed): (TopicPartition, CommittedOffset)| {
+            // No version of the record has both an expiry time and a topic id.
+            let topic =
+                self.topics.by_name(partition.topic.as_str()).filter(|_| committed.expires_at.is_none());
+            let topic_id = topic.map(|topic| topic.id).unwrap_or_default();
+            (partition, TopicOffset { topic_id, committed })
         };
-        let records: Vec<_> = commit.offsets.iter().map(record).collect();
+        let offsets: Vec<_> = commit.offsets.into_iter().map(with_id).collect();
+        let record = |(partition, offset): &(TopicPartition, TopicOffset)| {
+            let value = OffsetCommitValue { topic_id: offset.topic_id, ..(&offset.committed).into() };
+            GroupRecord::OffsetCommit(offset_key(&group_id, partition), Some(value))
+        };
+        self.entries.push(entry(
+            commit.producer,
+            offsets.iter().map(record).collect(),
+            Step::Committed { reply },
+        ));
+
         let producer = commit.producer.map(|producer| producer.id);
-        let step = Step::Committed { group_id, offsets: commit.offsets, producer, reply };
-        self.entries.push(entry(commit.producer, records, step));
+        self.pending_commits.push_back(PendingCommit { group_id, offsets, producer });
     }
 
     fn may_commit(&mut self, commit: &Commit, version: i16, now: Millis) -> Result<(), ResponseError> {
@@ -86,20 +108,43 @@ impl Groups {
         }
     }
 
-    pub(super) fn committed(
-        &mut self,
-        group_id: &StrBytes,
-        offsets: Vec<(TopicPartition, CommittedOffset)>,
-        producer: Option<ProducerId>,
-        appended: Appended,
-        now: Millis,
-    ) -> Result<(), ResponseError> {
+    /// Completes the oldest pending commit. Appends end in the order in which they began.
+    pub(super) fn committed(&mut self, appended: Appended, now: Millis) -> Result<(), ResponseError> {
+        let pending = self.pending_commits.pop_front();
+        debug_assert!(pending.is_some(), "each commit is completed once");
+        let PendingCommit { group_id, offsets, producer } = pending.ok_or(ResponseError::NotCoordinator)?;
         let first = appended?;
-        let group = self.group(group_id, now);
-        for (at, (partition, committed)) in (first.0..).zip(offsets) {
-            group.offsets.record(partition, committed, Offset(at), producer);
+        let group = self.group(&group_id, now);
+        for (at, (partition, offset)) in (first.0..).zip(offsets) {
+            group.offsets.record(partition, offset, Offset(at), producer);
         }
         Ok(())
+    }
+
+    /// The offsets that a group's pending commits are writing.
+    fn pending_offsets(&self, group_id: &StrBytes) -> impl Iterator<Item = &(TopicPartition, TopicOffset)> {
+        let own = self.pending_commits.iter().filter(move |pending| pending.group_id == *group_id);
+        own.flat_map(|pending| &pending.offsets)
+    }
+
+    /// Removes the offsets of a deleted topic. Those that were committed for a new topic of that name stay.
+    pub fn forget_topic(&mut self, topic: &TopicName) {
+        let successor = self.topics.by_name(topic.as_str()).map(|topic| topic.id);
+        let obsolete = |(group_id, group): (&StrBytes, &Group)| {
+            let is_for_successor = |partition: &TopicPartition, id| {
+                group.offsets.has_offset_for(partition, id)
+                    || self
+                        .pending_offsets(group_id)
+                        .any(|(it, offset)| it == partition && offset.topic_id == id)
+            };
+            let mut partitions = group.offsets.all_partitions();
+            partitions
+                .retain(|it| it.topic == *topic && !successor.is_some_and(|id| is_for_successor(it, id)));
+            (!partitions.is_empty()).then(|| (group_id.clone(), partitions))
+        };
+        for (group_id, partitions) in self.groups.iter().filter_map(obsolete).collect::<Vec<_>>() {
+            self.forget(&group_id, partitions, Vec::new(), None);
+        }
     }
 
     /// The group's committed offset for `partition`.
@@ -116,14 +161,14 @@ impl Groups {
         if stable && group.offsets.is_open(partition) {
             return Err(ResponseError::UnstableOffsetCommit);
         }
-        Ok(group.offsets.get(partition))
+        Ok(group.offsets.get(partition, &*self.topics))
     }
 
     /// Every partition that a group has an offset for.
     #[must_use]
     pub fn committed_partitions(&self, group_id: &StrBytes) -> Vec<TopicPartition> {
         let group = self.groups.get(group_id);
-        group.map(|group| group.offsets.partitions()).unwrap_or_default()
+        group.map(|group| group.offsets.partitions(&*self.topics)).unwrap_or_default()
     }
 
     /// Ends a producer's transaction here: what it has committed holds from then on, or never will.
@@ -191,8 +236,9 @@ impl Groups {
             None => reply.send(Err(ResponseError::GroupIdNotFound)),
             Some(group) if !group.has_no_members() => reply.send(Err(ResponseError::NonEmptyGroup)),
             Some(group) => {
-                let (offsets, tombstones) = (group.offsets.all_partitions(), group.tombstones());
-                self.forget(group_id, offsets, tombstones, Some(reply));
+                let pending = self.pending_offsets(group_id).map(|(partition, _)| partition.clone());
+                let offsets: BTreeSet<_> = pending.chain(group.offsets.all_partitions()).collect();
+                self.forget(group_id, Vec::from_iter(offsets), group.tombstones(), Some(reply));
             }
         }
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
+use wire::records::group::GroupRecord;
 
 use super::classic::{self, ClassicGroup, Phase, State};
 use super::consumer::{self, ClassicMetadata, ConsumerGroup, GroupState};
@@ -94,11 +95,17 @@ impl ConsumerGroup {
         group.leader = group.members.keys().next().cloned();
         group.protocol = group.choose_protocol();
         tracing::info!(group = %self.id, "downgraded group from consumer to classic protocol");
-        let mut records = consumer::changes(&self.id, &self.state, &GroupState::default());
-        records.extend(consumer::tombstones(&self.id));
+        let mut records = self.all_tombstones();
         records.push(group.record());
         context.append(records, Step::Nothing);
         group.rebalance(context);
         group
+    }
+
+    /// The tombstones of the group's members, and then its own.
+    pub(super) fn all_tombstones(&self) -> Vec<GroupRecord> {
+        let mut records = consumer::changes(&self.id, &self.state, &GroupState::default());
+        records.extend(consumer::tombstones(&self.id));
+        records
     }
 }

@@ -22,7 +22,10 @@ impl Groups {
             let tombstones = if is_over { group.tombstones() } else { Vec::new() };
             (is_over || !expired.is_empty()).then(|| (Clone::clone(group_id), expired, tombstones))
         };
-        for (group_id, expired, tombstones) in self.groups.iter().filter_map(due).collect::<Vec<_>>() {
+        // A tombstone behind a pending commit would delete the new offset.
+        let committing: BTreeSet<_> = self.pending_commits.iter().map(|pending| &pending.group_id).collect();
+        let quiet = self.groups.iter().filter(|(group_id, _)| !committing.contains(group_id));
+        for (group_id, expired, tombstones) in quiet.filter_map(due).collect::<Vec<_>>() {
             tracing::info!(group = %group_id, offsets = expired.len(), "offsets have expired");
             self.forget(&group_id, expired, tombstones, None);
         }

@@ -4,14 +4,14 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::journal::{Millis, Record};
+use crate::journal::{Content, Entry, Millis, Record};
 
 use super::classic::{ClassicGroup, State};
 use super::consumer::{ConsumerGroup, GroupState};
 use super::offsets::Offsets;
 use super::share::{ShareGroup, ShareGroupState};
 use super::streams::StreamsGroup;
-use super::{Commit, Context, Step, Topics};
+use super::{Commit, Context, PostCommit, Step, Topics};
 
 /// The group's type, which decides where partitions are assigned.
 #[derive(Debug)]
@@ -33,6 +33,8 @@ pub(crate) struct Group {
     pub(crate) offsets: Offsets,
     /// The empty classic group that a first heartbeat has replaced, in case that heartbeat is refused.
     replaced: Option<Box<ClassicGroup>>,
+    /// The tombstones of the type that the group had before, until the log has them.
+    pub(crate) former_tombstones: Vec<Record>,
 }
 
 impl Group {
@@ -42,15 +44,31 @@ impl Group {
             offsets: Offsets::default(),
             id,
             replaced: None,
+            former_tombstones: Vec::new(),
         }
     }
 
     /// An empty group changes to the protocol of who joins.
     pub(crate) fn become_classic_if_empty(&mut self, context: &mut Context<'_>) {
         if matches!(self.kind, Kind::Consumer(_) | Kind::Streams(_)) && self.has_no_members() {
-            context.append(self.tombstones(), Step::Nothing);
+            context.append(self.own_tombstones(), Step::Nothing);
+            self.former_tombstones = self.tombstones();
             self.kind = Kind::Classic(ClassicGroup::new(self.id.clone(), context.wall));
         }
+    }
+
+    /// Puts the former type's tombstones before an entry's records. If the log had records of both types, compaction
+    /// could bring the former one back.
+    pub(crate) fn remove_former_type_with(&self, entry: &mut Entry<PostCommit>) {
+        let Content::Records(_, records) = &mut entry.content else { return };
+        if self.former_tombstones.is_empty() {
+            return;
+        }
+        let missing: Vec<_> =
+            self.former_tombstones.iter().filter(|it| !records.contains(it)).cloned().collect();
+        records.splice(..0, missing);
+        let then = Box::new(std::mem::replace(&mut entry.then, PostCommit(Step::Nothing)));
+        entry.then = PostCommit(Step::Retyped { group_id: self.id.clone(), then });
     }
 
     /// The group for who joins by the consumer protocol, unless the members that it has cannot follow.
@@ -122,6 +140,7 @@ impl Group {
             && group.state.members.len() <= context.config.group_size_max
             && context.topics.protocol_settings(&self.id).migration_policy.allows_downgrade()
         {
+            self.former_tombstones.extend(group.all_tombstones().into_iter().map(Record::from));
             self.kind = Kind::Classic(group.downgrade(context));
         }
     }
@@ -152,6 +171,12 @@ impl Group {
 
     /// The records that take a group without members out of the log. A share group takes itself out.
     pub(crate) fn tombstones(&self) -> Vec<Record> {
+        let own = self.own_tombstones();
+        let former = self.former_tombstones.iter().filter(|tombstone| !own.contains(tombstone));
+        former.chain(&own).cloned().collect()
+    }
+
+    fn own_tombstones(&self) -> Vec<Record> {
         fn encoded(records: Vec<impl Into<Record>>) -> Vec<Record> {
             records.into_iter().map(Into::into).collect()
         }

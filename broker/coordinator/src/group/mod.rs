@@ -19,7 +19,7 @@ mod shared;
 mod streams;
 mod subscription;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
@@ -29,7 +29,7 @@ use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{HeartbeatRequest, JoinGroupResponse, SyncGroupRequest, SyncGroupResponse};
 use kafka_protocol::protocol::StrBytes;
-use wire::ids::{Offset, ProducerId, TopicName, TopicPartition};
+use wire::ids::{Offset, ProducerId, TopicPartition};
 use wire::records::group::{GroupRecord, ObsoleteGroupRecord};
 use wire::records::streams_group::StreamsGroupRecord;
 
@@ -51,6 +51,7 @@ pub use streams::{
 };
 
 use classic::{Assignments, ClassicGroup};
+use commit::PendingCommit;
 use kind::{Group, Kind};
 
 /// The epoch of a new group with server-side assignment, before any member has subscribed.
@@ -74,13 +75,10 @@ pub(crate) enum Step {
     Shared { group_id: StrBytes, change: share::Change },
     /// A streams group has changed.
     Streams { group_id: StrBytes, change: streams::Change },
-    /// Offsets, one for each record, are committed, or are part of the producer's transaction.
-    Committed {
-        group_id: StrBytes,
-        offsets: Vec<(TopicPartition, CommittedOffset)>,
-        producer: Option<ProducerId>,
-        reply: Reply<Result<(), ResponseError>>,
-    },
+    /// The oldest of [`Groups::pending_commits`] is written.
+    Committed { reply: Reply<Result<(), ResponseError>> },
+    /// The group's former type is out of the log, and `then` is due for the records behind its tombstones.
+    Retyped { group_id: StrBytes, then: Box<PostCommit> },
     /// A transaction has ended here.
     Ended { producer: ProducerId, committed: bool, reply: Reply<Result<(), ResponseError>> },
     /// Offsets are gone, and the group with them where it has a tombstone too.
@@ -153,6 +151,8 @@ pub struct Groups {
     expiry_at: Millis,
     wall_offset_ms: Millis,
     entries: Vec<Entry<PostCommit>>,
+    /// In the order of their entries. Whatever deletes offsets must take them into account.
+    pending_commits: VecDeque<PendingCommit>,
     persister_requests: Vec<PersisterRequest>,
     /// The groups that have an obsolete record in the log, while it is replayed.
     obsolete: BTreeSet<StrBytes>,
@@ -171,6 +171,7 @@ impl Groups {
             expiry_at,
             wall_offset_ms: 0,
             entries: Vec::new(),
+            pending_commits: VecDeque::new(),
             persister_requests: Vec::new(),
             obsolete: BTreeSet::new(),
         }
@@ -311,18 +312,6 @@ impl Groups {
         self.groups.values().map(Group::list)
     }
 
-    /// A topic was deleted: what was committed for it means nothing to one that is recreated under its name.
-    pub fn forget_topic(&mut self, topic: &TopicName) {
-        for group_id in self.groups.keys().cloned().collect::<Vec<_>>() {
-            let partitions = self.groups.get(&group_id).map(|group| group.offsets.all_partitions());
-            let gone: Vec<_> =
-                partitions.into_iter().flatten().filter(|partition| partition.topic == *topic).collect();
-            if !gone.is_empty() {
-                self.forget(&group_id, gone, Vec::new(), None);
-            }
-        }
-    }
-
     fn group(&mut self, group_id: &StrBytes, now: Millis) -> &mut Group {
         let wall = now + self.wall_offset_ms;
         self.groups.entry(owned_text(group_id)).or_insert_with_key(|id| Group::new(id.clone(), wall))
@@ -359,12 +348,14 @@ impl Groups {
         let Some(group) = self.groups.get_mut(group_id) else { return };
         let own = self.topics.settings_of(group_id, &self.config);
         let (config, topics) = (own.as_ref().unwrap_or(&self.config), &*self.topics);
+        let first_entry = self.entries.len();
         let (entries, persister_requests) = (&mut self.entries, &mut self.persister_requests);
         let mut context =
             Context { now, wall: now + self.wall_offset_ms, config, topics, entries, persister_requests };
         step(group, &mut context);
         group.restore_if_unwritten();
         group.downgrade_if_all_classic(&mut context);
+        self.entries.iter_mut().skip(first_entry).for_each(|entry| group.remove_former_type_with(entry));
         if let Some(at) = group.deadline() {
             self.timers.set(&group.id, at);
         }
@@ -440,8 +431,12 @@ impl CoordinatorShard for Groups {
                 });
                 self.remove_if_unheard_of(&group_id);
             }
-            Step::Committed { group_id, offsets, producer, reply } => {
-                reply.send(self.committed(&group_id, offsets, producer, appended, now));
+            Step::Committed { reply } => reply.send(self.committed(appended, now)),
+            Step::Retyped { group_id, then } => {
+                if let Some(group) = self.groups.get_mut(&group_id).filter(|_| appended.is_ok()) {
+                    group.former_tombstones.clear();
+                }
+                self.appended(*then, appended, now);
             }
             Step::Ended { producer, committed, reply } => {
                 if appended.is_ok() {

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::protocol::StrBytes;
-use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicPartition};
+use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId, TopicPartition};
 
+use super::Topics;
 use crate::journal::Millis;
 
 /// A group's committed offset for a partition.
@@ -22,11 +23,27 @@ pub struct CommittedOffset {
     pub expires_at: Option<Millis>,
 }
 
+/// An offset for one topic among those that have had the partition's topic name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TopicOffset {
+    /// Nil if the record has none, as from earlier releases. The offset then applies to any topic of that name.
+    pub(crate) topic_id: TopicId,
+    pub(crate) committed: CommittedOffset,
+}
+
+impl TopicOffset {
+    /// Whether it is for the topic that has the name now.
+    fn is_current(&self, partition: &TopicPartition, topics: &dyn Topics) -> bool {
+        self.topic_id.0.is_nil()
+            || topics.by_name(partition.topic.as_str()).is_some_and(|it| it.id == self.topic_id)
+    }
+}
+
 /// An offset and where its record is in the coordinator's log: of two commits the later record holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Recorded {
     at: Offset,
-    committed: CommittedOffset,
+    offset: TopicOffset,
 }
 
 /// One group's offsets.
@@ -38,12 +55,21 @@ pub(crate) struct Offsets {
 }
 
 impl Offsets {
-    pub(crate) fn get(&self, partition: &TopicPartition) -> Option<&CommittedOffset> {
-        self.committed.get(partition).map(|recorded| &recorded.committed)
+    /// A deleted topic's offset is not returned, whether or not its tombstone could be written.
+    pub(crate) fn get(&self, partition: &TopicPartition, topics: &dyn Topics) -> Option<&CommittedOffset> {
+        let offset = &self.committed.get(partition)?.offset;
+        offset.is_current(partition, topics).then_some(&offset.committed)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&TopicPartition, &CommittedOffset)> {
-        self.committed.iter().map(|(partition, recorded)| (partition, &recorded.committed))
+        self.committed.iter().map(|(partition, recorded)| (partition, &recorded.offset.committed))
+    }
+
+    /// Whether an offset of the partition, also one in an open transaction, was committed for this very topic.
+    pub(crate) fn has_offset_for(&self, partition: &TopicPartition, topic_id: TopicId) -> bool {
+        let mut all =
+            self.open.values().chain([&self.committed]).filter_map(|offsets| offsets.get(partition));
+        all.any(|recorded| recorded.offset.topic_id == topic_id)
     }
 
     /// Whether a transaction may yet change the partition's offset.
@@ -51,8 +77,8 @@ impl Offsets {
         self.open.values().any(|offsets| offsets.contains_key(partition))
     }
 
-    pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
-        self.committed.keys().cloned().collect()
+    pub(crate) fn partitions(&self, topics: &dyn Topics) -> Vec<TopicPartition> {
+        self.committed.keys().filter(|partition| self.get(partition, topics).is_some()).cloned().collect()
     }
 
     /// The partitions with a committed offset, or with one in an open transaction.
@@ -73,7 +99,7 @@ impl Offsets {
     pub(crate) fn record(
         &mut self,
         partition: TopicPartition,
-        committed: CommittedOffset,
+        offset: TopicOffset,
         at: Offset,
         producer: Option<ProducerId>,
     ) {
@@ -81,7 +107,7 @@ impl Offsets {
             Some(producer) => self.open.entry(producer).or_default(),
             None => &mut self.committed,
         };
-        offsets.insert(partition, Recorded { at, committed });
+        offsets.insert(partition, Recorded { at, offset });
     }
 
     /// The log has a tombstone. It also covers earlier commits of open transactions, as compaction does.

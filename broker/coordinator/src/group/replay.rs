@@ -10,6 +10,7 @@ use crate::journal::{Millis, Record};
 use super::classic::ClassicGroup;
 use super::consumer::{ConsumerGroup, GroupState};
 use super::kind::Kind;
+use super::offsets::TopicOffset;
 use super::share::{ShareGroup, ShareGroupState};
 use super::streams::StreamsGroup;
 use super::{Groups, Step, entry};
@@ -46,7 +47,8 @@ impl Groups {
                 let partition = TopicPartition::new(key.topic.as_str(), key.partition);
                 match value {
                     Some(value) => {
-                        self.group(&key.group, now).offsets.record(partition, value.into(), at, producer);
+                        let offset = TopicOffset { topic_id: value.topic_id, committed: value.into() };
+                        self.group(&key.group, now).offsets.record(partition, offset, at, producer);
                     }
                     None => self.group(&key.group, now).offsets.forget(&partition),
                 }

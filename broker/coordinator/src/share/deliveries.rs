@@ -28,6 +28,21 @@ pub struct DeliveryLimits {
     pub lock_ms: Millis,
 }
 
+impl DeliveryLimits {
+    /// How many of `waiting` records a fetch gets at this delivery of theirs, and nothing else; `None` for no limit.
+    ///
+    /// As in Kafka, the number halves with each delivery in the second half, and the last delivery is of one record.
+    /// A record that crashes its consumers so takes no others to the archive.
+    fn narrowed(&self, delivery: i16, waiting: i64) -> Option<i64> {
+        let last_full = (self.deliveries_max - self.deliveries_max / 2).max(2);
+        if self.deliveries_max <= 2 || delivery <= last_full {
+            return None;
+        }
+        let halved = waiting.checked_shr((delivery - last_full).unsigned_abs().into()).unwrap_or(0);
+        Some(if delivery >= self.deliveries_max { 1 } else { halved.max(1) })
+    }
+}
+
 /// The number of records that a member requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AcquireSize {
@@ -247,9 +262,14 @@ impl Deliveries {
             }
             for (first, last, deliveries) in self.waiting(first.0.max(self.start), last.0) {
                 let limit = if size.is_limit_strict { first + size.records_max - count - 1 } else { last };
-                let last = last.min(limit);
+                let narrowed = self.limits.narrowed(deliveries, last - first + 1);
+                let last = last.min(limit).min(narrowed.map_or(last, |records| first + records - 1));
                 if first > last {
                     break;
+                }
+                if narrowed.is_some() && count > 0 {
+                    self.advance();
+                    return acquired;
                 }
                 let state = RecordState::Acquired(lock.clone());
                 self.records.set(first, last, Delivery { state, count: deliveries, is_dirty: false });
@@ -258,6 +278,10 @@ impl Deliveries {
                 debug_assert!(self.start <= first && last < self.end, "only in-flight records are acquired");
                 let got = Acquired { first: Offset(first), last: Offset(last), deliveries };
                 push(&mut acquired, got, size.portion);
+                if narrowed.is_some() {
+                    self.advance();
+                    return acquired;
+                }
             }
             if is_full {
                 self.advance();

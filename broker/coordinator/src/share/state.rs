@@ -12,6 +12,9 @@ pub(super) const UNDECIDED: Offset = Offset(-1);
 /// The count of completed deliveries from a leader that does not report one.
 pub(super) const UNKNOWN_COUNT: i32 = -1;
 
+/// Write tokens are at most this, where no state epoch is.
+const TOKEN_MAX: i32 = i32::MIN / 2;
+
 /// A share group's progress in a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShareState {
@@ -25,13 +28,44 @@ pub struct ShareState {
     pub complete_count: i32,
     /// The delivery state code and delivery count of the records from there on.
     batches: Ranges<(i8, i16)>,
+    /// When it was initialized. No two states of a share partition have the same time.
+    pub(super) created_at: Millis,
 }
 
 impl ShareState {
     /// The state of a group that is to begin at `start`.
-    pub(super) fn new(state_epoch: i32, start: Offset) -> Self {
+    pub(super) fn new(state_epoch: i32, start: Offset, created_at: Millis) -> Self {
         let complete_count = if start == UNDECIDED { UNKNOWN_COUNT } else { 0 };
-        Self { state_epoch, leader_epoch: LeaderEpoch(0), start, complete_count, batches: Ranges::default() }
+        Self {
+            state_epoch,
+            leader_epoch: LeaderEpoch(0),
+            start,
+            complete_count,
+            batches: Ranges::default(),
+            created_at,
+        }
+    }
+
+    /// A value for a leader to write with in place of the state epoch. That epoch repeats when a group is deleted
+    /// and its name is used again, and this does not.
+    #[must_use]
+    pub fn write_token(&self) -> i32 {
+        TOKEN_MAX - (self.created_at.rem_euclid(1 << 30) as i32)
+    }
+
+    /// Whether a write's state epoch is a [`write_token`](Self::write_token).
+    #[must_use]
+    pub const fn is_write_token(state_epoch: i32) -> bool {
+        state_epoch <= TOKEN_MAX
+    }
+
+    /// Whether a write with this state epoch or token comes from a leader that has read an earlier state.
+    pub(super) fn fences(&self, state_epoch: i32) -> bool {
+        if Self::is_write_token(state_epoch) {
+            state_epoch != self.write_token()
+        } else {
+            state_epoch < self.state_epoch
+        }
     }
 
     /// The record states from the start offset on. Unlisted records await their first delivery.
@@ -69,7 +103,7 @@ impl ShareState {
             state_epoch: self.state_epoch,
             leader_epoch: self.leader_epoch,
             start_offset: self.start,
-            create_timestamp: now,
+            create_timestamp: self.created_at,
             write_timestamp: now,
             state_batches: self.batches(),
             delivery_complete_count: self.complete_count,
@@ -79,7 +113,7 @@ impl ShareState {
 
 impl From<&ShareSnapshotValue> for ShareState {
     fn from(value: &ShareSnapshotValue) -> Self {
-        let mut state = Self::new(value.state_epoch, value.start_offset);
+        let mut state = Self::new(value.state_epoch, value.start_offset, value.create_timestamp);
         state.update(
             value.leader_epoch,
             value.start_offset,

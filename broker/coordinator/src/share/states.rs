@@ -21,6 +21,9 @@ const CHANGES_MAX: u32 = 500;
 /// The most snapshots that are renewed together. One at a time could not keep up with many share partitions.
 const RENEWALS_MAX: usize = 64;
 
+/// The default of Kafka's `share.coordinator.state.topic.prune.interval.ms`.
+const PRUNE_INTERVAL_MS: Millis = 300_000;
+
 /// The obsolete records that the log may keep.
 #[derive(Clone, Copy, Debug)]
 struct Slack {
@@ -55,7 +58,7 @@ pub struct StateWrite {
 /// An operation on one share partition.
 #[derive(Debug)]
 enum Operation {
-    Initialize { state_epoch: i32, start: Offset, reply: Answer<()> },
+    Initialize { state_epoch: i32, start: Offset, created_at: Millis, reply: Answer<()> },
     Read { leader_epoch: LeaderEpoch, reply: Answer<ShareState> },
     Write { write: StateWrite, complete_count: i32, reply: Answer<()> },
     Delete { reply: Answer<()> },
@@ -104,6 +107,11 @@ pub struct ShareStates {
     /// Up to where the broker was told to cut it.
     cut: Offset,
     is_short_of_space: bool,
+    /// When the log is next pruned, however little it has grown.
+    prune_at: Option<Millis>,
+    /// The offset up to which that pruning frees the log.
+    prune_target: Offset,
+    last_created_at: Millis,
     wall_offset_ms: Millis,
     entries: Vec<Entry<PostCommit>>,
 }
@@ -118,7 +126,9 @@ impl ShareStates {
         reply: Answer<()>,
         now: Millis,
     ) {
-        self.ask(key, Operation::Initialize { state_epoch, start, reply }, now);
+        let created_at = (now + self.wall_offset_ms).max(self.last_created_at + 1);
+        self.last_created_at = created_at;
+        self.ask(key, Operation::Initialize { state_epoch, start, created_at, reply }, now);
     }
 
     /// ReadShareGroupState for the leader of `leader_epoch`. It fences earlier leaders.
@@ -231,16 +241,20 @@ impl ShareStates {
         (slot.state, slot.snapshot_at, slot.changes) = (state, at, 0);
     }
 
+    /// The offset before which a snapshot is renewed.
+    fn oldest_kept(&self, slack: Slack) -> Offset {
+        let behind_max = slack.behind_max.max(self.snapshots.len() * slack.behind_per_snapshot);
+        Offset(self.end.0.saturating_sub(i64::try_from(behind_max).unwrap_or(i64::MAX)))
+    }
+
     /// Writes the oldest snapshots again when they keep too much of the log from being deleted.
     fn renew_oldest(&mut self, now: Millis) {
-        let slack = self.slack();
-        let behind_max = slack.behind_max.max(self.snapshots.len() * slack.behind_per_snapshot);
-        let is_old = |at: Offset| usize::try_from(self.end.0 - at.0).is_ok_and(|behind| behind > behind_max);
+        let oldest_kept = self.oldest_kept(self.slack()).max(self.prune_target);
         let old: Vec<_> = self
             .snapshots
             .iter()
             .take(RENEWALS_MAX)
-            .take_while(|(at, _)| is_old(*at))
+            .take_while(|(at, _)| *at < oldest_kept)
             .map(|(_, key)| key.clone())
             .collect();
         for key in old {
@@ -269,13 +283,13 @@ impl Slot {
             {
                 reply.send(Err(ResponseError::FencedStateEpoch));
             }
-            (Operation::Initialize { state_epoch, start, reply }, Some(state))
+            (Operation::Initialize { state_epoch, start, reply, .. }, Some(state))
                 if (state_epoch, start) == (state.state_epoch, state.start) =>
             {
                 reply.send(Ok(()));
             }
-            (Operation::Initialize { state_epoch, start, reply }, _) => {
-                let state = ShareState::new(state_epoch, start.max(UNDECIDED));
+            (Operation::Initialize { state_epoch, start, created_at, reply }, _) => {
+                let state = ShareState::new(state_epoch, start.max(UNDECIDED), created_at);
                 let record = self.snapshot(key, &state, now);
                 return Some((record, Step::Snapshot { state, reply: Some(reply) }));
             }
@@ -301,7 +315,7 @@ impl Slot {
                 };
                 if write.leader_epoch < state.leader_epoch {
                     reply.send(Err(ResponseError::FencedLeaderEpoch));
-                } else if write.state_epoch < state.state_epoch {
+                } else if state.fences(write.state_epoch) {
                     reply.send(Err(ResponseError::FencedStateEpoch));
                 } else if self.changes >= CHANGES_MAX {
                     let mut state = state.clone();
@@ -351,6 +365,8 @@ impl CoordinatorShard for ShareStates {
         self.end = at.plus(1);
         match ShareStateRecord::decode(&record.key, record.value.as_deref()) {
             Ok(Some(ShareStateRecord::Snapshot(key, value))) => {
+                let created_at = value.as_ref().map_or(0, |value| value.create_timestamp);
+                self.last_created_at = self.last_created_at.max(created_at);
                 self.apply(&key, value.as_ref().map(ShareState::from), at);
                 if let Some(slot) = self.slots.get_mut(&key) {
                     slot.snapshot_epoch = value.map_or(0, |value| value.snapshot_epoch);
@@ -381,7 +397,8 @@ impl CoordinatorShard for ShareStates {
     /// Nobody writes to this log in a transaction.
     fn end_transaction(&mut self, _producer: ProducerId, _committed: bool) {}
 
-    fn loaded(&mut self, _now: Millis) {
+    fn loaded(&mut self, now: Millis) {
+        self.prune_at = Some(now + PRUNE_INTERVAL_MS);
         self.slots.retain(|_, slot| slot.state.is_some());
     }
 
@@ -389,10 +406,15 @@ impl CoordinatorShard for ShareStates {
         self.wall_offset_ms = offset_ms;
     }
 
-    fn tick(&mut self, _now: Millis) {}
+    fn tick(&mut self, now: Millis) {
+        if self.prune_at.take_if(|at| *at <= now).is_some() {
+            self.prune_target = self.oldest_kept(Slack::SHORT_OF_SPACE);
+            self.renew_oldest(now);
+        }
+    }
 
     fn deadline(&self) -> Option<Millis> {
-        None
+        self.prune_at
     }
 
     fn take_entries(&mut self) -> Vec<Entry<PostCommit>> {
@@ -408,6 +430,7 @@ impl CoordinatorShard for ShareStates {
         if let Ok(at) = appended {
             self.end = self.end.max(at.plus(1));
         }
+        self.prune_at.get_or_insert(now + PRUNE_INTERVAL_MS);
         let outcome = appended.map_err(ResponseError::from);
         match step {
             Step::Snapshot { state, reply } => {
@@ -433,7 +456,8 @@ impl CoordinatorShard for ShareStates {
     }
 
     fn has_errands(&self) -> bool {
-        self.redundant().0 - self.cut.0 >= self.slack().trim_min
+        let is_pruned = self.cut < self.prune_target && self.prune_target <= self.redundant();
+        is_pruned || self.redundant().0 - self.cut.0 >= self.slack().trim_min
     }
 
     fn frees_space(then: &PostCommit) -> bool {

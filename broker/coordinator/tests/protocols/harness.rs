@@ -32,7 +32,10 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn create(&self, name: &str, partitions: i32) {
-        let id = TopicId(Uuid::from_u128(self.next_version() as u128));
+        self.insert(TopicId(Uuid::from_u128(self.next_version() as u128)), name, partitions);
+    }
+
+    pub(crate) fn insert(&self, id: TopicId, name: &str, partitions: i32) {
         self.topics.lock().unwrap().push(Topic { id, name: name.into(), partitions });
     }
 

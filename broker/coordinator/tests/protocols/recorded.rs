@@ -1,10 +1,10 @@
 //! Loads the records that other brokers wrote while `system-tests/compat/CoordinatorRecords.java` ran its
 //! groups against them. `system-tests/compat/kafka-coordinator-records` records those of Apache Kafka.
 
-use coordinator::group::Groups;
+use coordinator::group::{Groups, Topics};
 use coordinator::journal::{Content, CoordinatorShard, Record};
 use coordinator::share::ShareStates;
-use wire::ids::{Offset, TopicPartition};
+use wire::ids::{Offset, TopicId, TopicPartition};
 use wire::records::group::{GroupRecord, ObsoleteGroupRecord};
 use wire::records::share_state::{SharePartitionKey, ShareStateRecord};
 use wire::records::streams_group::StreamsGroupRecord;
@@ -28,13 +28,20 @@ fn records(recorded: &'static str, topic: &'static str) -> impl Iterator<Item = 
 }
 
 fn load(recorded: &'static str) -> Groups {
-    let Harness { mut groups, now, .. } = Harness::new(&[]);
+    let Harness { cluster, mut groups, now, .. } = Harness::new(&[]);
     for (at, record) in records(recorded, "__consumer_offsets") {
         let (key, value) = (&record.key, record.value.as_deref());
         let is_known = GroupRecord::decode(key, value).unwrap().is_some()
             || StreamsGroupRecord::decode(key, value).unwrap().is_some()
             || ObsoleteGroupRecord::decode(key, value).unwrap().is_some();
         assert!(is_known, "{record:?}");
+        // An offset counts only while the topic that it names by id exists.
+        if let Some(GroupRecord::OffsetCommit(key, Some(value))) = GroupRecord::decode(key, value).unwrap()
+            && value.topic_id != TopicId::default()
+            && cluster.by_id(value.topic_id).is_none()
+        {
+            cluster.insert(value.topic_id, key.topic.as_str(), 2);
+        }
         groups.replay(record, at, None, now);
     }
     groups.loaded(now);

@@ -271,6 +271,19 @@ impl ShareGroup {
     ) {
         let Stage::Away(reply) = std::mem::replace(&mut self.stage, Stage::Idle) else { return };
         match (outcome, kind, reply) {
+            // A request that timed out has left state behind, which the deletion of its group did not know of.
+            (
+                Err(ResponseError::FencedStateEpoch),
+                PersisterOperation::Initialize { partitions, .. },
+                reply,
+            ) if partitions.iter().any(|(topic, at, _)| !self.is_initialized(*topic, *at)) => {
+                reply.into_iter().for_each(|reply| reply.send(Err(ResponseError::CoordinatorNotAvailable)));
+                let partitions = partitions.into_iter().map(|(topic, at, _)| (topic, at));
+                let partitions = partitions.filter(|(topic, at)| !self.is_initialized(*topic, *at)).collect();
+                // The retry must not come at once, in case the state cannot be deleted.
+                self.quiet_until = context.now + RETRY_MS;
+                return self.ask(PersisterOperation::Forget { partitions }, None, context);
+            }
             (Err(error), _, Some(reply)) => reply.send(Err(error)),
             (Err(error), ..) => {
                 tracing::debug!(group = %self.id, %error, "the share coordinator is not available");
@@ -361,6 +374,11 @@ impl ShareGroup {
     fn expired(&self, now: Millis) -> Vec<StrBytes> {
         let expired = self.sessions.iter().filter(|(_, expires_at)| **expires_at <= now);
         expired.map(|(member_id, _)| member_id.clone()).collect()
+    }
+
+    fn is_initialized(&self, topic: TopicId, partition: i32) -> bool {
+        self.state.kept.get(&topic).is_some_and(|kept| kept.partitions.contains(&partition))
+            || self.fresh.1.contains(&(topic, partition))
     }
 
     /// The partitions that members read or are about to, and whose deliveries are not kept.

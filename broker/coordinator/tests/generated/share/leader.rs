@@ -52,7 +52,7 @@ impl Leader {
 
     /// The check at the start of a share session. Nothing else tells a leader that the group begins again.
     pub(super) fn close_if_state_epoch_changed(&mut self, partition: Partition, states: &ShareStates) {
-        let current = states.get(&key(partition)).map(|state| state.state_epoch);
+        let current = states.get(&key(partition)).map(ShareState::write_token);
         if matches!(self.state, State::Open { state_epoch, .. } if Some(state_epoch) != current) {
             self.state = State::Closed;
         }
@@ -104,7 +104,7 @@ impl Leader {
                     let mut deliveries =
                         Box::new(Deliveries::new(setup.limits, start, is_new, &state.batches()));
                     deliveries.set_dead_letter_queue(setup.has_dead_letter_queue);
-                    self.state = State::Open { state_epoch: state.state_epoch, deliveries, write: None };
+                    self.state = State::Open { state_epoch: state.write_token(), deliveries, write: None };
                 }
                 Err(TryRecvError::Empty) if succeeds => return false,
                 _ => self.state = State::Closed,

@@ -12,6 +12,7 @@ use wire::ids::LeaderEpoch;
 use super::{check_numbers, is_empty, key};
 use crate::api::broker::Broker;
 use crate::api::broker::group::limit_repeats;
+use crate::coordinators::WRITE_TOKEN_TAG;
 use crate::join::join_all;
 use crate::network::RequestContext;
 
@@ -28,6 +29,7 @@ pub(in crate::api::broker) async fn handle(
     for topic in &mut request.topics {
         topic.partitions.retain(|asked| passes(&(topic.topic_id, asked.partition)));
     }
+    let wants_token = request.unknown_tagged_fields.contains_key(&WRITE_TOKEN_TAG);
     let topics = request.topics.iter().map(async |topic| {
         let partitions = topic.partitions.iter().map(async |asked| {
             let key = key(group_id, topic.topic_id, asked.partition);
@@ -43,6 +45,7 @@ pub(in crate::api::broker) async fn handle(
             };
             let result = PartitionResult::default().with_partition(asked.partition);
             match read.await.flatten() {
+                Ok(state) if wants_token => with_state(result, &state).with_state_epoch(state.write_token()),
                 Ok(state) => with_state(result, &state),
                 Err(error) => result.with_error_code(error.code()),
             }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coordinator::share::StateWrite;
+use coordinator::share::{ShareState, StateWrite};
 use kafka_protocol::messages;
 use kafka_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use wire::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse, WriteStateTopic};
@@ -32,7 +32,9 @@ pub(in crate::api::broker) async fn handle(
                 batches: asked.state_batches,
             };
             let written = async {
-                check_numbers(&[write.state_epoch, write.leader_epoch.0])?;
+                let state_epoch =
+                    if ShareState::is_write_token(write.state_epoch) { 0 } else { write.state_epoch };
+                check_numbers(&[state_epoch, write.leader_epoch.0])?;
                 broker
                     .coordinators
                     .ask_share_states(&key, |states, reply, now| {
