@@ -90,7 +90,6 @@ impl Connector {
             client_software_version: StrBytes::from_static_str(env!("CARGO_PKG_VERSION")),
             cluster_id: self.cluster_id.clone(),
             node_id: broker,
-            ..ApiVersionsRequest::default()
         };
         let response = tokio::time::timeout(SETUP_TIMEOUT, client.call(request)).await;
         if response.map_err(io::Error::from)??.error_code == ResponseError::RebootstrapRequired.code() {
