@@ -22,6 +22,11 @@ impl Orders {
         Load { records_per_second: Some(300), ..Load::new(ORDERS, 3) }
     }
 
+    /// The default load with small records, for a long scenario whose disks must not fill.
+    pub(crate) fn light_load() -> Load {
+        Load { record_bytes: 512, ..Self::load() }
+    }
+
     /// Makes the topic and waits until records are written.
     ///
     /// # Errors

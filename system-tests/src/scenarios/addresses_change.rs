@@ -29,7 +29,7 @@ fn roll_with_new_addresses(context: &TestContext) -> anyhow::Result<()> {
     let layout = Layout { links: true, ..Layout::new(3, 1) }.directory_bytes(256 * MIB);
     let features = Features { internal_listener: true, names: true, ..Features::default() };
     let mut cluster = context.cluster_with(&layout, false, features)?;
-    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::load())?;
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::light_load())?;
 
     for (round, id) in [1, 2, 3, 1].into_iter().enumerate() {
         context.step(&format!("the machine of node {id} vanishes"), || cluster.vanish(id))?;
@@ -48,7 +48,7 @@ fn roll_with_new_addresses(context: &TestContext) -> anyhow::Result<()> {
 fn change_voters(context: &TestContext) -> anyhow::Result<()> {
     let features = Features { internal_listener: true, ..Features::default() };
     let mut cluster = context.cluster_with(&Layout::new(3, 1).directory_bytes(256 * MIB), false, features)?;
-    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::load())?;
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::light_load())?;
 
     // The other nodes keep running with the old address in their configuration.
     for (round, id) in (1..=3).enumerate() {

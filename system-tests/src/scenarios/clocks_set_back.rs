@@ -23,7 +23,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let topic = NewTopic::on_three_nodes(ORDERS)
         .config("message.timestamp.type", "LogAppendTime")
         .config("retention.ms", 24 * HOUR_S * 1000);
-    let orders = Orders::start(context, &cluster, &topic, &Orders::load())?;
+    let orders = Orders::start(context, &cluster, &topic, &Orders::light_load())?;
 
     for (nodes, ahead_s) in
         [(&[1][..], -HOUR_S), (&[2, 3], -HOUR_S), (&[1], HOUR_S), (&[1, 2, 3], -2 * HOUR_S)]

@@ -25,7 +25,7 @@ pub(crate) const BACKUP_RESTORES: Scenario = Scenario {
 
 fn start_copy(context: &TestContext) -> anyhow::Result<()> {
     let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::load())?;
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::light_load())?;
     let leader = context.quorum_in_sync(&cluster)?;
 
     let copy =
@@ -61,7 +61,7 @@ fn has_no_place(cluster: &Cluster, copy: &CopiedNode, id: i32) -> anyhow::Result
 
 fn restore_beside(context: &TestContext) -> anyhow::Result<()> {
     let cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::load())?;
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::light_load())?;
     context.quorum_in_sync(&cluster)?;
     let original = cluster.operator();
     let before = original.partition_offsets(ORDERS)?;

@@ -27,7 +27,7 @@ fn close_port(context: &TestContext) -> anyhow::Result<()> {
     let layout = Layout { links: true, ..Layout::new(3, 1) }.directory_bytes(256 * MIB);
     let mut cluster =
         context.cluster_with(&layout, false, Features { link_proxies: true, ..Features::default() })?;
-    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::load())?;
+    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::light_load())?;
     let leader = context.quorum_in_sync(&cluster)?;
 
     context.step(&format!("close the controller port of node {leader}"), || {
