@@ -166,7 +166,7 @@ impl Group {
             Kind::Consumer(_) | Kind::Streams(_) => false,
             Kind::Share(group) => group.is_gone(),
         };
-        is_new && self.is_gone()
+        is_new && self.is_gone() && self.former_tombstones.is_empty()
     }
 
     /// The records that take a group without members out of the log. A share group takes itself out.

@@ -54,6 +54,13 @@ impl Sessions {
         }
     }
 
+    /// Drops a member's deadline for revoking, so that a further revocation gets its own.
+    pub(super) fn end_revocation(&mut self, member_id: &StrBytes) {
+        if let Some(session) = self.0.get_mut(member_id) {
+            session.revoked_by = None;
+        }
+    }
+
     /// Lets no deadline pass before `until`.
     pub(super) fn postpone(&mut self, until: Millis) {
         for session in self.0.values_mut() {

@@ -7,15 +7,19 @@ use super::plan::{Component, Event, Health, MemberSetup, PeriodicCommit, Plan, P
 
 /// Runs members with these subscriptions, and expects no fault.
 fn check(protocol: Protocol, subscriptions: &[TopicSet], events: &[Event]) {
-    let member = |topics: &TopicSet| MemberSetup {
-        protocol,
+    check_members(&subscriptions.iter().map(|topics| (protocol, *topics)).collect::<Vec<_>>(), events);
+}
+
+fn check_members(members: &[(Protocol, TopicSet)], events: &[Event]) {
+    let member = |(protocol, topics): &(Protocol, TopicSet)| MemberSetup {
+        protocol: *protocol,
         is_static: false,
         topics: *topics,
         repeats_fields: false,
         periodic_commit: PeriodicCommit::Never,
     };
     let setup = Setup {
-        members: subscriptions.iter().map(member).collect(),
+        members: members.iter().map(member).collect(),
         partitions: [1, 1, 1],
         delays_assignments: true,
         offsets_retention_ms: 604_800_000,
@@ -87,4 +91,12 @@ fn share_offsets_are_altered_while_their_deletion_waits_for_a_retry() {
         &[0b01],
         &[&deletion_fails[..], &[AlterOffsets { topic: 0, percent: 0 }]].concat(),
     );
+}
+
+#[test]
+fn a_former_group_type_does_not_return_when_its_tombstones_were_refused() {
+    let members = [(Protocol::Classic(2, 2), 0b01), (Protocol::Streams, 0b10)];
+    let refused =
+        [Step(1), Wait(11_000), Set(Component::GroupLog, Health::Failing), Step(0), AllLeave, Step(0)];
+    check_members(&members, &refused);
 }

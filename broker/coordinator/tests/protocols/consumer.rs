@@ -120,6 +120,21 @@ fn a_static_member_returns_without_a_rebalance() {
 }
 
 #[test]
+fn each_revocation_has_the_whole_rebalance_timeout() {
+    let mut harness = Harness::new(&[("t", 4)]);
+    send(&mut harness, join("a"));
+    send(&mut harness, join("b"));
+    let kept = partitions(&send(&mut harness, beat("a", 2)));
+    harness.wait(20_000);
+    send(&mut harness, join("c"));
+    send(&mut harness, join("d"));
+    let kept = partitions(&send(&mut harness, owning(beat("a", 2), &kept)));
+    assert_eq!(kept.len(), 1);
+    harness.wait(20_000);
+    assert_eq!(send(&mut harness, owning(beat("a", 2), &kept)).error_code, 0);
+}
+
+#[test]
 fn the_assignment_interval_batches_joins() {
     let mut harness = Harness::new(&[("t", 2)]);
     harness.configure(|settings| settings.consumer_assignment_interval_ms = 1_000);

@@ -305,6 +305,17 @@ impl ConsumerGroup {
     }
 
     fn settle(&mut self, change: Change, context: &Context<'_>) {
+        for (member_id, member) in self.state.members.iter().filter(|(_, member)| !member.revoking.is_empty())
+        {
+            if change
+                .next
+                .members
+                .get(member_id)
+                .is_some_and(|next| next.revoking.is_disjoint(&member.revoking))
+            {
+                self.sessions.end_revocation(member_id);
+            }
+        }
         self.state = *change.next;
         self.begin_sessions(context);
         change.answers.into_iter().for_each(|(listener, answer)| listener.send(answer));

@@ -243,6 +243,13 @@ impl StreamsGroup {
     }
 
     fn commit(&mut self, change: Change, context: &Context<'_>) {
+        for (member_id, member) in &self.state.members {
+            let revoking = &member.current.revoking;
+            let has_revoked = |next: &Member| next.current.revoking.is_disjoint(revoking);
+            if !revoking.is_empty() && change.next.members.get(member_id).is_some_and(has_revoked) {
+                self.sessions.end_revocation(member_id);
+            }
+        }
         self.state = *change.next;
         self.begin_sessions(context);
         let settings = self.settings(context);
