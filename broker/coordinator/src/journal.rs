@@ -109,7 +109,10 @@ pub trait CoordinatorShard: Send + 'static {
 
     /// Whether space can be freed once the entry with this action is in the log. A full disk accepts such entries
     /// for longer than others.
-    fn frees_space(_then: &Self::Then) -> bool {
+    fn frees_space(_then: &Self::Then) -> bool
+    where
+        Self: Sized,
+    {
         false
     }
 }
