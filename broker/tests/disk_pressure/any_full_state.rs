@@ -15,8 +15,10 @@ use super::kafka_tools::execute;
 use super::support::*;
 use crate::cluster::{Cluster, until};
 
+/// Its reserve holds the files that a split of the largest segment adds.
+const BALLAST_BYTES: u64 = 4 * MIB;
 /// The ballast and the margin above it.
-const RETURN_BYTES: u64 = 5 * MIB;
+const RETURN_BYTES: u64 = BALLAST_BYTES + 4 * MIB;
 const RETURN_INODES: u64 = 96;
 const COMPACTED_KEYS: i64 = 3;
 /// Small enough for a piece of a split.
@@ -75,7 +77,8 @@ async fn write_topic(cluster: &Cluster, random: &mut SmallRng, name: String) -> 
 async fn reach_full_state(random: &mut SmallRng) -> (Cluster, Vec<Topic>) {
     let builder = QuotaDir::builder().quota(512 * MIB);
     let builder = if random.random_bool(0.5) { builder.copy_on_write() } else { builder };
-    let settings = [settings(), vec![("log.scrub.interval.ms", "500".to_owned())]].concat();
+    let own = [("log.scrub.interval.ms", 500), ("log.dir.ballast.bytes", BALLAST_BYTES)];
+    let settings = [settings(), own.map(|(key, value)| (key, value.to_string())).into()].concat();
     let mut cluster = Cluster::start_on(builder.build().unwrap(), settings).await;
     let mut topics = Vec::new();
     for number in 0..random.random_range(1..=3) {
