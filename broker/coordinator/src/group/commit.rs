@@ -6,12 +6,14 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use wire::batch::Marker;
 use wire::ids::{Offset, ProducerId, TopicName, TopicPartition};
-use wire::records::group::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
+use wire::records::group::{GroupRecord, OffsetCommitValue};
 
-use crate::journal::{Appended, Content, Entry, Millis, Producer, Record, Reply, owned_text};
+use crate::journal::{Appended, Content, Entry, Millis, Producer, Reply};
 
-use super::kind::{Group, Kind};
-use super::offsets::TopicOffset;
+use super::driver::{Answer, Group};
+use super::kind::Kind;
+use super::offsets::{self, OffsetWrite, TopicOffset};
+use super::runtime::Stored;
 use super::{CommittedOffset, Groups, PostCommit, Step, entry};
 
 /// The first versions of OffsetCommit and TxnOffsetCommit that know the errors of member epochs.
@@ -42,14 +44,6 @@ impl Commit {
     }
 }
 
-/// A commit whose records are on their way to the log.
-#[derive(Debug)]
-pub(super) struct PendingCommit {
-    pub(super) group_id: StrBytes,
-    pub(super) offsets: Vec<(TopicPartition, TopicOffset)>,
-    producer: Option<ProducerId>,
-}
-
 impl Groups {
     /// OffsetCommit and TxnOffsetCommit, with the errors of their newest versions.
     pub fn commit(&mut self, commit: Commit, reply: Reply<Result<(), ResponseError>>, now: Millis) {
@@ -69,7 +63,7 @@ impl Groups {
         if allowed.is_err() || commit.offsets.is_empty() {
             return reply.send(allowed);
         }
-        let group_id = owned_text(&commit.group_id);
+
         let with_id = |(partition, committed): (TopicPartition, CommittedOffset)| {
             // No version of the record has both an expiry time and a topic id.
             let topic =
@@ -80,24 +74,30 @@ impl Groups {
         let offsets: Vec<_> = commit.offsets.into_iter().map(with_id).collect();
         let record = |(partition, offset): &(TopicPartition, TopicOffset)| {
             let value = OffsetCommitValue { topic_id: offset.topic_id, ..(&offset.committed).into() };
-            GroupRecord::OffsetCommit(offset_key(&group_id, partition), Some(value))
+            GroupRecord::OffsetCommit(offsets::key(&commit.group_id, partition), Some(value))
         };
-        self.entries.push(entry(
-            commit.producer,
-            offsets.iter().map(record).collect(),
-            Step::Committed { reply },
-        ));
+        let records: Vec<_> = offsets.iter().map(record).collect();
 
         let producer = commit.producer.map(|producer| producer.id);
-        self.pending_commits.push_back(PendingCommit { group_id, offsets, producer });
+        let group = self.find_or_create(&commit.group_id, now);
+        group.offsets.begin_write(OffsetWrite::Commit { offsets, producer });
+        let group_id = group.kind.id().clone();
+        if let Some(producer) = producer {
+            self.transactions.entry(producer).or_default().insert(group_id.clone());
+        }
+        self.entries.push(entry(commit.producer, records, Step::Offsets { group_id, reply: Some(reply) }));
     }
 
     fn may_commit(&mut self, commit: &Commit, version: i16, now: Millis) -> Result<(), ResponseError> {
         let is_transactional = commit.producer.is_some();
         let knows_errors =
             version >= if is_transactional { TXN_COMMIT_WITH_EPOCHS } else { COMMIT_WITH_EPOCHS };
-        let allowed = match self.groups.get_mut(&commit.group_id) {
-            Some(group) => group.may_commit(commit, knows_errors || is_transactional, &*self.topics, now),
+        let allowed = match self.groups.get_mut(&commit.group_id).filter(|group| !group.is_deleted()) {
+            // The commit would overtake the deletion in the log, and be deleted by it. The client retries.
+            Some(group) if !group.deletions.is_empty() => Err(ResponseError::CoordinatorNotAvailable),
+            Some(Group { kind, .. }) => {
+                kind.may_commit(commit, knows_errors || is_transactional, &*self.topics, now)
+            }
             None if commit.generation < 0 => Ok(()),
             None if knows_errors => Err(ResponseError::GroupIdNotFound),
             None => Err(ResponseError::IllegalGeneration),
@@ -108,42 +108,37 @@ impl Groups {
         }
     }
 
-    /// Completes the oldest pending commit. Appends end in the order in which they began.
-    pub(super) fn committed(&mut self, appended: Appended, now: Millis) -> Result<(), ResponseError> {
-        let pending = self.pending_commits.pop_front();
-        debug_assert!(pending.is_some(), "each commit is completed once");
-        let PendingCommit { group_id, offsets, producer } = pending.ok_or(ResponseError::NotCoordinator)?;
-        let first = appended?;
-        let group = self.group(&group_id, now);
-        for (at, (partition, offset)) in (first.0..).zip(offsets) {
-            group.offsets.record(partition, offset, Offset(at), producer);
+    /// Handles the outcome of the oldest write of a group's offsets.
+    pub(super) fn offsets_written(&mut self, group_id: &StrBytes, appended: Appended) {
+        let Some(group) = self.groups.get_mut(group_id) else { return };
+        group.offsets.finish_write(appended);
+        group.is_visible |= group.offsets.has_committed();
+        if !group.is_visible {
+            self.remove_if_unused(group_id);
         }
-        Ok(())
-    }
-
-    /// The offsets that a group's pending commits are writing.
-    fn pending_offsets(&self, group_id: &StrBytes) -> impl Iterator<Item = &(TopicPartition, TopicOffset)> {
-        let own = self.pending_commits.iter().filter(move |pending| pending.group_id == *group_id);
-        own.flat_map(|pending| &pending.offsets)
     }
 
     /// Removes the offsets of a deleted topic. Those that were committed for a new topic of that name stay.
     pub fn forget_topic(&mut self, topic: &TopicName) {
         let successor = self.topics.by_name(topic.as_str()).map(|topic| topic.id);
         let obsolete = |(group_id, group): (&StrBytes, &Group)| {
-            let is_for_successor = |partition: &TopicPartition, id| {
-                group.offsets.has_offset_for(partition, id)
-                    || self
-                        .pending_offsets(group_id)
-                        .any(|(it, offset)| it == partition && offset.topic_id == id)
-            };
             let mut partitions = group.offsets.all_partitions();
-            partitions
-                .retain(|it| it.topic == *topic && !successor.is_some_and(|id| is_for_successor(it, id)));
+            partitions.retain(|it| {
+                it.topic == *topic && !successor.is_some_and(|id| group.offsets.has_offset_for(it, id))
+            });
             (!partitions.is_empty()).then(|| (group_id.clone(), partitions))
         };
         for (group_id, partitions) in self.groups.iter().filter_map(obsolete).collect::<Vec<_>>() {
-            self.forget(&group_id, partitions, Vec::new(), None);
+            self.write_tombstones(&group_id, partitions, None);
+        }
+    }
+
+    /// Responds once the writes of the group's offsets that are in flight now have succeeded or failed. A fetch of
+    /// stable offsets waits for this.
+    pub fn after_offset_writes(&mut self, group_id: &StrBytes, reply: Reply<()>) {
+        match self.groups.get_mut(group_id) {
+            Some(group) => group.offsets.after_writes(reply),
+            None => reply.send(()),
         }
     }
 
@@ -180,8 +175,38 @@ impl Groups {
         is_of_next_epoch: bool,
         reply: Reply<Result<(), ResponseError>>,
     ) {
-        let then = PostCommit(Step::Ended { producer: producer.id, committed: marker.committed, reply });
+        let mut group_ids = Vec::new();
+        if let Some(indexed) = self.transactions.get_mut(&producer.id) {
+            indexed.retain(|group_id| self.groups.contains_key(group_id));
+            group_ids.extend(indexed.iter().cloned());
+        }
+        for group_id in &group_ids {
+            if let Some(group) = self.groups.get_mut(group_id) {
+                group
+                    .offsets
+                    .begin_write(OffsetWrite::Marker { producer: producer.id, committed: marker.committed });
+            }
+        }
+
+        let then = PostCommit(Step::Marker { producer: producer.id, group_ids, reply });
         self.entries.push(Entry { content: Content::Marker { producer, marker, is_of_next_epoch }, then });
+    }
+
+    pub(super) fn marker_written(
+        &mut self,
+        producer: ProducerId,
+        group_ids: &[StrBytes],
+        appended: Appended,
+    ) {
+        for group_id in group_ids {
+            self.offsets_written(group_id, appended);
+        }
+
+        let Some(indexed) = self.transactions.get_mut(&producer) else { return };
+        indexed.retain(|id| self.groups.get(id).is_some_and(|group| group.offsets.has_transaction(producer)));
+        if indexed.is_empty() {
+            self.transactions.remove(&producer);
+        }
     }
 
     /// Whether a consumer may ask for the group's offsets in that member's name; nobody's name will do.
@@ -194,11 +219,11 @@ impl Groups {
         member_id: Option<&StrBytes>,
         member_epoch: i32,
     ) -> Result<(), ResponseError> {
-        match self.groups.get(group_id).map(|group| &group.kind) {
+        match self.groups.get(group_id).map(|group| group.runtime.committed()) {
             _ if member_id.is_none() && member_epoch < 0 => Ok(()),
-            Some(Kind::Consumer(group)) => group.may_fetch(member_id, member_epoch),
-            Some(Kind::Streams(group)) => group.may_fetch(member_id, member_epoch),
-            Some(Kind::Classic(_) | Kind::Share(_)) | None => Ok(()),
+            Some(Stored::Consumer(state)) => state.may_fetch(member_id, member_epoch),
+            Some(Stored::Streams(state)) => state.may_fetch(member_id, member_epoch),
+            Some(Stored::Nothing | Stored::Classic(_) | Stored::Share(_)) | None => Ok(()),
         }
     }
 
@@ -207,9 +232,9 @@ impl Groups {
     /// # Errors
     /// When there is no such group, or nobody but its members knows what they read.
     pub fn topics_in_use(&self, group_id: &StrBytes) -> Result<BTreeSet<String>, ResponseError> {
-        let group = self.groups.get(group_id).filter(|group| !matches!(group.kind, Kind::Share(_)));
+        let group = self.find(group_id).filter(|group| !matches!(group.kind, Kind::Share(_)));
         let group = group.ok_or(ResponseError::GroupIdNotFound)?;
-        group.subscribed_topics().ok_or(ResponseError::NonEmptyGroup)
+        group.kind.subscribed_topics().ok_or(ResponseError::NonEmptyGroup)
     }
 
     /// OffsetDelete. The response comes when the log has it.
@@ -221,65 +246,22 @@ impl Groups {
     ) {
         partitions.sort_unstable();
         partitions.dedup();
-        if partitions.is_empty() {
-            return reply.send(Ok(()));
-        }
-        self.forget(group_id, partitions, Vec::new(), Some(reply));
+        self.write_tombstones(group_id, partitions, Some(reply));
     }
 
-    /// DeleteGroups, for one group. The response comes when the log has it.
-    pub fn delete(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>, now: Millis) {
-        match self.groups.get(group_id) {
-            Some(Group { kind: Kind::Share(_), .. }) => {
-                self.step_share(group_id, now, |group, context| group.delete(reply, context));
-            }
-            None => reply.send(Err(ResponseError::GroupIdNotFound)),
-            Some(group) if !group.has_no_members() => reply.send(Err(ResponseError::NonEmptyGroup)),
-            Some(group) => {
-                let pending = self.pending_offsets(group_id).map(|(partition, _)| partition.clone());
-                let offsets: BTreeSet<_> = pending.chain(group.offsets.all_partitions()).collect();
-                self.forget(group_id, Vec::from_iter(offsets), group.tombstones(), Some(reply));
-            }
-        }
-    }
-
-    /// Writes tombstones for offsets, and `others` with them.
-    pub(super) fn forget(
+    pub(super) fn write_tombstones(
         &mut self,
         group_id: &StrBytes,
-        offsets: Vec<TopicPartition>,
-        others: Vec<Record>,
-        reply: Option<Reply<Result<(), ResponseError>>>,
+        partitions: Vec<TopicPartition>,
+        reply: Option<Answer>,
     ) {
-        let group_id = owned_text(group_id);
-        let tombstone = |partition| GroupRecord::OffsetCommit(offset_key(&group_id, partition), None);
-        let with_group = !others.is_empty();
-        let records: Vec<_> = offsets.iter().map(tombstone).map(Record::from).chain(others).collect();
-        self.entries.push(entry(None, records, Step::Forgotten { group_id, offsets, with_group, reply }));
+        let Some(group) = self.groups.get_mut(group_id).filter(|_| !partitions.is_empty()) else {
+            return reply.into_iter().for_each(|reply| reply.send(Ok(())));
+        };
+        let records = offsets::tombstones(group_id, &partitions);
+        group.offsets.begin_write(OffsetWrite::Delete(partitions));
+        self.entries.push(entry(None, records, Step::Offsets { group_id: group.kind.id().clone(), reply }));
     }
-
-    pub(super) fn forgotten(
-        &mut self,
-        group_id: &StrBytes,
-        offsets: &[TopicPartition],
-        with_group: bool,
-        appended: Appended,
-    ) -> Result<(), ResponseError> {
-        appended?;
-        if let Some(group) = self.groups.get_mut(group_id) {
-            offsets.iter().for_each(|partition| group.offsets.forget(partition));
-            // Someone may have joined or committed since.
-            if with_group && group.is_gone() {
-                self.groups.remove(group_id);
-            }
-        }
-        Ok(())
-    }
-}
-
-fn offset_key(group_id: &StrBytes, partition: &TopicPartition) -> OffsetCommitKey {
-    let topic = partition.topic.as_str().to_owned().into();
-    OffsetCommitKey { group: group_id.clone(), topic, partition: partition.partition }
 }
 
 impl From<&CommittedOffset> for OffsetCommitValue {

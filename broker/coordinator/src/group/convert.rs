@@ -1,22 +1,84 @@
-//! Online migration of a group between the classic and consumer protocols.
+//! Changes of a group's type: online migration between the classic and consumer protocols, and the reuse of an empty
+//! group by another protocol.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::JoinGroupResponse;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
-use wire::records::group::GroupRecord;
 
-use super::classic::{self, ClassicGroup, Phase, State};
+use super::classic::{self, ClassicGroup, Join, Phase, State, refusal};
 use super::consumer::{self, ClassicMetadata, ConsumerGroup, GroupState};
+use super::kind::Kind;
 use super::subscription::{CONSUMER, Subscription, read_assignment};
-use super::{Context, Step, Topics};
-use crate::journal::Millis;
+use super::{ConsumerHeartbeat, Context, TopicFilter, Topics};
+use crate::journal::{Millis, Reply};
+
+impl Kind {
+    /// JoinGroup. An empty consumer or streams group becomes a classic one.
+    pub(super) fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
+        if matches!(self, Self::Consumer(_) | Self::Streams(_)) && self.has_no_members() {
+            self.replace(Self::unused(self.id().clone(), context.wall), context);
+        }
+        match self {
+            Self::Classic(group) => group.join(join, reply, context),
+            Self::Consumer(group) => group.join(join, reply, context),
+            Self::Share(_) | Self::Streams(_) => {
+                reply.send(refusal(join.request.member_id, ResponseError::InconsistentGroupProtocol));
+            }
+        }
+    }
+
+    /// ConsumerGroupHeartbeat. A member that joins converts a classic group, unless it is refused.
+    pub(super) fn consumer_heartbeat(
+        &mut self,
+        heartbeat: ConsumerHeartbeat,
+        filter: TopicFilter,
+        context: &mut Context<'_>,
+    ) {
+        let upgraded = match self {
+            Self::Consumer(group) => {
+                group.heartbeat(heartbeat, filter, context);
+                return;
+            }
+            Self::Classic(group) if heartbeat.request.member_epoch == 0 => group.upgrade(context),
+            Self::Classic(_) | Self::Share(_) | Self::Streams(_) => None,
+        };
+        let Some(mut group) = upgraded else {
+            return heartbeat.refuse(ResponseError::GroupIdNotFound, "the group is not a consumer group");
+        };
+
+        if group.heartbeat(heartbeat, filter, context) {
+            if !self.has_no_members() {
+                tracing::info!(group = %group.id, "upgraded group from classic to consumer protocol");
+            }
+            self.replace(Self::Consumer(group), context);
+            self.start_sessions(context);
+        }
+    }
+
+    /// Converts a consumer group to a classic one once no member uses the consumer protocol.
+    pub(super) fn downgrade_if_all_classic(&mut self, context: &mut Context<'_>) {
+        if let Self::Consumer(group) = self
+            && group.state.members.are_all_classic()
+            && group.state.members.len() <= context.config.group_size_max
+            && context.topics.protocol_settings(&group.id).migration_policy.allows_downgrade()
+        {
+            let group = group.downgrade(context);
+            self.replace(Self::Classic(group), context);
+        }
+    }
+}
 
 impl ClassicGroup {
     /// The group for a first member that speaks the newer protocol. `None` where the members are no
     /// consumers, or not such that the coordinator understands them.
-    pub(super) fn upgrade(&mut self, context: &Context<'_>) -> Option<ConsumerGroup> {
+    fn upgrade(&self, context: &Context<'_>) -> Option<ConsumerGroup> {
+        if self.members.is_empty() {
+            return Some(ConsumerGroup::new(self.id.clone(), Arc::default()));
+        }
         if self.protocol_type.as_deref() != Some(CONSUMER)
             || self.members.len() > context.config.consumer_group_size_max
             || !context.topics.protocol_settings(&self.id).migration_policy.allows_upgrade()
@@ -27,15 +89,10 @@ impl ClassicGroup {
             GroupState { epoch: self.generation, target_epoch: self.generation, ..GroupState::default() };
         for (member_id, member) in &self.members {
             let upgraded = self.upgraded(member, context.topics)?;
-            state.target.insert(member_id.clone(), upgraded.assigned.clone());
+            state.target.insert(member_id.clone(), Arc::new(upgraded.assigned.clone()));
             state.members.insert(member_id.clone(), upgraded);
         }
-        // Members that wait for the rebalance no longer need to.
-        for (member_id, member) in &mut self.members {
-            std::mem::take(&mut member.phase).refuse(member_id, ResponseError::RebalanceInProgress);
-        }
-        tracing::info!(group = %self.id, "upgraded group from classic to consumer protocol");
-        Some(ConsumerGroup::upgraded(self.id.clone(), state, context))
+        Some(ConsumerGroup::new(self.id.clone(), Arc::new(state)))
     }
 
     fn upgraded(&self, member: &classic::Member, topics: &dyn Topics) -> Option<consumer::Member> {
@@ -69,14 +126,13 @@ impl ClassicGroup {
 }
 
 impl ConsumerGroup {
-    /// Converts the group to a classic one once no member uses the consumer protocol.
-    pub(super) fn downgrade(&self, context: &mut Context<'_>) -> ClassicGroup {
+    fn downgrade(&self, context: &mut Context<'_>) -> ClassicGroup {
         let mut group = ClassicGroup::new(self.id.clone(), context.wall);
         // The departure that causes the downgrade has raised the group epoch, but no member has seen that.
         group.generation = self.state.target_epoch;
         group.protocol_type = Some(CONSUMER.into());
         group.state = State::Stable;
-        for (member_id, member) in &self.state.members {
+        for (member_id, member) in self.state.members.iter() {
             let terms = member.terms.clone().unwrap_or_default();
             let member = classic::Member {
                 instance_id: member.instance_id.clone(),
@@ -95,17 +151,8 @@ impl ConsumerGroup {
         group.leader = group.members.keys().next().cloned();
         group.protocol = group.choose_protocol();
         tracing::info!(group = %self.id, "downgraded group from consumer to classic protocol");
-        let mut records = self.all_tombstones();
-        records.push(group.record());
-        context.append(records, Step::Nothing);
+        group.store();
         group.rebalance(context);
         group
-    }
-
-    /// The tombstones of the group's members, and then its own.
-    pub(super) fn all_tombstones(&self) -> Vec<GroupRecord> {
-        let mut records = consumer::changes(&self.id, &self.state, &GroupState::default());
-        records.extend(consumer::tombstones(&self.id));
-        records
     }
 }

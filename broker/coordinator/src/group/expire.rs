@@ -1,40 +1,45 @@
 //! When offsets are forgotten: nobody has used them for `offsets.retention.minutes` (KIP-211).
 
-use std::collections::BTreeSet;
-
 use wire::ids::TopicPartition;
 
 use crate::journal::Millis;
 
 use super::classic::State;
-use super::kind::{Group, Kind};
+use super::driver::Group;
+use super::kind::Kind;
 use super::{CommittedOffset, GroupConfig, Groups};
 
 impl Groups {
     /// Forgets what has expired, and the groups that have nothing left.
     pub(super) fn expire_offsets(&mut self, now: Millis) {
-        let due = |(group_id, group): (&_, &Group)| {
-            let expired = group.expired(&self.config, now);
-            let kept = group.offsets.iter().count() > expired.len() || group.offsets.has_open();
+        let mut due = Vec::new();
+        // A tombstone behind a pending commit would delete the new offset, and a member's removal can still be
+        // rolled back. So a group with a write in flight waits for the next check.
+        for (group_id, group) in self.groups.iter().filter(|(_, group)| !group.is_writing()) {
+            let expired = group.expired(&self.config, now + self.wall_offset_ms);
+            let keeps_offsets = group.offsets.iter().count() > expired.len() || group.offsets.has_open();
             // A share group's offsets do not expire.
             let is_share = matches!(group.kind, Kind::Share(_));
-            let is_over = group.has_no_members() && !kept && !is_share;
-            let tombstones = if is_over { group.tombstones() } else { Vec::new() };
-            (is_over || !expired.is_empty()).then(|| (Clone::clone(group_id), expired, tombstones))
-        };
-        // A tombstone behind a pending commit would delete the new offset.
-        let committing: BTreeSet<_> = self.pending_commits.iter().map(|pending| &pending.group_id).collect();
-        let quiet = self.groups.iter().filter(|(group_id, _)| !committing.contains(group_id));
-        for (group_id, expired, tombstones) in quiet.filter_map(due).collect::<Vec<_>>() {
+            let is_over = group.kind.has_no_members() && !keeps_offsets && !is_share;
+            if is_over || !expired.is_empty() {
+                due.push((group_id.clone(), expired, is_over));
+            }
+        }
+
+        for (group_id, expired, is_over) in due {
             tracing::info!(group = %group_id, offsets = expired.len(), "offsets have expired");
-            self.forget(&group_id, expired, tombstones, None);
+            if is_over {
+                self.write_deletion(&group_id, now);
+            } else {
+                self.write_tombstones(&group_id, expired, None);
+            }
         }
     }
 }
 
 impl Group {
     fn expired(&self, config: &GroupConfig, now: Millis) -> Vec<TopicPartition> {
-        let Some(in_use) = self.subscribed_topics() else { return Vec::new() };
+        let Some(in_use) = self.kind.subscribed_topics() else { return Vec::new() };
         // Offsets are kept for as long as there are members, and then for the time of retention.
         let left_at = self.left_at().unwrap_or(Millis::MIN);
         let is_expired = |(partition, offset): &(&TopicPartition, &CommittedOffset)| {
@@ -51,16 +56,6 @@ impl Group {
         match &self.kind {
             Kind::Classic(group) => (group.state == State::Empty).then_some(group.state_since),
             Kind::Consumer(_) | Kind::Share(_) | Kind::Streams(_) => None,
-        }
-    }
-
-    /// The topics that members read, or `None` where their subscriptions cannot be read.
-    pub(super) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
-        match &self.kind {
-            Kind::Classic(group) => group.subscribed_topics(),
-            Kind::Consumer(group) => Some(group.subscribed_topics()),
-            Kind::Share(group) => Some(group.subscribed_topics()),
-            Kind::Streams(group) => Some(group.subscribed_topics()),
         }
     }
 }

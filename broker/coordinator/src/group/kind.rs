@@ -1,217 +1,182 @@
-//! One group: its offsets, and the members by whichever protocol they speak.
+//! One interface for the state machines of all types of group.
+
+use std::collections::BTreeSet;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::journal::{Content, Entry, Millis, Record};
-
 use super::classic::{ClassicGroup, State};
-use super::consumer::{ConsumerGroup, GroupState};
-use super::offsets::Offsets;
-use super::share::{ShareGroup, ShareGroupState};
+use super::consumer::ConsumerGroup;
+use super::runtime::{Failure, RETRY_MS, Renewal, Revocation, Runtime, Stored};
+use super::share::ShareGroup;
 use super::streams::StreamsGroup;
-use super::{Commit, Context, PostCommit, Step, Topics};
+use super::{Commit, Context, Topics};
+use crate::journal::Millis;
 
-/// The group's type, which decides where partitions are assigned.
+/// A group's state machine. It has the latest state, which includes the changes that are not committed yet.
 #[derive(Debug)]
 pub(crate) enum Kind {
-    /// One of the members.
     Classic(ClassicGroup),
-    /// The coordinator.
     Consumer(ConsumerGroup),
-    /// The coordinator, and several members can have the same.
     Share(ShareGroup),
-    /// The coordinator, as tasks of a topology.
     Streams(StreamsGroup),
 }
 
-#[derive(Debug)]
-pub(crate) struct Group {
-    pub(crate) id: StrBytes,
-    pub(crate) kind: Kind,
-    pub(crate) offsets: Offsets,
-    /// The empty classic group that a first heartbeat has replaced, in case that heartbeat is refused.
-    replaced: Option<Box<ClassicGroup>>,
-    /// The tombstones of the type that the group had before, until the log has them.
-    pub(crate) former_tombstones: Vec<Record>,
-}
+impl Kind {
+    /// The state machine of a group that has had no member.
+    pub(crate) fn unused(id: StrBytes, wall: Millis) -> Self {
+        Self::Classic(ClassicGroup::new(id, wall))
+    }
 
-impl Group {
-    pub(crate) fn new(id: StrBytes, wall: Millis) -> Self {
-        Self {
-            kind: Kind::Classic(ClassicGroup::new(id.clone(), wall)),
-            offsets: Offsets::default(),
-            id,
-            replaced: None,
-            former_tombstones: Vec::new(),
+    fn from_stored(id: StrBytes, stored: Stored, context: &Context<'_>) -> Self {
+        match stored {
+            Stored::Nothing => Self::unused(id, context.wall),
+            Stored::Classic(value) => Self::Classic(ClassicGroup::from_record(id, value, context.now)),
+            Stored::Consumer(state) => Self::Consumer(ConsumerGroup::new(id, state)),
+            Stored::Share(state) => Self::Share(ShareGroup::new(id, state)),
+            Stored::Streams(state) => Self::Streams(StreamsGroup::new(id, state)),
         }
     }
 
-    /// An empty group changes to the protocol of who joins.
-    pub(crate) fn become_classic_if_empty(&mut self, context: &mut Context<'_>) {
-        if matches!(self.kind, Kind::Consumer(_) | Kind::Streams(_)) && self.has_no_members() {
-            context.append(self.own_tombstones(), Step::Nothing);
-            self.former_tombstones = self.tombstones();
-            self.kind = Kind::Classic(ClassicGroup::new(self.id.clone(), context.wall));
+    pub(crate) fn id(&self) -> &StrBytes {
+        match self {
+            Self::Classic(group) => &group.id,
+            Self::Consumer(group) => &group.id,
+            Self::Share(group) => &group.id,
+            Self::Streams(group) => &group.id,
         }
     }
 
-    /// Puts the former type's tombstones before an entry's records. If the log had records of both types, compaction
-    /// could bring the former one back.
-    pub(crate) fn remove_former_type_with(&self, entry: &mut Entry<PostCommit>) {
-        let Content::Records(_, records) = &mut entry.content else { return };
-        if self.former_tombstones.is_empty() {
-            return;
-        }
-        let missing: Vec<_> =
-            self.former_tombstones.iter().filter(|it| !records.contains(it)).cloned().collect();
-        records.splice(..0, missing);
-        let then = Box::new(std::mem::replace(&mut entry.then, PostCommit(Step::Nothing)));
-        entry.then = PostCommit(Step::Retyped { group_id: self.id.clone(), then });
-    }
-
-    /// The group for who joins by the consumer protocol, unless the members that it has cannot follow.
-    pub(crate) fn as_consumer(
-        &mut self,
-        joins: bool,
-        context: &mut Context<'_>,
-    ) -> Option<&mut ConsumerGroup> {
-        if joins && let Kind::Classic(group) = &mut self.kind {
-            let upgraded = if group.state == State::Empty && group.protocol_type.is_none() {
-                ConsumerGroup::new(self.id.clone(), GroupState::default())
-            } else if group.members.is_empty() {
-                ConsumerGroup::upgraded(self.id.clone(), GroupState::default(), context)
-            } else {
-                group.upgrade(context)?
-            };
-            self.replace(Kind::Consumer(upgraded));
-        }
-        match &mut self.kind {
-            Kind::Consumer(group) => Some(group),
-            Kind::Classic(_) | Kind::Share(_) | Kind::Streams(_) => None,
+    /// The latest state, as the log is to have it.
+    pub(crate) fn stored(&self) -> Stored {
+        match self {
+            Self::Classic(group) => group.stored.clone().map_or(Stored::Nothing, Stored::Classic),
+            Self::Consumer(group) => Stored::Consumer(group.state.clone()),
+            Self::Share(group) => group.stored(),
+            Self::Streams(group) => Stored::Streams(group.state.clone()),
         }
     }
 
-    /// The group as a streams group. A member that joins can take over an empty classic group and its offsets.
-    pub(crate) fn as_streams(&mut self, joins: bool) -> Option<&mut StreamsGroup> {
-        if joins && matches!(self.kind, Kind::Classic(_)) && self.has_no_members() {
-            self.replace(Kind::Streams(StreamsGroup::new(self.id.clone())));
-        }
-        match &mut self.kind {
-            Kind::Streams(group) => Some(group),
-            Kind::Classic(_) | Kind::Consumer(_) | Kind::Share(_) => None,
-        }
-    }
-
-    fn replace(&mut self, kind: Kind) {
-        if let Kind::Classic(group) = std::mem::replace(&mut self.kind, kind) {
-            self.replaced = group.members.is_empty().then(|| Box::new(group));
-        }
-    }
-
-    /// A refused first heartbeat must not change the group's type.
-    pub(crate) fn restore_if_unwritten(&mut self) {
-        let is_unwritten = match &self.kind {
-            Kind::Consumer(group) => group.is_unwritten(),
-            Kind::Streams(group) => group.is_unwritten(),
-            Kind::Classic(_) | Kind::Share(_) => false,
-        };
-        if is_unwritten && let Some(group) = self.replaced.take() {
-            self.kind = Kind::Classic(*group);
-        }
-    }
-
-    /// The group as a share group, if it is one or nothing yet.
-    pub(crate) fn as_share(&mut self) -> Option<&mut ShareGroup> {
-        if self.is_unheard_of() {
-            self.kind = Kind::Share(ShareGroup::new(self.id.clone(), ShareGroupState::default()));
-        }
-        match &mut self.kind {
-            Kind::Share(group) => Some(group),
-            Kind::Classic(_) | Kind::Consumer(_) | Kind::Streams(_) => None,
-        }
-    }
-
-    /// A group of which only members of the classic protocol are left is theirs again.
-    pub(crate) fn downgrade_if_all_classic(&mut self, context: &mut Context<'_>) {
-        if let Kind::Consumer(group) = &self.kind
-            && group.is_all_classic()
-            && group.state.members.len() <= context.config.group_size_max
-            && context.topics.protocol_settings(&self.id).migration_policy.allows_downgrade()
-        {
-            self.former_tombstones.extend(group.all_tombstones().into_iter().map(Record::from));
-            self.kind = Kind::Classic(group.downgrade(context));
-        }
+    /// Puts a group of another type in this one's place. An unused one deletes it.
+    pub(crate) fn replace(&mut self, next: Self, context: &mut Context<'_>) {
+        self.refuse_waiting(ResponseError::RebalanceInProgress);
+        *self = next;
+        context.runtime.mark_replaced();
     }
 
     pub(crate) fn has_no_members(&self) -> bool {
-        match &self.kind {
-            Kind::Classic(group) => group.state == State::Empty,
-            Kind::Consumer(group) => group.is_empty(),
-            Kind::Share(group) => group.is_empty(),
-            Kind::Streams(group) => group.is_empty(),
+        match self {
+            Self::Classic(group) => group.state == State::Empty,
+            Self::Consumer(group) => group.state.members.is_empty(),
+            Self::Share(group) => group.is_empty(),
+            Self::Streams(group) => group.is_empty(),
         }
     }
 
-    /// Whether forgetting it loses nothing.
-    pub(crate) fn is_gone(&self) -> bool {
-        self.has_no_members() && self.offsets.is_empty()
-    }
-
-    /// Whether the log has nothing of it.
-    pub(crate) fn is_unheard_of(&self) -> bool {
-        let is_new = match &self.kind {
-            Kind::Classic(group) => group.protocol_type.is_none() && group.expected.is_empty(),
-            Kind::Consumer(_) | Kind::Streams(_) => false,
-            Kind::Share(group) => group.is_gone(),
-        };
-        is_new && self.is_gone() && self.former_tombstones.is_empty()
-    }
-
-    /// The records that take a group without members out of the log. A share group takes itself out.
-    pub(crate) fn tombstones(&self) -> Vec<Record> {
-        let own = self.own_tombstones();
-        let former = self.former_tombstones.iter().filter(|tombstone| !own.contains(tombstone));
-        former.chain(&own).cloned().collect()
-    }
-
-    fn own_tombstones(&self) -> Vec<Record> {
-        fn encoded(records: Vec<impl Into<Record>>) -> Vec<Record> {
-            records.into_iter().map(Into::into).collect()
-        }
-        match self.kind {
-            Kind::Classic(_) => encoded(super::classic::tombstones(&self.id)),
-            Kind::Consumer(_) => encoded(super::consumer::tombstones(&self.id)),
-            Kind::Streams(_) => encoded(super::streams::tombstones(&self.id)),
-            Kind::Share(_) => Vec::new(),
+    /// Whether it has had no member, and expects none.
+    pub(crate) fn is_unused(&self) -> bool {
+        match self {
+            Self::Classic(group) => {
+                group.state == State::Empty && group.protocol_type.is_none() && group.expected.is_empty()
+            }
+            Self::Share(group) => group.is_unused(),
+            Self::Consumer(_) | Self::Streams(_) => false,
         }
     }
 
-    pub(crate) fn deadline(&self) -> Option<Millis> {
-        match &self.kind {
-            Kind::Classic(group) => group.deadline(),
-            Kind::Consumer(group) => group.deadline(),
-            Kind::Share(group) => group.deadline(),
-            Kind::Streams(group) => group.deadline(),
+    /// The topics that members read, or `None` where their subscriptions cannot be read.
+    pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
+        match self {
+            Self::Classic(group) => group.subscribed_topics(),
+            Self::Consumer(group) => Some(group.state.subscribed_topics().map(str::to_owned).collect()),
+            Self::Share(group) => Some(group.subscribed_topics()),
+            Self::Streams(group) => Some(group.subscribed_topics()),
+        }
+    }
+
+    /// Gives every member its full timeouts.
+    pub(crate) fn start_sessions(&self, context: &mut Context<'_>) {
+        for renewal in self.renewals(context) {
+            context.runtime.sessions.renew(&renewal, context.now);
+        }
+    }
+
+    fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
+        match self {
+            Self::Classic(_) => Vec::new(),
+            Self::Consumer(group) => group.renewals(context),
+            Self::Share(group) => group.renewals(context),
+            Self::Streams(group) => group.renewals(context),
+        }
+    }
+
+    /// The time at which [`Self::tick`] has something to do.
+    pub(crate) fn deadline(&self, runtime: &Runtime) -> Option<Millis> {
+        match self {
+            Self::Classic(group) => group.deadline(),
+            Self::Consumer(_) => runtime.sessions.deadline(),
+            Self::Share(group) => group.deadline(runtime),
+            Self::Streams(group) => group.deadline(runtime),
         }
     }
 
     pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
-        match &mut self.kind {
-            Kind::Classic(group) => group.tick(context),
-            Kind::Consumer(group) => group.advance(context),
-            Kind::Share(group) => group.advance(context),
-            Kind::Streams(group) => group.advance(context),
+        match self {
+            Self::Classic(group) => group.tick(context),
+            Self::Consumer(group) => group.tick(context),
+            Self::Share(group) => group.advance(context),
+            Self::Streams(group) => group.tick(context),
         }
     }
 
-    pub(crate) fn list(&self) -> ListedGroup {
-        match &self.kind {
-            Kind::Classic(group) => group.list(),
-            Kind::Consumer(group) => group.list(),
-            Kind::Share(group) => group.list(),
-            Kind::Streams(group) => group.list(),
+    /// Continues what has waited for a commit.
+    pub(crate) fn resume(&mut self, context: &mut Context<'_>) {
+        match self {
+            Self::Classic(group) => group.complete_rebalance_if_committed(context),
+            Self::Share(group) => group.advance(context),
+            Self::Consumer(_) | Self::Streams(_) => {}
+        }
+    }
+
+    /// Returns to the committed state.
+    pub(crate) fn roll_back(&mut self, failure: Failure, context: &mut Context<'_>) {
+        let Failure { error, is_replaced } = failure;
+        tracing::warn!(group = %self.id(), %error, "cannot write the group's state; rolling back");
+        let mut is_rebuilt = false;
+        match (&mut *self, context.runtime.committed().clone()) {
+            (Self::Classic(group), Stored::Nothing) if !is_replaced => group.roll_back(None, error, context),
+            (Self::Classic(group), Stored::Classic(value)) if !is_replaced => {
+                group.roll_back(Some(value), error, context);
+            }
+            (Self::Consumer(group), Stored::Consumer(state)) if !is_replaced => group.roll_back(state),
+            (Self::Streams(group), Stored::Streams(state)) if !is_replaced => group.roll_back(state, context),
+            (Self::Share(group), Stored::Nothing) => group.roll_back(Default::default(), error, context),
+            (Self::Share(group), Stored::Share(state)) => group.roll_back(state, error, context),
+            (_, committed) => {
+                self.refuse_waiting(error.into());
+                *self = Self::from_stored(self.id().clone(), committed, context);
+                is_rebuilt = true;
+            }
+        }
+
+        for renewal in self.renewals(context) {
+            let sessions = &mut context.runtime.sessions;
+            if !sessions.contains(&renewal.member_id) {
+                // The session has expired, and the member's removal is tried again.
+                let retry = Renewal { session_ms: RETRY_MS, revocation: Revocation::Ends, ..renewal };
+                sessions.renew(&retry, context.now);
+            } else if is_rebuilt {
+                sessions.renew(&renewal, context.now);
+            }
+        }
+    }
+
+    /// Refuses the requests that wait for other members or for the persister.
+    fn refuse_waiting(&mut self, error: ResponseError) {
+        match self {
+            Self::Classic(group) => group.refuse_waiting(error),
+            Self::Share(group) => group.refuse_waiting(error),
+            Self::Consumer(_) | Self::Streams(_) => {}
         }
     }
 
@@ -227,12 +192,12 @@ impl Group {
         // member.
         let needs_no_member = (commit.generation < 0 && self.has_no_members())
             || (commit.producer.is_some() && !commit.names_member());
-        match &mut self.kind {
-            Kind::Share(_) => Err(ResponseError::GroupIdNotFound),
+        match self {
+            Self::Share(_) => Err(ResponseError::GroupIdNotFound),
             _ if needs_no_member => Ok(()),
-            Kind::Classic(group) => group.may_commit(commit, now),
-            Kind::Consumer(group) => group.may_commit(commit, has_member_epochs, topics),
-            Kind::Streams(group) => group.may_commit(commit, has_member_epochs),
+            Self::Classic(group) => group.may_commit(commit, now),
+            Self::Consumer(group) => group.state.may_commit(commit, has_member_epochs, topics),
+            Self::Streams(group) => group.state.may_commit(commit, has_member_epochs),
         }
     }
 }

@@ -1,12 +1,13 @@
 //! The offsets that a group has committed, in the log's terms and in memory's.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId, TopicPartition};
+use wire::records::group::{GroupRecord, OffsetCommitKey};
 
 use super::Topics;
-use crate::journal::Millis;
+use crate::journal::{Appended, Millis, Record, Reply};
 
 /// A group's committed offset for a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,12 +47,29 @@ struct Recorded {
     offset: TopicOffset,
 }
 
+/// A batch that changes a group's offsets. No such write depends on another, so each takes effect when it is committed.
+#[derive(Debug)]
+pub(crate) enum OffsetWrite {
+    Commit { offsets: Vec<(TopicPartition, TopicOffset)>, producer: Option<ProducerId> },
+    Delete(Vec<TopicPartition>),
+    Marker { producer: ProducerId, committed: bool },
+}
+
+#[derive(Debug)]
+struct PendingWrite {
+    write: OffsetWrite,
+    /// The fetches that must see this write.
+    readers: Vec<Reply<()>>,
+}
+
 /// One group's offsets.
 #[derive(Debug, Default)]
 pub(crate) struct Offsets {
     committed: BTreeMap<TopicPartition, Recorded>,
     /// Committed inside transactions whose outcome is open.
     open: BTreeMap<ProducerId, BTreeMap<TopicPartition, Recorded>>,
+    /// The writes in flight, in the order of the log.
+    pending: VecDeque<PendingWrite>,
 }
 
 impl Offsets {
@@ -65,11 +83,12 @@ impl Offsets {
         self.committed.iter().map(|(partition, recorded)| (partition, &recorded.offset.committed))
     }
 
-    /// Whether an offset of the partition, also one in an open transaction, was committed for this very topic.
+    /// Whether an offset of the partition, also a pending one or one in an open transaction, is for this very topic.
     pub(crate) fn has_offset_for(&self, partition: &TopicPartition, topic_id: TopicId) -> bool {
         let mut all =
             self.open.values().chain([&self.committed]).filter_map(|offsets| offsets.get(partition));
         all.any(|recorded| recorded.offset.topic_id == topic_id)
+            || self.pending_commits().any(|(it, offset)| it == partition && offset.topic_id == topic_id)
     }
 
     /// Whether a transaction may yet change the partition's offset.
@@ -81,18 +100,91 @@ impl Offsets {
         self.committed.keys().filter(|partition| self.get(partition, topics).is_some()).cloned().collect()
     }
 
-    /// The partitions with a committed offset, or with one in an open transaction.
+    /// The partitions with a committed offset, a pending one, or one in an open transaction.
     pub(crate) fn all_partitions(&self) -> Vec<TopicPartition> {
         let open = self.open.values().flat_map(BTreeMap::keys);
-        self.committed.keys().chain(open).collect::<BTreeSet<_>>().into_iter().cloned().collect()
+        let pending = self.pending_commits().map(|(partition, _)| partition);
+        self.committed
+            .keys()
+            .chain(open)
+            .chain(pending)
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .cloned()
+            .collect()
+    }
+
+    /// Whether the log has an offset, also one in an open transaction.
+    pub(crate) fn has_committed(&self) -> bool {
+        !self.committed.is_empty() || self.has_open()
     }
 
     pub(crate) fn has_open(&self) -> bool {
         !self.open.is_empty()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.committed.is_empty() && self.open.is_empty()
+    /// Whether the producer has offsets in an open transaction, or is writing some.
+    pub(crate) fn has_transaction(&self, producer: ProducerId) -> bool {
+        let is_own = |pending: &PendingWrite| matches!(pending.write, OffsetWrite::Commit { producer: Some(own), .. } if own == producer);
+        self.open.contains_key(&producer) || self.pending.iter().any(is_own)
+    }
+
+    /// Whether no offset is left once the writes in flight are committed.
+    pub(crate) fn will_be_empty(&self) -> bool {
+        let mut deleted = BTreeSet::new();
+        for pending in self.pending.iter().rev() {
+            match &pending.write {
+                OffsetWrite::Delete(partitions) => deleted.extend(partitions),
+                OffsetWrite::Commit { offsets, .. }
+                    if offsets.iter().any(|(it, _)| !deleted.contains(it)) =>
+                {
+                    return false;
+                }
+                OffsetWrite::Commit { .. } | OffsetWrite::Marker { .. } => {}
+            }
+        }
+        let open = self.open.values().flat_map(BTreeMap::keys);
+        self.committed.keys().chain(open).all(|partition| deleted.contains(partition))
+    }
+
+    pub(crate) fn is_writing(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    fn pending_commits(&self) -> impl Iterator<Item = &(TopicPartition, TopicOffset)> {
+        self.pending.iter().flat_map(|pending| match &pending.write {
+            OffsetWrite::Commit { offsets, .. } => offsets.as_slice(),
+            OffsetWrite::Delete(_) | OffsetWrite::Marker { .. } => &[],
+        })
+    }
+
+    pub(crate) fn begin_write(&mut self, write: OffsetWrite) {
+        self.pending.push_back(PendingWrite { write, readers: Vec::new() });
+    }
+
+    /// Responds once the writes that are in flight now have succeeded or failed.
+    pub(crate) fn after_writes(&mut self, reply: Reply<()>) {
+        match self.pending.back_mut() {
+            Some(last) => last.readers.push(reply),
+            None => reply.send(()),
+        }
+    }
+
+    /// Handles the outcome of the oldest write. Appends end in the order in which they began.
+    pub(crate) fn finish_write(&mut self, appended: Appended) {
+        debug_assert!(self.is_writing(), "each write ends once");
+        let Some(PendingWrite { write, readers }) = self.pending.pop_front() else { return };
+        match (write, appended) {
+            (_, Err(_)) => {}
+            (OffsetWrite::Commit { offsets, producer }, Ok(first)) => {
+                for (at, (partition, offset)) in (first.0..).zip(offsets) {
+                    self.record(partition, offset, Offset(at), producer);
+                }
+            }
+            (OffsetWrite::Delete(partitions), Ok(_)) => partitions.iter().for_each(|it| self.forget(it)),
+            (OffsetWrite::Marker { producer, committed }, Ok(_)) => self.end_transaction(producer, committed),
+        }
+        readers.into_iter().for_each(|reply| reply.send(()));
     }
 
     /// The log has a commit at `at`, made by `producer` where it is part of a transaction.
@@ -128,4 +220,16 @@ impl Offsets {
             }
         }
     }
+}
+
+pub(crate) fn key(group_id: &StrBytes, partition: &TopicPartition) -> OffsetCommitKey {
+    let topic = partition.topic.as_str().to_owned().into();
+    OffsetCommitKey { group: group_id.clone(), topic, partition: partition.partition }
+}
+
+pub(crate) fn tombstones(group_id: &StrBytes, partitions: &[TopicPartition]) -> Vec<Record> {
+    partitions
+        .iter()
+        .map(|partition| GroupRecord::OffsetCommit(key(group_id, partition), None).into())
+        .collect()
 }

@@ -1,5 +1,7 @@
 //! Rebuilds the groups from the log.
 
+use std::sync::Arc;
+
 use wire::ids::{Offset, ProducerId, TopicPartition};
 use wire::records::group::{ConsumerGroupMetadataKey, GroupRecord, ObsoleteGroupRecord};
 use wire::records::schema::SchemaError;
@@ -8,10 +10,11 @@ use wire::records::streams_group::StreamsGroupRecord;
 use crate::journal::{Millis, Record};
 
 use super::classic::ClassicGroup;
-use super::consumer::{ConsumerGroup, GroupState};
+use super::consumer::ConsumerGroup;
 use super::kind::Kind;
 use super::offsets::TopicOffset;
-use super::share::{ShareGroup, ShareGroupState};
+use super::runtime::Runtime;
+use super::share::ShareGroup;
 use super::streams::StreamsGroup;
 use super::{Groups, Step, entry};
 
@@ -45,22 +48,22 @@ impl Groups {
         match record {
             GroupRecord::OffsetCommit(key, value) => {
                 let partition = TopicPartition::new(key.topic.as_str(), key.partition);
-                match value {
-                    Some(value) => {
-                        let offset = TopicOffset { topic_id: value.topic_id, committed: value.into() };
-                        self.group(&key.group, now).offsets.record(partition, offset, at, producer);
-                    }
-                    None => self.group(&key.group, now).offsets.forget(&partition),
+                let group = self.find_or_create(&key.group, now);
+                let Some(value) = value else { return group.offsets.forget(&partition) };
+                let offset = TopicOffset { topic_id: value.topic_id, committed: value.into() };
+                group.offsets.record(partition, offset, at, producer);
+                if let Some(producer) = producer {
+                    let group_id = group.kind.id().clone();
+                    self.transactions.entry(producer).or_default().insert(group_id);
                 }
             }
             GroupRecord::GroupMetadata(key, value) => {
-                let group = self.group(&key.group, now);
+                let kind = &mut self.find_or_create(&key.group, now).kind;
+                let id = kind.id().clone();
                 match value {
-                    Some(value) => {
-                        group.kind = Kind::Classic(ClassicGroup::from_record(key.group, value, now))
-                    }
-                    None if !matches!(group.kind, Kind::Classic(_)) => {}
-                    None => group.kind = Kind::Classic(ClassicGroup::new(key.group, now)),
+                    Some(value) => *kind = Kind::Classic(ClassicGroup::from_record(id, Arc::new(value), now)),
+                    None if !matches!(kind, Kind::Classic(_)) => {}
+                    None => *kind = Kind::unused(id, now),
                 }
             }
             _ if record.is_of_share_group() => self.replay_share_group(record, now),
@@ -69,52 +72,50 @@ impl Groups {
     }
 
     fn replay_share_group(&mut self, record: GroupRecord, now: Millis) {
-        let group = self.group(record.group_id(), now);
-        let is_tombstone = record.is_tombstone();
-        match &mut group.kind {
-            Kind::Share(_) if is_tombstone && matches!(record, GroupRecord::ShareGroupMetadata(..)) => {
-                group.kind = Kind::Classic(ClassicGroup::new(group.id.clone(), now));
+        let kind = &mut self.find_or_create(record.group_id(), now).kind;
+        match kind {
+            Kind::Share(_) if matches!(record, GroupRecord::ShareGroupMetadata(_, None)) => {
+                *kind = Kind::unused(kind.id().clone(), now);
             }
             Kind::Share(group) => group.replay(record),
-            _ if is_tombstone => {}
+            _ if record.is_tombstone() => {}
             _ => {
-                let mut state = ShareGroupState::default();
-                state.replay(record);
-                group.kind = Kind::Share(ShareGroup::new(group.id.clone(), state));
+                let mut group = ShareGroup::new(kind.id().clone(), Arc::default());
+                group.replay(record);
+                *kind = Kind::Share(group);
             }
         }
     }
 
     fn replay_streams_group(&mut self, record: StreamsGroupRecord, now: Millis) {
-        let group = self.group(record.group_id(), now);
-        match &mut group.kind {
+        let kind = &mut self.find_or_create(record.group_id(), now).kind;
+        match kind {
             Kind::Streams(_) if matches!(record, StreamsGroupRecord::Metadata(_, None)) => {
-                group.kind = Kind::Classic(ClassicGroup::new(group.id.clone(), now));
+                *kind = Kind::unused(kind.id().clone(), now);
             }
             Kind::Streams(group) => group.replay(record),
             _ if record.is_tombstone() => {}
             _ => {
-                let mut streams = StreamsGroup::new(group.id.clone());
-                streams.replay(record);
-                group.kind = Kind::Streams(streams);
+                let mut group = StreamsGroup::new(kind.id().clone(), Arc::default());
+                group.replay(record);
+                *kind = Kind::Streams(group);
             }
         }
     }
 
     fn replay_consumer_group(&mut self, record: GroupRecord, now: Millis) {
-        let group = self.group(record.group_id(), now);
-        let is_tombstone = record.is_tombstone();
-        match &mut group.kind {
-            Kind::Consumer(_) if is_tombstone && matches!(record, GroupRecord::ConsumerGroupMetadata(..)) => {
-                group.kind = Kind::Classic(ClassicGroup::new(group.id.clone(), now));
+        let kind = &mut self.find_or_create(record.group_id(), now).kind;
+        match kind {
+            Kind::Consumer(_) if matches!(record, GroupRecord::ConsumerGroupMetadata(_, None)) => {
+                *kind = Kind::unused(kind.id().clone(), now);
             }
-            Kind::Consumer(group) => group.state.replay(record),
+            Kind::Consumer(group) => group.replay(record),
             // An empty consumer group's tombstones precede the records of the classic group that replaces it.
-            Kind::Classic(_) | Kind::Share(_) | Kind::Streams(_) if is_tombstone => {}
-            Kind::Classic(_) | Kind::Share(_) | Kind::Streams(_) => {
-                let mut state = GroupState::default();
-                state.replay(record);
-                group.kind = Kind::Consumer(ConsumerGroup::new(group.id.clone(), state));
+            _ if record.is_tombstone() => {}
+            _ => {
+                let mut group = ConsumerGroup::new(kind.id().clone(), Arc::default());
+                group.replay(record);
+                *kind = Kind::Consumer(group);
             }
         }
     }
@@ -128,13 +129,15 @@ impl Groups {
             self.entries.push(entry(None, vec![tombstone], Step::Nothing));
         }
         // Tombstones leave groups behind of which nothing is known.
-        self.groups.retain(|_, group| !group.is_unheard_of());
+        self.groups.retain(|_, group| !group.is_unused());
+        for group in self.groups.values_mut() {
+            group.runtime = Runtime::new(group.kind.stored());
+            group.is_visible = true;
+        }
         for group_id in self.groups.keys().cloned().collect::<Vec<_>>() {
-            self.step(&group_id, now, |group, context| match &mut group.kind {
-                Kind::Classic(_) => {}
-                Kind::Consumer(group) => group.begin_sessions(context),
-                Kind::Share(group) => group.begin_sessions(context),
-                Kind::Streams(group) => group.begin_sessions(context),
+            self.step(&group_id, now, |kind, context| {
+                kind.start_sessions(context);
+                kind.resume(context);
             });
         }
         if !self.groups.is_empty() {

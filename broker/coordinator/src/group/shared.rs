@@ -1,9 +1,9 @@
 //! Share groups among the others: what the broker asks of them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::share_group_describe_response::DescribedGroup;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, TopicId, TopicPartition};
 
@@ -19,22 +19,15 @@ impl Groups {
     pub fn share_heartbeat(&mut self, heartbeat: ShareHeartbeat, now: Millis) {
         let group_id = heartbeat.request.group_id.0.clone();
         if heartbeat.request.member_epoch == 0 {
-            self.group(&group_id, now);
-        } else if !self.groups.contains_key(&group_id) {
+            self.create_share_group_if_unused(&group_id, now);
+        } else if self.find(&group_id).is_none() {
             return heartbeat.refuse(&ApiError(ResponseError::GroupIdNotFound, "there is no such group"));
         }
-        self.step(&group_id, now, |group, context| match group.as_share() {
-            Some(group) => group.heartbeat(heartbeat, context),
-            None => {
-                heartbeat.refuse(&ApiError(ResponseError::GroupIdNotFound, "the group is not a share group"))
-            }
-        });
-    }
-
-    /// ShareGroupDescribe, for one group.
-    #[must_use]
-    pub fn describe_share_group(&self, group_id: &StrBytes) -> Option<DescribedGroup> {
-        self.share(group_id).map(|group| group.describe(&*self.topics))
+        if self.share(&group_id).is_none() {
+            return heartbeat
+                .refuse(&ApiError(ResponseError::GroupIdNotFound, "the group is not a share group"));
+        }
+        self.step_share(&group_id, now, |group, context| group.heartbeat(heartbeat, context));
     }
 
     /// The partitions that a share group reads or has read, with their topics' identities.
@@ -71,11 +64,11 @@ impl Groups {
         reply: Reply<Result<(), ResponseError>>,
         now: Millis,
     ) {
-        self.group(group_id, now);
-        self.step(group_id, now, |group, context| match group.as_share() {
-            Some(group) => group.reset(offsets, reply, context),
-            None => reply.send(Err(ResponseError::GroupIdNotFound)),
-        });
+        self.create_share_group_if_unused(group_id, now);
+        if self.share(group_id).is_none() {
+            return reply.send(Err(ResponseError::GroupIdNotFound));
+        }
+        self.step_share(group_id, now, |group, context| group.reset(offsets, reply, context));
     }
 
     /// Takes the persister requests queued since the last call.
@@ -101,6 +94,13 @@ impl Groups {
         });
     }
 
+    fn create_share_group_if_unused(&mut self, group_id: &StrBytes, now: Millis) {
+        let group = self.find_or_create(group_id, now);
+        if matches!(group.kind, Kind::Classic(_)) && group.kind.is_unused() && group.offsets.will_be_empty() {
+            group.kind = Kind::Share(ShareGroup::new(group.kind.id().clone(), Arc::default()));
+        }
+    }
+
     fn share(&self, group_id: &StrBytes) -> Option<&ShareGroup> {
         match &self.groups.get(group_id)?.kind {
             Kind::Share(group) => Some(group),
@@ -114,10 +114,13 @@ impl Groups {
         now: Millis,
         step: impl FnOnce(&mut ShareGroup, &mut Context<'_>),
     ) {
-        self.step(group_id, now, |group, context| {
-            if let Kind::Share(group) = &mut group.kind {
+        self.step(group_id, now, |kind, context| {
+            if let Kind::Share(group) = kind {
                 step(group, context);
             }
         });
+        if self.share(group_id).is_some() {
+            self.remove_if_unused(group_id);
+        }
     }
 }

@@ -36,6 +36,7 @@ const COMMON: &[Kind] = &[
     (2, |_| Event::OtherGroupCommits),
     (2, |dice| Event::Set(dice.component(), dice.pick(&[Health::Slow, Health::Slow, Health::Healthy]))),
     (1, |dice| Event::Set(dice.component(), dice.pick(&[Health::Failing, Health::Healthy]))),
+    (2, |dice| Event::FailSome(Component::GroupLog, dice.pick(&[0b01, 0b10, 0b101, 0b110]))),
     (1, |dice| Event::Set(dice.component(), Health::Lagging(dice.pick(&[500, 2_000, 3_000])))),
     (1, |dice| Event::Fail(dice.component())),
     (1, |dice| Event::Failover { coordinator: dice.coordinator(), surviving: dice.pick(&[0, 1, 9]) }),

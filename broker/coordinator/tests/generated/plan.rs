@@ -155,6 +155,8 @@ pub(super) enum Event {
     Complete(Component),
     /// What is in flight fails.
     Fail(Component),
+    /// A log refuses the batches that the bits select and accepts the others, as a full disk does.
+    FailSome(Component, u8),
     /// The next leader's log has the first `surviving` of the batches that were in flight.
     Stop {
         coordinator: Coordinator,

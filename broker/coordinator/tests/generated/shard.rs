@@ -6,6 +6,9 @@ use coordinator::journal::{AppendError, Content, CoordinatorShard, Entry, Millis
 use super::plan::Health;
 use crate::log::Log;
 
+/// Selects every batch of a round.
+pub(super) const ALL: u8 = u8::MAX;
+
 pub(super) struct Shard<M: CoordinatorShard> {
     /// `None` while no broker is the coordinator.
     pub(super) machine: Option<M>,
@@ -54,15 +57,16 @@ impl<M: CoordinatorShard> Shard<M> {
             Health::Slow => return false,
             Health::Healthy | Health::Failing => {}
         }
-        self.end_round(self.health != Health::Failing, now, after_append);
+        self.end_round(if self.health == Health::Failing { ALL } else { 0 }, now, after_append);
         true
     }
 
-    /// `after_append` sees the machine after each batch, so in the order of the log.
-    pub(super) fn end_round(&mut self, succeeds: bool, now: Millis, mut after_append: impl FnMut(&M)) {
+    /// The bits of `refused` select the batches that fail, in a cycle. `after_append` sees the machine after each batch, so in the order of the log.
+    pub(super) fn end_round(&mut self, refused: u8, now: Millis, mut after_append: impl FnMut(&M)) {
         let Some(machine) = &mut self.machine else { return };
         self.round_began_at = None;
-        for entry in self.in_flight.drain(..) {
+        for (at, entry) in self.in_flight.drain(..).enumerate() {
+            let succeeds = refused & (1 << (at % 8)) == 0;
             let appended =
                 if succeeds { Ok(self.log.write(entry.content)) } else { Err(AppendError::Unavailable) };
             machine.appended(entry.then, appended, now);

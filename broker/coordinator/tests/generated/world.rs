@@ -14,7 +14,7 @@ use super::member::{Member, SESSION_MS};
 use super::offsets::Offsets;
 use super::plan::{Component, Coordinator, Event, Health, PeriodicCommit, Plan, Protocol, Setup};
 use super::request::{Outcome, Request};
-use super::shard::Shard;
+use super::shard::{ALL, Shard};
 use super::share::Shares;
 use super::topics::{self, NAMES, Partitions};
 use crate::protocols::harness::{Cluster, GROUP};
@@ -169,8 +169,9 @@ impl World {
             Event::Set(Component::GroupLog, health) => self.groups.health = health,
             Event::Set(Component::ShareLog, health) => self.states.health = health,
             Event::Set(Component::Persister, health) => self.shares.persister.health = health,
-            Event::Complete(component) => self.complete(component, true),
-            Event::Fail(component) => self.complete(component, false),
+            Event::Complete(component) => self.complete(component, 0),
+            Event::Fail(component) => self.complete(component, ALL),
+            Event::FailSome(component, refused) => self.complete(component, refused),
             Event::Stop { coordinator, surviving } => self.stop(coordinator, surviving),
             Event::Start(coordinator) => self.start(coordinator),
             Event::Failover { coordinator, surviving } => {
@@ -255,13 +256,13 @@ impl World {
         Some((process.id.clone(), &process.owned & &topics::partitions(!0, &*self.cluster)))
     }
 
-    fn complete(&mut self, component: Component, succeeds: bool) {
+    fn complete(&mut self, component: Component, refused: u8) {
         match component {
             Component::GroupLog => self
                 .groups
-                .end_round(succeeds, self.now, |groups| self.offsets.check_commits(groups, &mut self.faults)),
-            Component::ShareLog => self.states.end_round(succeeds, self.now, |_| {}),
-            Component::Persister => drop(self.deliver_persister_responses(succeeds)),
+                .end_round(refused, self.now, |groups| self.offsets.check_commits(groups, &mut self.faults)),
+            Component::ShareLog => self.states.end_round(refused, self.now, |_| {}),
+            Component::Persister => drop(self.deliver_persister_responses(refused == 0)),
         }
     }
 

@@ -18,14 +18,14 @@ use wire::records::group::GroupRecord;
 
 use super::harness::{GROUP, Harness, PLAIN};
 
-fn beat(member: &'static str, epoch: i32) -> Request {
+pub(super) fn beat(member: &'static str, epoch: i32) -> Request {
     Request::default()
         .with_group_id(StrBytes::from(GROUP).into())
         .with_member_id(member.into())
         .with_member_epoch(epoch)
 }
 
-fn join(member: &'static str) -> Request {
+pub(super) fn join(member: &'static str) -> Request {
     let topics = vec![StrBytes::from("t").into()];
     beat(member, 0)
         .with_rebalance_timeout_ms(30_000)
@@ -33,13 +33,13 @@ fn join(member: &'static str) -> Request {
         .with_topic_partitions(Some(Vec::new()))
 }
 
-fn owning(request: Request, partitions: &[i32]) -> Request {
+pub(super) fn owning(request: Request, partitions: &[i32]) -> Request {
     let topic =
         TopicPartitions::default().with_topic_id(Uuid::from_u128(1)).with_partitions(partitions.to_vec());
     request.with_topic_partitions(Some(vec![topic]))
 }
 
-fn start(harness: &mut Harness, request: Request) -> Receiver<Response> {
+pub(super) fn start(harness: &mut Harness, request: Request) -> Receiver<Response> {
     let (reply, response) = Reply::channel();
     harness
         .groups
@@ -47,12 +47,12 @@ fn start(harness: &mut Harness, request: Request) -> Receiver<Response> {
     response
 }
 
-fn send(harness: &mut Harness, request: Request) -> Response {
+pub(super) fn send(harness: &mut Harness, request: Request) -> Response {
     let response = start(harness, request);
     harness.finish(response)
 }
 
-fn partitions(response: &Response) -> Vec<i32> {
+pub(super) fn partitions(response: &Response) -> Vec<i32> {
     response
         .assignment
         .iter()

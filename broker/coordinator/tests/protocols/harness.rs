@@ -119,6 +119,8 @@ impl Harness {
     /// Appends what is pending, and returns the response.
     pub(crate) fn finish<T>(&mut self, mut response: Receiver<T>) -> T {
         self.log.append(&mut self.groups, Ok(()), self.now);
+        // Changes that were made during the first write are in the second.
+        self.log.append(&mut self.groups, Ok(()), self.now);
         response.try_recv().expect("a response once the log has the records")
     }
 
@@ -151,10 +153,20 @@ impl Harness {
     /// Commits an offset with OffsetCommit, or with TxnOffsetCommit, of `version`.
     pub(crate) fn commit(
         &mut self,
+        member: (&'static str, i32),
+        partition: (&str, i32),
+        request: (bool, i16),
+    ) -> Result<(), ResponseError> {
+        let response = self.start_commit(member, partition, request);
+        self.finish(response)
+    }
+
+    pub(crate) fn start_commit(
+        &mut self,
         (member_id, generation): (&'static str, i32),
         (topic, partition): (&str, i32),
         (is_transactional, version): (bool, i16),
-    ) -> Result<(), ResponseError> {
+    ) -> Receiver<Result<(), ResponseError>> {
         let offset = CommittedOffset {
             offset: Offset(5),
             leader_epoch: LeaderEpoch::NONE,
@@ -172,7 +184,7 @@ impl Harness {
         };
         let (reply, response) = Reply::channel();
         self.groups.commit_with_version(commit, version, reply, self.now);
-        self.finish(response)
+        response
     }
 
     pub(crate) fn group_types(&self) -> Vec<String> {

@@ -3,6 +3,7 @@
 mod consumer;
 mod dead_letters;
 pub(crate) mod harness;
+mod pending_writes;
 mod recorded;
 pub(crate) mod streams;
 mod streams_simulation;

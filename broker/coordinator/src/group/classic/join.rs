@@ -9,7 +9,7 @@ use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::group::{Context, Step};
+use crate::group::Context;
 use crate::journal::{Millis, Reply, owned_text};
 
 use super::{ClassicGroup, Client, FirstRebalance, Member, Phase, State, common_protocols};
@@ -185,7 +185,12 @@ impl ClassicGroup {
             answer.leader = former_leader.unwrap_or_default();
             answer.members = Vec::new();
         }
-        context.append(vec![self.record()], Step::Replaced { reply, answer });
+        self.store();
+        context.runtime.respond(None, |written| match written {
+            Ok(()) => reply.send(answer),
+            // The member joins again without an id, because the former one has its place back.
+            Err(error) => reply.send(refusal(StrBytes::default(), error.into())),
+        });
     }
 
     /// Starts a rebalance where none is under way.
@@ -272,7 +277,7 @@ impl ClassicGroup {
         self.leader = None;
         self.enter(State::Empty, context.wall);
         tracing::info!(group = %self.id, generation = self.generation, "group is empty");
-        context.append(vec![self.record()], Step::Nothing);
+        self.store();
     }
 
     /// Every member votes for the first of its assignors that all of them know.

@@ -5,19 +5,21 @@ mod describe;
 mod join;
 mod leave;
 mod member;
+mod record;
 mod sync;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
+use wire::records::group::GroupMetadataValue;
 
-pub(crate) use describe::tombstones;
 pub(crate) use join::new_member_id;
 pub use join::{Join, refusal};
 pub use member::Client;
 pub(crate) use member::{Member, Phase, common_protocols, owned_protocols, protocol};
-pub(crate) use sync::Assignments;
+pub(crate) use record::{record, tombstones};
 
 use crate::journal::Millis;
 
@@ -90,6 +92,8 @@ pub(crate) struct ClassicGroup {
     pub(crate) members: BTreeMap<StrBytes, Member>,
     /// Newcomers that were given an id and have not come back with it, and when they are forgotten.
     pub(crate) expected: BTreeMap<StrBytes, Millis>,
+    /// The latest record for the log. As in Kafka, a rebalance is not in it until the leader has assigned.
+    pub(crate) stored: Option<Arc<GroupMetadataValue>>,
 }
 
 impl ClassicGroup {
@@ -105,6 +109,7 @@ impl ClassicGroup {
             sync_by: 0,
             members: BTreeMap::new(),
             expected: BTreeMap::new(),
+            stored: None,
         }
     }
 
@@ -138,6 +143,13 @@ impl ClassicGroup {
             Err(ResponseError::RebalanceInProgress)
         } else {
             Ok(())
+        }
+    }
+
+    /// Refuses the JoinGroup and SyncGroup requests that wait for other members.
+    pub(crate) fn refuse_waiting(&mut self, error: ResponseError) {
+        for (member_id, member) in &mut self.members {
+            std::mem::take(&mut member.phase).refuse(member_id, error);
         }
     }
 

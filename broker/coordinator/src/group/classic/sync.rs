@@ -1,14 +1,13 @@
 //! SyncGroup and Heartbeat: how the leader's assignment comes to the members, and who is alive.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{HeartbeatRequest, SyncGroupRequest, SyncGroupResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::group::{Context, Step};
-use crate::journal::{Appended, Millis, Reply};
+use crate::group::Context;
+use crate::group::runtime::Stored;
+use crate::journal::{Millis, Reply};
 
 use super::{ClassicGroup, Member, Phase, State};
 
@@ -55,14 +54,14 @@ impl ClassicGroup {
             return reply.send(answer);
         }
         debug_assert!(!member.is_joining(), "every JoinGroup is answered before a generation syncs");
-        member.phase = Phase::Syncing(reply);
-        if self.is_leader(&request.member_id) {
+        let repeated = std::mem::replace(&mut member.phase, Phase::Syncing(reply));
+        repeated.refuse(&request.member_id, ResponseError::RebalanceInProgress);
+        // As in Kafka, the first assignment of a generation holds.
+        if self.is_leader(&request.member_id) && self.stored_generation().is_none() {
             let given = request.assignments.into_iter();
-            let given = given.map(|one| (one.member_id, Bytes::copy_from_slice(&one.assignment)));
-            let assignments: Assignments = given.filter(|(id, _)| self.members.contains_key(id)).collect();
-            let record = self.record_with(&assignments);
-            let then = Step::Assigned { group_id: self.id.clone(), generation: self.generation, assignments };
-            context.append(vec![record], then);
+            self.store_with(
+                &given.map(|one| (one.member_id, Bytes::copy_from_slice(&one.assignment))).collect(),
+            );
         }
     }
 
@@ -85,31 +84,23 @@ impl ClassicGroup {
         }
     }
 
-    /// The log has the leader's assignment, or has refused it.
-    pub(crate) fn assigned(
-        &mut self,
-        generation: i32,
-        mut assignments: Assignments,
-        appended: Appended,
-        context: &mut Context<'_>,
-    ) {
-        if self.state != State::CompletingRebalance || self.generation != generation {
+    /// Sends the members their assignments, if the log has them.
+    pub(crate) fn complete_rebalance_if_committed(&mut self, context: &mut Context<'_>) {
+        let Some(value) = self.stored_generation().filter(|_| self.state == State::CompletingRebalance)
+        else {
+            return;
+        };
+        if !context.runtime.is_committed(&Stored::Classic(value.clone())) {
             return;
         }
-        match appended {
-            Ok(_) => {
-                for (member_id, member) in &mut self.members {
-                    member.assignment = assignments.remove(member_id).unwrap_or_default();
-                }
-                self.enter(State::Stable, context.wall);
-                self.end_sync(Ok(()), context.now);
-            }
-            Err(error) => {
-                tracing::warn!(group = %self.id, generation, %error, "the assignment could not be written");
-                self.end_sync(Err(error.into()), context.now);
-                self.rebalance(context);
+
+        for recorded in &value.members {
+            if let Some(member) = self.members.get_mut(&recorded.member_id) {
+                member.assignment = recorded.assignment.clone();
             }
         }
+        self.enter(State::Stable, context.wall);
+        self.end_sync(Ok(()), context.now);
     }
 
     /// Answers all who wait for their assignment.
@@ -152,6 +143,3 @@ impl ClassicGroup {
         }
     }
 }
-
-/// The leader's assignment, by member.
-pub(crate) type Assignments = BTreeMap<StrBytes, Bytes>;

@@ -14,8 +14,9 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::state::{Member, MemberState};
-use super::{ConsumerGroup, HeartbeatData, Listener, Topics};
+use super::{Accepted, ConsumerGroup, Topics, renewal};
 use crate::group::classic::{Join, common_protocols, new_member_id, owned_protocols, refusal};
+use crate::group::runtime::Renewal;
 use crate::group::subscription::{CONSUMER, Subscription, write_assignment};
 use crate::group::{Context, MigrationPolicy};
 use crate::journal::{Millis, Reply};
@@ -40,7 +41,7 @@ impl ConsumerGroup {
         else {
             return reply.send(refusal(join.request.member_id, ResponseError::InconsistentGroupProtocol));
         };
-        let classic = self.state.members.values().filter_map(|member| member.terms.as_ref());
+        let classic = self.state.members.iter().filter_map(|(_, member)| member.terms.as_ref());
         let offers = classic.map(|terms| terms.protocols.as_slice()).chain([request.protocols.as_slice()]);
         let policy = context.topics.protocol_settings(&self.id).migration_policy;
         if common_protocols(offers).is_empty() || policy == MigrationPolicy::Disabled {
@@ -78,20 +79,46 @@ impl ConsumerGroup {
             session_timeout_ms: request.session_timeout_ms,
             protocols: owned_protocols(&request.protocols),
         };
-        let listener = Listener::Classic { reply, protocol: preferred.name.clone() };
-        self.apply_heartbeat(
-            HeartbeatData { request: data, client: join.client, terms: Some(terms), listener },
-            context,
-        );
+        let response = JoinGroupResponse::default()
+            .with_generation_id(-1)
+            .with_protocol_type(Some(CONSUMER.into()))
+            .with_protocol_name(Some(preferred.name.clone()));
+        match self.apply(&data, &join.client, Some(terms), context) {
+            Ok(Accepted { response: accepted, renewal }) => {
+                context.runtime.respond(renewal, move |written| {
+                    reply.send(match written {
+                        Ok(()) => {
+                            response.with_generation_id(accepted.member_epoch).with_member_id(data.member_id)
+                        }
+                        Err(error) => response.with_error_code(ResponseError::from(error).code()),
+                    });
+                })
+            }
+            Err(refusal) => reply.send(response.with_error_code(refusal.0.code())),
+        }
     }
 
     /// SyncGroup: the assignment that came with the member's last JoinGroup.
     pub(crate) fn sync(
-        &mut self,
+        &self,
+        request: &SyncGroupRequest,
+        reply: Reply<SyncGroupResponse>,
+        context: &mut Context<'_>,
+    ) {
+        let refused = |error: ResponseError| SyncGroupResponse::default().with_error_code(error.code());
+        match self.sync_response(request, context) {
+            Ok((response, renewal)) => context.runtime.respond(Some(renewal), move |written| {
+                reply.send(written.map_or_else(|error| refused(error.into()), |()| response));
+            }),
+            Err(error) => reply.send(refused(error)),
+        }
+    }
+
+    fn sync_response(
+        &self,
         request: &SyncGroupRequest,
         context: &Context<'_>,
-    ) -> Result<SyncGroupResponse, ResponseError> {
-        self.alive(&request.member_id, context);
+    ) -> Result<(SyncGroupResponse, Renewal), ResponseError> {
         let instance_id = request.group_instance_id.as_ref();
         let member = self.classic_member(&request.member_id, instance_id, request.generation_id)?;
         let protocol = member.terms.as_ref().and_then(|terms| terms.protocols.first());
@@ -100,10 +127,11 @@ impl ConsumerGroup {
         if is_other_type || request.protocol_name.as_ref().is_some_and(is_other_name) {
             return Err(ResponseError::InconsistentGroupProtocol);
         }
-        Ok(SyncGroupResponse::default()
+        let response = SyncGroupResponse::default()
             .with_protocol_type(Some(CONSUMER.into()))
             .with_protocol_name(protocol.map(|protocol| protocol.name.clone()))
-            .with_assignment(member.classic_assignment(context.topics)))
+            .with_assignment(member.classic_assignment(context.topics));
+        Ok((response, renewal(&request.member_id, Some(member), member, context)))
     }
 
     /// Heartbeat: the member is sent to join again when it is to have other partitions.
@@ -112,7 +140,9 @@ impl ConsumerGroup {
         request: &HeartbeatRequest,
         context: &mut Context<'_>,
     ) -> Result<(), ResponseError> {
-        self.advance(context);
+        if self.topics_version != context.topics.version() {
+            self.change(context, |_| {});
+        }
         let instance_id = request.group_instance_id.as_ref();
         let member = self.classic_member(&request.member_id, instance_id, request.generation_id)?;
         let must_join = member.epoch != self.state.epoch
@@ -121,7 +151,8 @@ impl ConsumerGroup {
                 MemberState::Revoking => true,
                 MemberState::Waiting => self.state.can_take_more(&request.member_id),
             };
-        self.alive(&request.member_id, context);
+        let renewal = renewal(&request.member_id, Some(member), member, context);
+        context.runtime.sessions.renew(&renewal, context.now);
         if must_join { Err(ResponseError::RebalanceInProgress) } else { Ok(()) }
     }
 
@@ -136,21 +167,18 @@ impl ConsumerGroup {
         {
             self.check_instance(&leaving.member_id, instance_id)?;
         }
-        let by_instance = leaving.group_instance_id.as_ref().and_then(|id| self.state.static_member(id));
+        let by_instance =
+            leaving.group_instance_id.as_ref().and_then(|id| self.state.members.by_instance(id));
         let member_id = if leaving.member_id.is_empty() { by_instance } else { Some(&leaving.member_id) };
-        let known = member_id.filter(|member_id| self.state.members.contains_key(*member_id));
+        let known = member_id.filter(|member_id| self.state.members.contains(member_id));
         let request = ConsumerGroupHeartbeatRequest::default()
             .with_member_id(known.ok_or(ResponseError::UnknownMemberId)?.clone())
             .with_member_epoch(-1);
-        self.apply_heartbeat(
-            HeartbeatData { request, client: Default::default(), terms: None, listener: Listener::Nobody },
-            context,
-        );
-        Ok(())
+        self.apply(&request, &Default::default(), None, context).map(drop).map_err(|refusal| refusal.0)
     }
 
     fn check_instance(&self, member_id: &StrBytes, instance_id: &StrBytes) -> Result<(), ResponseError> {
-        let holder = self.state.static_member(instance_id).ok_or(ResponseError::UnknownMemberId)?;
+        let holder = self.state.members.by_instance(instance_id).ok_or(ResponseError::UnknownMemberId)?;
         if holder == member_id { Ok(()) } else { Err(ResponseError::FencedInstanceId) }
     }
 
@@ -165,17 +193,7 @@ impl ConsumerGroup {
         }
         let member = self.state.members.get(member_id).filter(|member| member.terms.is_some());
         let member = member.ok_or(ResponseError::UnknownMemberId)?;
-        if self.leaving.contains(member_id) {
-            // Its JoinGroup is answered once the log has decided.
-            return Err(ResponseError::RebalanceInProgress);
-        }
         if member.epoch == generation { Ok(member) } else { Err(ResponseError::IllegalGeneration) }
-    }
-
-    /// Whether nobody is left who speaks the newer protocol.
-    pub(crate) fn is_all_classic(&self) -> bool {
-        let members = &self.state.members;
-        !self.writing && !members.is_empty() && members.values().all(|member| member.terms.is_some())
     }
 }
 

@@ -3,24 +3,21 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::messages::consumer_group_describe_response as response;
-use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
 
-use super::ConsumerGroup;
 use super::assignor::Partitions;
-use super::state::Member;
+use super::state::{GroupState, Member};
 use super::topics::Topics;
 
 /// Members by the protocol that they speak, as the response numbers them.
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
-impl ConsumerGroup {
-    pub(crate) fn describe(&self, topics: &dyn Topics) -> response::DescribedGroup {
-        let state = &self.state;
+impl GroupState {
+    pub(crate) fn describe(&self, group_id: &StrBytes, topics: &dyn Topics) -> response::DescribedGroup {
         let member = |(id, member): (&StrBytes, &Member)| {
-            let target = state.target.get(id).cloned().unwrap_or_default();
+            let target = self.target.get(id).cloned().unwrap_or_default();
             response::Member::default()
                 .with_member_id(id.clone())
                 .with_instance_id(member.instance_id.clone())
@@ -35,22 +32,14 @@ impl ConsumerGroup {
                 .with_member_type(if member.terms.is_some() { CLASSIC_MEMBER } else { CONSUMER_MEMBER })
         };
         response::DescribedGroup::default()
-            .with_group_id(self.id.clone().into())
-            .with_group_state(state.name().into())
-            .with_group_epoch(state.epoch)
-            .with_assignment_epoch(state.target_epoch)
+            .with_group_id(group_id.clone().into())
+            .with_group_state(self.name().into())
+            .with_group_epoch(self.epoch)
+            .with_assignment_epoch(self.target_epoch)
             .with_assignor_name(
-                state.assignor(&topics.protocol_settings(&self.id).consumer_assignors).name().into(),
+                self.assignor(&topics.protocol_settings(group_id).consumer_assignors).name().into(),
             )
-            .with_members(state.members.iter().map(member).collect())
-    }
-
-    pub(crate) fn list(&self) -> ListedGroup {
-        ListedGroup::default()
-            .with_group_id(self.id.clone().into())
-            .with_protocol_type("consumer".into())
-            .with_group_state(self.state.name().into())
-            .with_group_type("consumer".into())
+            .with_members(self.members.iter().map(member).collect())
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
@@ -11,9 +12,9 @@ use wire::ids::{TopicId, TopicName};
 
 use crate::group::classic::Client;
 use crate::group::{Context, FIRST_EPOCH};
-use crate::journal::{Millis, owned_text};
+use crate::journal::{AppendError, Millis, owned_text};
 
-use super::assignor::{Assignor, GroupSpec, Partitions};
+use super::assignor::{Assignment, Assignor, GroupSpec, Partitions};
 use super::classic_member::ClassicMetadata;
 use super::filter::TopicFilter;
 use super::pattern;
@@ -27,6 +28,15 @@ const LEAVES: i32 = -1;
 /// Why a heartbeat is refused, and in words.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApiError(pub(crate) ResponseError, pub(crate) &'static str);
+
+impl ApiError {
+    pub(crate) const UNKNOWN_MEMBER: Self =
+        Self(ResponseError::UnknownMemberId, "the group has no such member");
+
+    pub(crate) fn not_written(error: AppendError) -> Self {
+        Self(error.into(), "the group's state could not be written")
+    }
+}
 
 const UNKNOWN_ASSIGNOR: ApiError =
     ApiError(ResponseError::UnsupportedAssignor, "the assignor is not one of group.consumer.assignors");
@@ -81,9 +91,10 @@ impl GroupState {
         context: &Context<'_>,
     ) -> Outcome<StrBytes> {
         let member_id = owned_text(&request.member_id);
-        let namesake = request.instance_id.as_ref().and_then(|instance_id| self.static_member(instance_id));
+        let namesake =
+            request.instance_id.as_ref().and_then(|instance_id| self.members.by_instance(instance_id));
         let former_id = namesake.unwrap_or(&member_id).clone();
-        let former = self.members.get(&former_id);
+        let former = self.members.get(&former_id).map(|former| &**former);
         if former.is_none() && self.members.len() >= context.config.consumer_group_size_max {
             return Err(ApiError(
                 ResponseError::GroupMaxSizeReached,
@@ -109,15 +120,18 @@ impl GroupState {
 
     fn leave(&mut self, request: &ConsumerGroupHeartbeatRequest) -> Outcome<()> {
         let member_id = self.identify(request)?.clone();
-        match self.members.get_mut(&member_id) {
-            // Its partitions wait for it until its session ends.
-            Some(member) if request.member_epoch == AWAY => {
-                (member.epoch, member.state) = (AWAY, MemberState::Stable);
-                member.revoking.clear();
-                member.assignment_epochs = member.assigned.iter().map(|partition| (*partition, 0)).collect();
-            }
-            _ => self.remove(&member_id),
+        if request.member_epoch != AWAY {
+            self.remove(&member_id);
+            return Ok(());
         }
+
+        // Its partitions wait for it until its session ends.
+        self.members.update(&member_id, |member| {
+            member.epoch = AWAY;
+            member.state = MemberState::Stable;
+            member.revoking.clear();
+            member.assignment_epochs = member.assigned.iter().map(|partition| (*partition, 0)).collect();
+        });
         Ok(())
     }
 
@@ -134,24 +148,23 @@ impl GroupState {
     fn identify<'a>(&'a self, request: &'a ConsumerGroupHeartbeatRequest) -> Outcome<&'a StrBytes> {
         if let Some(instance_id) = &request.instance_id {
             let unknown = ApiError(ResponseError::UnknownMemberId, "no member has this group.instance.id");
-            if *self.static_member(instance_id).ok_or(unknown)? != request.member_id {
+            if *self.members.by_instance(instance_id).ok_or(unknown)? != request.member_id {
                 return Err(ApiError(
                     ResponseError::FencedInstanceId,
                     "another member has this group.instance.id",
                 ));
             }
         }
-        if self.members.contains_key(&request.member_id) {
+        if self.members.contains(&request.member_id) {
             Ok(&request.member_id)
         } else {
-            Err(ApiError(ResponseError::UnknownMemberId, "the group has no such member"))
+            Err(ApiError::UNKNOWN_MEMBER)
         }
     }
 
     fn current_member(&self, request: &ConsumerGroupHeartbeatRequest) -> Outcome<&Member> {
         let member_id = self.identify(request)?;
-        let unknown = ApiError(ResponseError::UnknownMemberId, "the group has no such member");
-        let member = self.members.get(member_id).ok_or(unknown)?;
+        let member = self.members.get(member_id).ok_or(ApiError::UNKNOWN_MEMBER)?;
         // A response that was lost leaves the member one epoch behind, with no more than it had.
         let owned = owned_partitions(request);
         let is_behind = request.member_epoch == member.former_epoch
@@ -188,10 +201,13 @@ impl GroupState {
             (self.epoch, self.target_epoch) = (FIRST_EPOCH, FIRST_EPOCH);
         }
         let assignor = self.assignor(policy.assignors);
-        let former = self.members.remove(former_id).unwrap_or_default();
+        let former = self.members.get(former_id).cloned().unwrap_or_default();
         let is_same = former.topics == member.topics && former.pattern == member.pattern;
-        if let Some(target) = self.target.remove(former_id) {
-            self.target.insert(member_id.clone(), target);
+        if *former_id != member_id {
+            self.members.remove(former_id);
+            if let Some(target) = self.target.remove(former_id) {
+                self.target.insert(member_id.clone(), target);
+            }
         }
         self.members.insert(member_id, member);
         if !is_same || self.assignor(policy.assignors) != assignor {
@@ -209,7 +225,7 @@ impl GroupState {
         topics: &dyn Topics,
         now: Millis,
     ) {
-        let used: BTreeSet<_> = self.members.values().filter_map(|member| member.pattern.clone()).collect();
+        let used: Vec<_> = self.members.patterns().cloned().collect();
         if used.is_empty() {
             return *names_hash = None;
         }
@@ -229,25 +245,28 @@ impl GroupState {
     }
 
     /// Looks up the subscribed topics. If they have changed, the epoch is to be higher than `epoch`.
-    pub(super) fn update_subscriptions(&mut self, epoch: i32, topics: &dyn Topics) -> GroupSpec {
-        let used: BTreeSet<_> = self.members.values().filter_map(|member| member.pattern.clone()).collect();
-        self.patterns.retain(|pattern, _| used.contains(pattern));
-        let spec = self.spec(topics);
-        let topics_hash = spec.topics_hash();
+    pub(super) fn update_subscriptions(&mut self, epoch: i32, topics: &dyn Topics) {
+        self.patterns.retain(|pattern, _| self.members.uses_pattern(pattern));
+        let known = self.subscribed_topics().filter_map(|name| topics.by_name(name));
+        let topics = known.map(|topic| (topic.id, topic.partitions)).collect();
+        let topics_hash = GroupSpec { topics, ..GroupSpec::default() }.topics_hash();
         if self.topics_hash != topics_hash {
             self.topics_hash = topics_hash;
             self.epoch = self.epoch.max(epoch + 1);
         }
-        spec
     }
 
     /// Makes a new target where members, subscriptions or topics have changed.
-    pub(super) fn assign(&mut self, spec: &GroupSpec, policy: &Policy<'_>, now: Millis) {
-        if self.epoch > self.target_epoch {
-            self.target = self.assignor(policy.assignors).assign(spec, &self.target);
-            self.target_epoch = self.epoch;
-            self.target_at = now;
+    pub(super) fn assign(&mut self, policy: &Policy<'_>, context: &Context<'_>) {
+        if self.epoch <= self.target_epoch {
+            return;
         }
+        let present: Assignment =
+            self.target.iter().map(|(id, partitions)| (id.clone(), Partitions::clone(partitions))).collect();
+        let target = self.assignor(policy.assignors).assign(&self.spec(context.topics), &present);
+        self.target = target.into_iter().map(|(id, partitions)| (id, Arc::new(partitions))).collect();
+        self.target_epoch = self.epoch;
+        self.target_at = context.wall;
     }
 }
 

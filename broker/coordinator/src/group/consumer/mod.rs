@@ -1,13 +1,12 @@
 //! A consumer group (KIP-848): the coordinator assigns the partitions, and heartbeat responses tell each
 //! member which to revoke and which to add while the others keep consuming.
-//!
-//! Heartbeats that arrive while a change is being written are batched into the next change.
 
 mod assignor;
 mod classic_member;
 mod describe;
 mod filter;
 mod heartbeat;
+mod members;
 mod offsets;
 mod pattern;
 mod reconcile;
@@ -15,21 +14,18 @@ mod record;
 mod state;
 mod topics;
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, JoinGroupResponse,
-};
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
 use wire::records::group::GroupRecord;
 
-use crate::group::classic::{self, Client};
-use crate::group::sessions::{Sessions, Timeouts};
+use crate::group::classic::Client;
+use crate::group::runtime::{Renewal, Revocation};
 use crate::group::settings::may_assign;
-use crate::group::subscription::CONSUMER;
-use crate::group::{Context, FIRST_EPOCH, ProtocolSettings, Step};
-use crate::journal::{Appended, Millis, Reply};
+use crate::group::{Context, FIRST_EPOCH};
+use crate::journal::Reply;
 
 pub use filter::TopicFilter;
 pub use topics::{Topic, Topics};
@@ -37,13 +33,12 @@ pub use topics::{Topic, Topics};
 pub(crate) use assignor::{Assignment, GroupSpec, Partitions, shared};
 pub(crate) use classic_member::ClassicMetadata;
 pub(crate) use heartbeat::ApiError;
-pub(crate) use record::{by_topic, changes, differences, from_target, tombstones, with_epochs};
+pub(crate) use record::{
+    by_topic, changes, differences, encode_for_first_release, from_target, tombstones, with_epochs,
+};
 pub(crate) use state::{GroupState, Member, MemberState};
 
 use heartbeat::{HeartbeatResult, Policy, assignment, is_complete, owned_partitions};
-
-/// The backoff before a failed member removal is written again.
-const RETRY_MS: Millis = 1_000;
 
 /// A heartbeat, from whom, and where its response goes.
 #[derive(Debug)]
@@ -56,40 +51,6 @@ pub struct Heartbeat {
     pub reply: Reply<ConsumerGroupHeartbeatResponse>,
 }
 
-/// A member's heartbeat data, from either protocol.
-#[derive(Debug)]
-struct HeartbeatData {
-    request: ConsumerGroupHeartbeatRequest,
-    client: Client,
-    terms: Option<ClassicMetadata>,
-    listener: Listener,
-}
-
-/// Where a member is answered, in the protocol that it speaks.
-#[derive(Debug)]
-enum Listener {
-    Consumer(Reply<ConsumerGroupHeartbeatResponse>),
-    Classic { reply: Reply<JoinGroupResponse>, protocol: StrBytes },
-    Nobody,
-}
-
-impl Listener {
-    fn send(self, answer: ConsumerGroupHeartbeatResponse) {
-        match self {
-            Self::Consumer(reply) => reply.send(answer),
-            Self::Classic { reply, protocol } => reply.send(
-                JoinGroupResponse::default()
-                    .with_error_code(answer.error_code)
-                    .with_generation_id(if answer.error_code == 0 { answer.member_epoch } else { -1 })
-                    .with_protocol_type(Some(CONSUMER.into()))
-                    .with_protocol_name(Some(protocol))
-                    .with_member_id(answer.member_id.unwrap_or_default()),
-            ),
-            Self::Nobody => {}
-        }
-    }
-}
-
 impl Heartbeat {
     /// Answers that the member cannot be part of the group.
     pub(crate) fn refuse(self, error: ResponseError, message: &'static str) {
@@ -97,28 +58,17 @@ impl Heartbeat {
     }
 }
 
-/// A change of the group on its way to the log, and whom it answers.
-#[derive(Debug)]
-pub(crate) struct Change {
-    next: Box<GroupState>,
-    answers: Vec<(Listener, ConsumerGroupHeartbeatResponse)>,
+/// The response to an accepted heartbeat of either protocol. It is sent once the group's state is committed.
+struct Accepted {
+    response: ConsumerGroupHeartbeatResponse,
+    renewal: Option<Renewal>,
 }
 
 /// A consumer group, without its offsets.
 #[derive(Debug)]
 pub(crate) struct ConsumerGroup {
     pub(crate) id: StrBytes,
-    pub(crate) state: GroupState,
-    sessions: Sessions,
-    /// Heartbeats that wait for the pending change.
-    waiting: Vec<HeartbeatData>,
-    /// Whether a change is on its way to the log.
-    writing: bool,
-    /// The members that the pending change removes. They must not get a successful response, because others
-    /// get their partitions.
-    leaving: BTreeSet<StrBytes>,
-    /// Whether the log still has the classic group that this one was.
-    was_classic: bool,
+    pub(crate) state: Arc<GroupState>,
     /// [`Topics::version`] when the subscriptions were last looked up.
     topics_version: i64,
     /// The hash of the topic names that the regular expressions were last matched against.
@@ -128,243 +78,167 @@ pub(crate) struct ConsumerGroup {
 }
 
 impl ConsumerGroup {
-    pub(crate) fn new(id: StrBytes, state: GroupState) -> Self {
-        Self {
-            id,
-            state,
-            sessions: Sessions::default(),
-            waiting: Vec::new(),
-            writing: false,
-            leaving: BTreeSet::new(),
-            was_classic: false,
-            topics_version: -1,
-            names_hash: None,
-            filter: None,
-        }
+    pub(crate) fn new(id: StrBytes, state: Arc<GroupState>) -> Self {
+        Self { id, state, topics_version: -1, names_hash: None, filter: None }
     }
 
-    /// Converts a classic group when a member joins with the consumer protocol.
-    pub(crate) fn upgraded(id: StrBytes, state: GroupState, context: &Context<'_>) -> Self {
-        let mut group = Self { was_classic: true, ..Self::new(id, state) };
-        group.begin_sessions(context);
-        group
+    pub(crate) fn replay(&mut self, record: GroupRecord) {
+        Arc::make_mut(&mut self.state).replay(record);
     }
 
-    /// Starts the deadlines of members that have none.
-    pub(crate) fn begin_sessions(&mut self, context: &Context<'_>) {
-        let timeouts = |member: &Member| Timeouts {
-            session_ms: member.session_timeout_ms().unwrap_or(context.config.consumer_session_timeout_ms),
-            revocation_ms: (member.state == MemberState::Revoking)
-                .then_some(member.rebalance_timeout_ms.into()),
-        };
-        self.sessions
-            .update(self.state.members.iter().map(|(id, member)| (id, timeouts(member))), context.now);
+    pub(crate) fn roll_back(&mut self, committed: Arc<GroupState>) {
+        self.state = committed;
+        // Topic changes that were not written are looked up again at the next heartbeat.
+        self.topics_version = -1;
+        self.names_hash = None;
     }
 
-    fn alive(&mut self, member_id: &StrBytes, context: &Context<'_>) {
-        let own_timeout_ms = self.state.members.get(member_id).and_then(Member::session_timeout_ms);
-        let timeout_ms = own_timeout_ms.unwrap_or(context.config.consumer_session_timeout_ms);
-        self.sessions.renew(member_id, context.now + timeout_ms);
+    /// The full timeouts of every member.
+    pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
+        self.state.members.iter().map(|(id, member)| renewal(id, None, member, context)).collect()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.state.members.is_empty() && !self.writing
-    }
-
-    /// Whether the group has no record in the log, and none on its way there.
-    pub(crate) fn is_unwritten(&self) -> bool {
-        self.is_empty() && self.state.epoch == 0
-    }
-
-    pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
-        let names = self.state.members.values().flat_map(|member| self.state.subscription(member));
-        names.map(str::to_owned).collect()
-    }
-
-    pub(crate) fn heartbeat(&mut self, heartbeat: Heartbeat, filter: TopicFilter, context: &mut Context<'_>) {
+    /// Returns whether the heartbeat was accepted.
+    pub(crate) fn heartbeat(
+        &mut self,
+        heartbeat: Heartbeat,
+        filter: TopicFilter,
+        context: &mut Context<'_>,
+    ) -> bool {
         if self.filter.replace(filter).is_none() {
             self.topics_version = -1;
         }
         let Heartbeat { request, client, reply } = heartbeat;
-        if self.is_dirty(&request, context.topics) {
-            self.apply_heartbeat(
-                HeartbeatData { request, client, terms: None, listener: Listener::Consumer(reply) },
-                context,
-            );
-        } else {
-            self.alive(&request.member_id, context);
-            reply.send(self.answer(&self.state, &request.member_id, false, context));
+        let outcome = match self.unchanged_member(&request, context.topics) {
+            Some(member) => self.accept(&request.member_id, Some(member), false, context),
+            None => self.apply(&request, &client, None, context),
+        };
+
+        match outcome {
+            Ok(Accepted { response, renewal }) => {
+                context.runtime.respond(renewal, |written| match written {
+                    Ok(()) => reply.send(response),
+                    Err(error) => reply.send(refused(&ApiError::not_written(error))),
+                });
+                true
+            }
+            Err(refusal) => {
+                reply.send(refused(&refusal));
+                false
+            }
         }
     }
 
-    fn apply_heartbeat(&mut self, data: HeartbeatData, context: &mut Context<'_>) {
-        self.alive(&data.request.member_id, context);
-        self.waiting.push(data);
-        self.advance(context);
-    }
-
-    /// Whether there is more to a heartbeat than that its member is alive.
-    fn is_dirty(&self, request: &ConsumerGroupHeartbeatRequest, topics: &dyn Topics) -> bool {
+    /// The member, if its heartbeat only shows that it is alive.
+    fn unchanged_member(
+        &self,
+        request: &ConsumerGroupHeartbeatRequest,
+        topics: &dyn Topics,
+    ) -> Option<&Member> {
+        let member = self.state.members.get(&request.member_id)?;
         let says_more = request.subscribed_topic_names.is_some()
             || request.subscribed_topic_regex.is_some()
             || request.server_assignor.is_some()
             || request.rack_id.is_some()
             || request.rebalance_timeout_ms >= 0
             || request.topic_partitions.is_some();
-        let member = self.state.members.get(&request.member_id);
-        let settled = member.is_some_and(|member| {
-            let up_to_date = member.epoch == self.state.epoch && member.epoch == request.member_epoch;
-            up_to_date && member.state == MemberState::Stable && member.instance_id == request.instance_id
-        });
-        let leaves = self.leaving.contains(&request.member_id);
-        says_more || !settled || leaves || self.topics_version != topics.version()
+        let is_settled = member.epoch == self.state.epoch
+            && member.epoch == request.member_epoch
+            && member.state == MemberState::Stable
+            && member.instance_id == request.instance_id;
+        (is_settled && !says_more && self.topics_version == topics.version()).then_some(member)
     }
 
-    /// Takes in what has been said, unless the last change is still on its way.
-    pub(crate) fn advance(&mut self, context: &mut Context<'_>) {
-        let topics = context.topics;
-        let expired = self.sessions.expired(context.now);
-        let is_settled =
-            self.waiting.is_empty() && expired.is_empty() && self.topics_version == topics.version();
-        if self.writing || is_settled {
-            return;
-        }
-        let mut next = self.state.clone();
-        for member_id in &expired {
-            tracing::info!(group = %self.id, member = %member_id, "member removed: session or rebalance timeout expired");
-            next.remove(member_id);
-        }
-        if self.topics_version != topics.version() {
-            self.topics_version = topics.version();
-            if let Some(filter) = &self.filter {
-                next.match_again(&mut self.names_hash, filter, topics, context.wall);
-            }
-        }
-        let filter = self.filter.clone().unwrap_or_default();
-        let settings = topics.protocol_settings(&self.id);
-        let policy = Policy { filter: &filter, assignors: &settings.consumer_assignors };
-        let mut result = Vec::new();
-        for data in std::mem::take(&mut self.waiting) {
-            match next.apply_heartbeat(&data.request, &data.client, data.terms, &policy, context) {
-                Ok(outcome) => result.push((data.request, data.listener, outcome)),
-                Err(refusal) => data.listener.send(refused(&refusal)),
-            }
-        }
-        let spec = next.update_subscriptions(self.state.epoch.max(FIRST_EPOCH), topics);
-        // As in Kafka, only a heartbeat that can receive the new assignment computes it.
-        if result.iter().any(|(.., outcome)| matches!(outcome, HeartbeatResult::Present(_)))
-            && may_assign(next.target_at, settings.consumer_assignment_interval_ms, context.wall)
-        {
-            next.assign(&spec, &policy, context.wall);
-        }
-        let answers = result.into_iter().map(|(request, listener, result)| {
-            let answer = match result {
-                HeartbeatResult::Left(epoch) => left(&request.member_id, epoch),
-                HeartbeatResult::Present(member_id) => {
-                    next.reconcile(&member_id, owned_partitions(&request).as_ref(), &spec);
-                    let complete = request.member_epoch == 0 || is_complete(&request);
-                    self.answer(&next, &member_id, complete, context)
-                }
-            };
-            (listener, answer)
-        });
-        let answers: Vec<_> = answers.collect();
-        debug_assert!(next.epoch >= self.state.epoch, "the group epoch never goes back");
-        let records = self.records(&next, &settings);
-        let leaving = self.state.members.keys().filter(|id| !next.members.contains_key(*id));
-        let leaving = leaving.cloned().collect();
-        let change = Change { next: Box::new(next), answers };
-        if records.is_empty() {
-            return self.settle(change, context);
-        }
-        (self.writing, self.leaving) = (true, leaving);
-        context.append(records, Step::Changed { group_id: self.id.clone(), change });
-    }
-
-    /// The log has a change, or has refused it: then nothing was said.
-    pub(crate) fn changed(&mut self, change: Change, appended: Appended, context: &mut Context<'_>) {
-        debug_assert!(self.writing, "a group is neither replaced nor removed while its change is written");
-        self.writing = false;
-        self.leaving.clear();
-        match appended {
-            Ok(_) => {
-                self.was_classic = false;
-                self.settle(change, context);
-            }
-            Err(error) => {
-                let refusal = ApiError(error.into(), "the group's state could not be written");
-                change.answers.into_iter().for_each(|(listener, _)| listener.send(refused(&refusal)));
-                self.sessions.postpone(context.now + RETRY_MS);
-                // Topic changes that were not written are checked again at the next heartbeat.
-                (self.topics_version, self.names_hash) = (-1, None);
-            }
-        }
-        if !self.waiting.is_empty() {
-            self.advance(context);
-        }
-    }
-
-    fn settle(&mut self, change: Change, context: &Context<'_>) {
-        for (member_id, member) in self.state.members.iter().filter(|(_, member)| !member.revoking.is_empty())
-        {
-            if change
-                .next
-                .members
-                .get(member_id)
-                .is_some_and(|next| next.revoking.is_disjoint(&member.revoking))
-            {
-                self.sessions.end_revocation(member_id);
-            }
-        }
-        self.state = *change.next;
-        self.begin_sessions(context);
-        change.answers.into_iter().for_each(|(listener, answer)| listener.send(answer));
-    }
-
-    /// When [`Self::advance`] has something to do, if no member speaks before.
-    pub(crate) fn deadline(&self) -> Option<Millis> {
-        self.sessions.deadline().filter(|_| !self.writing)
-    }
-
-    fn records(&self, next: &GroupState, settings: &ProtocolSettings) -> Vec<GroupRecord> {
-        let mut records = if !self.was_classic {
-            changes(&self.id, &self.state, next)
-        } else if next.epoch == 0 && next.members.is_empty() {
-            Vec::new()
-        } else {
-            // The log may have refused to forget what the group was before it was classic.
-            let former = classic::tombstones(&self.id).into_iter().chain(tombstones(&self.id));
-            former.chain(changes(&self.id, &GroupState::default(), next)).collect()
-        };
-        if settings.has_first_release_brokers {
-            records.iter_mut().for_each(record::encode_for_first_release);
-        }
-        records
-    }
-
-    /// The heartbeat response. It includes the assignment only if that has changed.
-    fn answer(
-        &self,
-        next: &GroupState,
-        member_id: &StrBytes,
-        complete: bool,
+    /// Applies a heartbeat, or the JoinGroup or LeaveGroup of a classic member.
+    fn apply(
+        &mut self,
+        request: &ConsumerGroupHeartbeatRequest,
+        client: &Client,
+        terms: Option<ClassicMetadata>,
         context: &Context<'_>,
-    ) -> ConsumerGroupHeartbeatResponse {
-        let had = self.state.members.get(member_id).map(|member| &member.assigned);
-        let Some(member) = next.members.get(member_id) else {
-            return refused(&ApiError(ResponseError::UnknownMemberId, "the group has no such member"));
+    ) -> Result<Accepted, ApiError> {
+        let before = self.state.members.get(&request.member_id).cloned();
+        let filter = self.filter.clone().unwrap_or_default();
+        let settings = context.topics.protocol_settings(&self.id);
+        let policy = Policy { filter: &filter, assignors: &settings.consumer_assignors };
+        let result =
+            self.change(context, |state| state.apply_heartbeat(request, client, terms, &policy, context))?;
+
+        let member_id = match result {
+            HeartbeatResult::Present(member_id) => member_id,
+            HeartbeatResult::Left(epoch) => {
+                let response = ConsumerGroupHeartbeatResponse::default()
+                    .with_member_id(Some(request.member_id.clone()))
+                    .with_member_epoch(epoch);
+                // A static member that leaves for a while keeps its session.
+                let member = self.state.members.get(&request.member_id);
+                let renewal = member.map(|member| renewal(&request.member_id, None, member, context));
+                return Ok(Accepted { response, renewal });
+            }
         };
-        let news = complete || had != Some(&member.assigned);
-        ConsumerGroupHeartbeatResponse::default()
+
+        // As in Kafka, only a heartbeat that can receive the new assignment computes it.
+        let state = Arc::make_mut(&mut self.state);
+        if may_assign(state.target_at, settings.consumer_assignment_interval_ms, context.wall) {
+            state.assign(&policy, context);
+        }
+        state.reconcile(&member_id, owned_partitions(request).as_ref(), context.topics);
+        let is_complete = request.member_epoch == 0 || is_complete(request);
+        self.accept(&member_id, before.as_deref(), is_complete, context)
+    }
+
+    /// Changes the state, and brings the subscriptions up to date with the members and the topics.
+    fn change<T>(&mut self, context: &Context<'_>, change: impl FnOnce(&mut GroupState) -> T) -> T {
+        let state = Arc::make_mut(&mut self.state);
+        let epoch = state.epoch;
+        let topics_version = context.topics.version();
+        if std::mem::replace(&mut self.topics_version, topics_version) != topics_version
+            && let Some(filter) = &self.filter
+        {
+            state.match_again(&mut self.names_hash, filter, context.topics, context.wall);
+        }
+
+        let result = change(state);
+        state.update_subscriptions(epoch.max(FIRST_EPOCH), context.topics);
+        debug_assert!(state.epoch >= epoch, "the group epoch never goes back");
+        result
+    }
+
+    /// The response includes the assignment only if that differs from `before`, or the request `is_complete`.
+    fn accept(
+        &self,
+        member_id: &StrBytes,
+        before: Option<&Member>,
+        is_complete: bool,
+        context: &Context<'_>,
+    ) -> Result<Accepted, ApiError> {
+        let member = self.state.members.get(member_id).ok_or(ApiError::UNKNOWN_MEMBER)?;
+        let has_changed = before.is_none_or(|before| before.assigned != member.assigned);
+        let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(member_id.clone()))
             .with_member_epoch(member.epoch)
             .with_heartbeat_interval_ms(context.config.consumer_heartbeat_interval_ms)
-            .with_assignment(news.then(|| assignment(&member.assigned)))
+            .with_assignment((is_complete || has_changed).then(|| assignment(&member.assigned)));
+        Ok(Accepted { response, renewal: Some(renewal(member_id, before, member, context)) })
+    }
+
+    /// Removes the members whose session or rebalance timeout has expired.
+    pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
+        let is_member = |member_id: &StrBytes| self.state.members.contains(member_id);
+        let expired = context.runtime.sessions.take_expired(&self.id, context.now, is_member);
+        if !expired.is_empty() {
+            self.change(context, |state| expired.iter().for_each(|member_id| state.remove(member_id)));
+        }
     }
 }
 
-fn left(member_id: &StrBytes, epoch: i32) -> ConsumerGroupHeartbeatResponse {
-    ConsumerGroupHeartbeatResponse::default().with_member_id(Some(member_id.clone())).with_member_epoch(epoch)
+fn renewal(member_id: &StrBytes, before: Option<&Member>, member: &Member, context: &Context<'_>) -> Renewal {
+    let was_revoking = before.map(|before| &before.revoking);
+    Renewal {
+        member_id: member_id.clone(),
+        session_ms: member.session_timeout_ms().unwrap_or(context.config.consumer_session_timeout_ms),
+        revocation: Revocation::between(was_revoking, &member.revoking, member.rebalance_timeout_ms),
+    }
 }
 
 fn refused(refusal: &ApiError) -> ConsumerGroupHeartbeatResponse {

@@ -4,10 +4,10 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicPartition;
 
-use super::{ConsumerGroup, Member, Topics};
+use super::{GroupState, Member, Topics};
 use crate::group::Commit;
 
-impl ConsumerGroup {
+impl GroupState {
     /// An earlier member epoch is accepted for partitions that the member has owned since that epoch
     /// (KIP-1251): the commit may have raced with a heartbeat.
     pub(crate) fn may_commit(
@@ -16,10 +16,7 @@ impl ConsumerGroup {
         has_member_epochs: bool,
         topics: &dyn Topics,
     ) -> Result<(), ResponseError> {
-        // The commit would follow the member's removal in the log, when others may have its partitions.
-        let member =
-            self.state.members.get(&commit.member_id).filter(|_| !self.leaving.contains(&commit.member_id));
-        let member = member.ok_or(ResponseError::UnknownMemberId)?;
+        let member = self.members.get(&commit.member_id).ok_or(ResponseError::UnknownMemberId)?;
         if !has_member_epochs && member.terms.is_none() {
             return Err(ResponseError::UnsupportedVersion);
         }
@@ -35,8 +32,7 @@ impl ConsumerGroup {
     }
 
     pub(crate) fn may_fetch(&self, member_id: Option<&StrBytes>, epoch: i32) -> Result<(), ResponseError> {
-        let member =
-            member_id.and_then(|id| self.state.members.get(id)).ok_or(ResponseError::UnknownMemberId)?;
+        let member = member_id.and_then(|id| self.members.get(id)).ok_or(ResponseError::UnknownMemberId)?;
         if member.epoch == epoch { Ok(()) } else { Err(member.stale_epoch()) }
     }
 }

@@ -1,60 +1,87 @@
 //! Reconciles a member with its target assignment: it revokes partitions first, then gets those that others
 //! have released.
 
-use kafka_protocol::protocol::StrBytes;
+use std::collections::BTreeSet;
 
-use super::assignor::{GroupSpec, Partitions};
-use super::state::{GroupState, MemberState};
+use kafka_protocol::protocol::StrBytes;
+use wire::ids::TopicId;
+
+use super::assignor::Partitions;
+use super::state::{GroupState, Member, MemberState};
+use super::topics::Topics;
 
 impl GroupState {
     /// Takes a member as far towards its target as it can go now. `owned` is what it says that it has, if it
     /// does.
-    pub(super) fn reconcile(&mut self, member_id: &StrBytes, owned: Option<&Partitions>, spec: &GroupSpec) {
+    pub(super) fn reconcile(
+        &mut self,
+        member_id: &StrBytes,
+        owned: Option<&Partitions>,
+        topics: &dyn Topics,
+    ) {
         let Some(member) = self.members.get(member_id) else { return };
         // The target can be older than the subscription, while the assignment interval runs.
-        let is_subscribed = |(topic, _): &&(_, _)| spec.wants(member_id, topic);
-        let settled = member.state == MemberState::Stable
+        let subscribed: BTreeSet<TopicId> =
+            self.subscription(member).filter_map(|name| Some(topics.by_name(name)?.id)).collect();
+        let is_subscribed = |(topic, _): &&(TopicId, i32)| subscribed.contains(topic);
+        let is_settled = member.state == MemberState::Stable
             && member.epoch == self.target_epoch
             && member.assigned.iter().all(|partition| is_subscribed(&partition));
-        let has_let_go = owned.is_some_and(|owned| owned.is_disjoint(&member.revoking));
-        if settled {
+        if is_settled {
             return;
         }
-        if member.state == MemberState::Revoking && !has_let_go {
-            return self.revoke_unsubscribed(member_id, spec);
+
+        let has_revoked = owned.is_some_and(|owned| owned.is_disjoint(&member.revoking));
+        if member.state == MemberState::Revoking && !has_revoked {
+            return self.members.update(member_id, |member| member.revoke_unsubscribed(&subscribed));
         }
-        let target: Partitions =
-            self.target.get(member_id).into_iter().flatten().filter(is_subscribed).copied().collect();
-        let kept: Partitions = member.assigned.intersection(&target).copied().collect();
-        let revoking: Partitions = member.assigned.difference(&target).copied().collect();
+
+        let target = self.target.get(member_id).into_iter().flat_map(|target| target.iter());
+        let target: Partitions = target.filter(is_subscribed).copied().collect();
+        let released = self.released(member, &target);
+        let epoch = self.target_epoch;
+        self.members.update(member_id, |member| member.move_towards(&target, epoch, &released, owned));
+    }
+}
+
+impl Member {
+    fn move_towards(
+        &mut self,
+        target: &Partitions,
+        epoch: i32,
+        released: &Partitions,
+        owned: Option<&Partitions>,
+    ) {
+        let kept: Partitions = self.assigned.intersection(target).copied().collect();
+        let revoking: Partitions = self.assigned.difference(target).copied().collect();
+        self.former_epoch = self.epoch;
+
         // The member may not have received its last assignment, and then has nothing to revoke.
-        let must_revoke = !revoking.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(&revoking));
-        let free = self.released(member_id, target.difference(&kept).copied().collect());
-        let target_epoch = self.target_epoch;
-        let Some(member) = self.members.get_mut(member_id) else { return };
-        member.former_epoch = member.epoch;
-        if must_revoke {
-            member.assignment_epochs.retain(|partition, _| member.assigned.contains(partition));
-            (member.state, member.assigned, member.revoking) = (MemberState::Revoking, kept, revoking);
+        if !revoking.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(&revoking)) {
+            self.assignment_epochs.retain(|partition, _| self.assigned.contains(partition));
+            self.state = MemberState::Revoking;
+            self.assigned = kept;
+            self.revoking = revoking;
             return;
         }
-        member.assignment_epochs.retain(|partition, _| kept.contains(partition));
-        member.assignment_epochs.extend(free.iter().map(|partition| (*partition, target_epoch)));
-        debug_assert!(kept.is_disjoint(&free), "a kept partition keeps the epoch of its assignment");
-        member.assigned = kept.union(&free).copied().collect();
-        member.state = if member.assigned == target { MemberState::Stable } else { MemberState::Waiting };
-        member.revoking.clear();
-        member.epoch = target_epoch;
+
+        debug_assert!(kept.is_disjoint(released), "a kept partition keeps the epoch of its assignment");
+        self.assignment_epochs.retain(|partition, _| kept.contains(partition));
+        self.assignment_epochs.extend(released.iter().map(|partition| (*partition, epoch)));
+        self.assigned = kept.union(released).copied().collect();
+        self.state = if self.assigned == *target { MemberState::Stable } else { MemberState::Waiting };
+        self.revoking.clear();
+        self.epoch = epoch;
     }
 
-    /// Adds the partitions of topics that a member no longer subscribes to to those that it is revoking.
-    fn revoke_unsubscribed(&mut self, member_id: &StrBytes, spec: &GroupSpec) {
-        let Some(member) = self.members.get_mut(member_id) else { return };
+    /// Adds the partitions of topics that it no longer subscribes to to those that it is revoking.
+    fn revoke_unsubscribed(&mut self, subscribed: &BTreeSet<TopicId>) {
         let (kept, dropped): (Partitions, Partitions) =
-            member.assigned.iter().partition(|(topic, _)| spec.wants(member_id, topic));
+            self.assigned.iter().partition(|(topic, _)| subscribed.contains(topic));
         if !dropped.is_empty() {
-            member.revoking.extend(dropped);
-            (member.assigned, member.former_epoch) = (kept, member.epoch);
+            self.revoking.extend(dropped);
+            self.assigned = kept;
+            self.former_epoch = self.epoch;
         }
     }
 }

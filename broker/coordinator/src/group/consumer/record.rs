@@ -1,6 +1,7 @@
 //! A consumer group's records: the difference between two states, and its replay.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::protocol::StrBytes;
@@ -19,14 +20,18 @@ use crate::group::classic::{Client, protocol};
 
 use super::assignor::{Assignor, Partitions};
 use super::classic_member::ClassicMetadata;
+use super::members::{self, Difference};
 use super::state::{GroupState, Matches, Member, MemberState};
 
 /// The records that lead from `former` to `next`.
 pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupState) -> Vec<GroupRecord> {
     let mut records = Vec::new();
+    let (removed, changed): (Vec<_>, Vec<_>) =
+        former.members.differences(&next.members).into_iter().partition(|it| it.after.is_none());
     // Kafka's loader demands this order of a removed member's tombstones.
-    for member_id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
-        let (group_id, member_id) = (|| group_id.clone(), || member_id.clone());
+    for difference in removed {
+        let group_id = || group_id.clone();
+        let member_id = || difference.member_id.clone();
         let current =
             ConsumerGroupCurrentMemberAssignmentKey { group_id: group_id(), member_id: member_id() };
         let target = ConsumerGroupTargetAssignmentMemberKey { group_id: group_id(), member_id: member_id() };
@@ -41,8 +46,8 @@ pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupStat
         let key = ConsumerGroupRegularExpressionKey { group_id: group_id.clone(), regular_expression };
         records.push(GroupRecord::ConsumerGroupRegularExpression(key, matches.map(Into::into)));
     }
-    for (member_id, member) in differences(&former.members, &next.members).filter(|(_, now)| now.is_some()) {
-        let before = former.members.get(&member_id);
+    for Difference { member_id, before, after: member } in changed {
+        let member_id = member_id.clone();
         let key = ConsumerGroupMemberMetadataKey { group_id: group_id.clone(), member_id: member_id.clone() };
         let metadata = member.map(ConsumerGroupMemberMetadataValue::from);
         if metadata != before.map(Into::into) {
@@ -58,13 +63,12 @@ pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupStat
         let value = ConsumerGroupMetadataValue { epoch: next.epoch, metadata_hash: next.topics_hash };
         records.push(GroupRecord::ConsumerGroupMetadata(group_key(group_id), Some(value)));
     }
-    for (member_id, partitions) in differences(&former.target, &next.target) {
-        if partitions.is_none()
-            && former.members.contains_key(&member_id)
-            && !next.members.contains_key(&member_id)
-        {
+    for Difference { member_id, after: partitions, .. } in members::differences(&former.target, &next.target)
+    {
+        if partitions.is_none() && former.members.contains(member_id) && !next.members.contains(member_id) {
             continue;
         }
+        let member_id = member_id.clone();
         let key = ConsumerGroupTargetAssignmentMemberKey { group_id: group_id.clone(), member_id };
         let value = partitions.map(|partitions| ConsumerGroupTargetAssignmentMemberValue {
             topic_partitions: by_topic(partitions, |topic_id, partitions| TargetPartitions {
@@ -119,7 +123,7 @@ pub(crate) fn by_topic<T>(partitions: &Partitions, of_topic: impl Fn(TopicId, Ve
 
 /// Converts a record to the encoding of the first release, which numbers member states from 1 and cannot read
 /// a null in the place of classic metadata.
-pub(super) fn encode_for_first_release(record: &mut GroupRecord) {
+pub(crate) fn encode_for_first_release(record: &mut GroupRecord) {
     match record {
         GroupRecord::ConsumerGroupMemberMetadata(_, Some(value)) => {
             value.classic_member_metadata.get_or_insert_default();
@@ -241,13 +245,13 @@ impl GroupState {
                 (self.epoch, self.topics_hash) = (value.epoch, value.metadata_hash);
             }
             GroupRecord::ConsumerGroupMemberMetadata(key, Some(value)) => {
-                self.members.entry(key.member_id).or_default().describe(value);
+                self.replay_member(key.member_id, |member| member.describe(value));
             }
             GroupRecord::ConsumerGroupMemberMetadata(key, None) => {
                 self.members.remove(&key.member_id);
             }
             GroupRecord::ConsumerGroupCurrentMemberAssignment(key, Some(value)) => {
-                self.members.entry(key.member_id).or_default().assign(&value);
+                self.replay_member(key.member_id, |member| member.assign(&value));
             }
             // The member's other tombstone says the same.
             GroupRecord::ConsumerGroupCurrentMemberAssignment(_, None) => {}
@@ -256,7 +260,7 @@ impl GroupState {
                 (self.target_epoch, self.target_at) = (value.assignment_epoch, value.assignment_timestamp);
             }
             GroupRecord::ConsumerGroupTargetAssignmentMember(key, Some(value)) => {
-                self.target.insert(key.member_id, from_target(&value.topic_partitions));
+                self.target.insert(key.member_id, Arc::new(from_target(&value.topic_partitions)));
             }
             GroupRecord::ConsumerGroupTargetAssignmentMember(key, None) => {
                 self.target.remove(&key.member_id);
@@ -271,6 +275,12 @@ impl GroupState {
             }
             _ => {}
         }
+    }
+
+    fn replay_member(&mut self, member_id: StrBytes, change: impl FnOnce(&mut Member)) {
+        let mut member = self.members.get(&member_id).map(|member| Member::clone(member)).unwrap_or_default();
+        change(&mut member);
+        self.members.insert(member_id, member);
     }
 }
 

@@ -2,31 +2,34 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 
+use imbl::OrdMap;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
 
 use crate::group::classic::Client;
 use crate::journal::Millis;
 
-use super::assignor::{Assignment, Assignor, GroupSpec, Partitions};
+use super::assignor::{Assignor, GroupSpec, Partitions};
 use super::classic_member::ClassicMetadata;
+use super::members::Members;
 use super::topics::Topics;
 
 /// Everything that outlives this coordinator. What changes from one of these to the next is what the log
 /// gets.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct GroupState {
     /// Grows whenever members, subscriptions or topics change.
     pub(crate) epoch: i32,
     /// Of the topics that the members read: tells whether they have changed.
     pub(crate) topics_hash: i64,
-    pub(crate) members: BTreeMap<StrBytes, Member>,
+    pub(crate) members: Members,
     /// The group epoch that `target` was made for.
     pub(crate) target_epoch: i32,
     pub(crate) target_at: Millis,
     /// The target assignment of every member.
-    pub(crate) target: Assignment,
+    pub(crate) target: OrdMap<StrBytes, Arc<Partitions>>,
     /// The regular expressions that members subscribe to, and what they match.
     pub(crate) patterns: BTreeMap<StrBytes, Matches>,
 }
@@ -88,12 +91,8 @@ pub(crate) const AWAY: i32 = -2;
 impl GroupState {
     /// The one of the `allowed` assignors that most members ask for, or else the first.
     pub(crate) fn assignor(&self, allowed: &[&str]) -> Assignor {
-        let mut votes = BTreeMap::<Assignor, usize>::new();
-        for assignor in self.members.values().filter_map(|member| member.assignor) {
-            *votes.entry(assignor).or_default() += 1;
-        }
         // A tie goes to `uniform`, as in Kafka.
-        let votes = votes.into_iter().rev().filter(|(assignor, _)| allowed.contains(&assignor.name()));
+        let votes = self.members.votes().rev().filter(|(assignor, _)| allowed.contains(&assignor.name()));
         let preferred = votes.max_by_key(|(_, count)| *count).map(|(assignor, _)| assignor);
         preferred.or_else(|| Assignor::from_name(allowed.first()?)).unwrap_or_default()
     }
@@ -105,9 +104,16 @@ impl GroupState {
         member.topics.iter().map(|topic| topic.as_str()).chain(matched)
     }
 
+    /// The names of the topics that any member reads. A name can come more than once.
+    pub(crate) fn subscribed_topics(&self) -> impl Iterator<Item = &str> {
+        let matches = self.members.patterns().filter_map(|pattern| self.patterns.get(pattern));
+        let matched = matches.flat_map(|matches| matches.topics.iter().map(String::as_str));
+        self.members.topics().map(|topic| topic.as_str()).chain(matched)
+    }
+
     pub(crate) fn spec(&self, topics: &dyn Topics) -> GroupSpec {
         let mut spec = GroupSpec::default();
-        for (id, member) in &self.members {
+        for (id, member) in self.members.iter() {
             let known: Vec<_> = self.subscription(member).filter_map(|name| topics.by_name(name)).collect();
             spec.members.insert(id.clone(), known.iter().map(|topic| topic.id).collect());
             spec.topics.extend(known.iter().map(|topic| (topic.id, topic.partitions)));
@@ -115,28 +121,18 @@ impl GroupState {
         spec
     }
 
-    /// Those of `partitions` that no other member owns or is revoking.
-    pub(crate) fn released(&self, member_id: &StrBytes, mut partitions: Partitions) -> Partitions {
-        for (_, other) in self.members.iter().filter(|(id, _)| *id != member_id) {
-            for held in other.assigned.iter().chain(&other.revoking) {
-                partitions.remove(held);
-            }
-        }
-        partitions
+    /// The partitions of `target` that `member` is not assigned, and that no other member owns or is revoking.
+    pub(crate) fn released(&self, member: &Member, target: &Partitions) -> Partitions {
+        let is_released = |partition: &&(TopicId, i32)| {
+            self.members.holders(partition) == usize::from(member.revoking.contains(partition))
+        };
+        target.difference(&member.assigned).filter(is_released).copied().collect()
     }
 
     /// Whether a partition that the member waits for has been released.
     pub(crate) fn can_take_more(&self, member_id: &StrBytes) -> bool {
-        let awaited = self.target.get(member_id).zip(self.members.get(member_id));
-        let awaited = awaited.map(|(target, member)| target - &member.assigned).unwrap_or_default();
-        !self.released(member_id, awaited).is_empty()
-    }
-
-    pub(crate) fn static_member(&self, instance_id: &StrBytes) -> Option<&StrBytes> {
-        self.members
-            .iter()
-            .find(|(_, member)| member.instance_id.as_ref() == Some(instance_id))
-            .map(|(id, _)| id)
+        let waiting = self.members.get(member_id).zip(self.target.get(member_id));
+        waiting.is_some_and(|(member, target)| !self.released(member, target).is_empty())
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -146,7 +142,7 @@ impl GroupState {
             "Empty"
         } else if self.epoch > self.target_epoch {
             "Assigning"
-        } else if self.members.values().all(settled) {
+        } else if self.members.iter().all(|(_, member)| settled(member)) {
             "Stable"
         } else {
             "Reconciling"

@@ -1,13 +1,14 @@
 //! Admin operations on an empty share group: delete it, delete its offsets, or alter them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use wire::ids::{Offset, TopicId};
 
 use crate::group::{Context, FIRST_EPOCH};
 
-use super::{Answer, PersisterOperation, ShareGroup};
+use super::{Answer, PersisterOperation, ShareGroup, respond};
 
 /// An admin operation on an empty group.
 #[derive(Debug)]
@@ -55,24 +56,25 @@ impl ShareGroup {
         reply: Answer,
         context: &mut Context<'_>,
     ) {
-        if !self.state.members.is_empty() || self.farewell.is_some() {
+        if !self.state.members.is_empty() {
             return reply.send(Err(ResponseError::NonEmptyGroup));
         }
-        let mut next = self.state.clone();
         if !matches!(admin_operation, AdminOperation::Reset(_)) {
             // Partitions that were just initialized have state to delete too.
             let (epoch, fresh) = std::mem::take(&mut self.fresh);
-            next.keep(epoch, &fresh, context.topics);
+            Arc::make_mut(&mut self.state).keep(epoch, &fresh, context.topics);
         }
         match admin_operation {
+            AdminOperation::Delete | AdminOperation::Forget(_) if !self.state.exists() => {
+                reply.send(Err(ResponseError::GroupIdNotFound));
+            }
             AdminOperation::Delete => {
-                next.forget(|_| true);
-                self.farewell = Some(reply);
-                self.write(next, Vec::new(), None, context);
+                Arc::make_mut(&mut self.state).forget(|_| true);
+                self.pending_delete = Some(reply);
             }
             AdminOperation::Forget(topics) => {
-                next.forget(|topic| topics.contains(topic));
-                self.write(next, Vec::new(), Some(reply), context);
+                Arc::make_mut(&mut self.state).forget(|topic| topics.contains(topic));
+                respond(reply, context);
             }
             // A deletion that waits for its retry would delete the new state.
             AdminOperation::Reset(_) if !self.state.forgetting.is_empty() => {

@@ -1,20 +1,18 @@
 //! A share group's description in responses.
 
-use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::share_group_describe_response as response;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
 
 use crate::group::consumer::{Partitions, Topics, by_topic};
 
-use super::ShareGroup;
-use super::state::Member;
+use super::state::{Member, ShareGroupState};
 
 /// The name of the only share group assignor.
 const ASSIGNOR: &str = "simple";
 
-impl ShareGroup {
-    pub(crate) fn describe(&self, topics: &dyn Topics) -> response::DescribedGroup {
+impl ShareGroupState {
+    pub(crate) fn describe(&self, group_id: &StrBytes, topics: &dyn Topics) -> response::DescribedGroup {
         let member = |(id, member): (&StrBytes, &Member)| {
             response::Member::default()
                 .with_member_id(id.clone())
@@ -26,20 +24,12 @@ impl ShareGroup {
                 .with_assignment(assignment(&member.assigned, topics))
         };
         response::DescribedGroup::default()
-            .with_group_id(self.id.clone().into())
-            .with_group_state(self.state.name().into())
-            .with_group_epoch(self.state.epoch)
-            .with_assignment_epoch(self.state.target_epoch)
+            .with_group_id(group_id.clone().into())
+            .with_group_state(self.name().into())
+            .with_group_epoch(self.epoch)
+            .with_assignment_epoch(self.target_epoch)
             .with_assignor_name(ASSIGNOR.into())
-            .with_members(self.state.members.iter().map(member).collect())
-    }
-
-    pub(crate) fn list(&self) -> ListedGroup {
-        ListedGroup::default()
-            .with_group_id(self.id.clone().into())
-            .with_protocol_type("share".into())
-            .with_group_state(self.state.name().into())
-            .with_group_type("share".into())
+            .with_members(self.members.iter().map(member).collect())
     }
 }
 

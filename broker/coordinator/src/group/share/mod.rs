@@ -1,7 +1,7 @@
 //! A share group's members (KIP-932): the coordinator says who reads which partitions, and has their
 //! deliveries kept. Which records a member gets is decided where they are ([`crate::share`]).
 //!
-//! Heartbeats that arrive while a change is being written are batched into the next change.
+//! A persister request cannot be rolled back, so it is sent only from a committed state. Other operations queue behind it.
 
 mod admin_operation;
 mod describe;
@@ -9,7 +9,8 @@ mod persister_request;
 mod record;
 mod state;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::share_group_heartbeat_response as response;
@@ -18,18 +19,17 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, TopicId, TopicPartition};
 
 use crate::group::classic::Client;
-use crate::group::consumer::{ApiError, Topics, by_topic};
+use crate::group::consumer::{ApiError, Partitions, Topics, by_topic};
+use crate::group::runtime::{RETRY_MS, Renewal, Revocation, Runtime, Stored};
 use crate::group::settings::may_assign;
-use crate::group::{Context, FIRST_EPOCH, Step};
-use crate::journal::{Appended, Millis, Reply};
+use crate::group::{Context, FIRST_EPOCH};
+use crate::journal::{AppendError, Millis, Reply};
 
 pub use persister_request::{PersisterOperation, PersisterRequest};
+pub(crate) use record::changes;
 pub(crate) use state::ShareGroupState;
 
 use admin_operation::AdminOperation;
-
-/// The backoff before a failed operation is retried.
-const RETRY_MS: Millis = 1_000;
 
 /// Leaves it to a partition's leader where the group begins (`share.auto.offset.reset`).
 const UNDECIDED: Offset = Offset(-1);
@@ -54,38 +54,26 @@ impl Heartbeat {
     }
 }
 
-/// A change of the group on its way to the log, and whom it answers.
-#[derive(Debug)]
-pub(crate) struct Change {
-    next: Box<ShareGroupState>,
-    answers: Vec<(Reply<ShareGroupHeartbeatResponse>, ShareGroupHeartbeatResponse)>,
-    done: Option<Answer>,
-}
-
-/// The pending work that blocks the group's next change.
+/// Whether a [`PersisterRequest`] is in flight.
 #[derive(Debug)]
 enum Stage {
     Idle,
-    /// A change is on its way to the log.
-    Writing,
-    /// An [`PersisterRequest`] is in flight, with the reply to an admin request if one waits.
-    Away(Option<Answer>),
+    /// With the reply to an admin request, if one waits.
+    AwaitingPersister(Option<Answer>),
 }
 
 /// A share group.
 #[derive(Debug)]
 pub(crate) struct ShareGroup {
     pub(crate) id: StrBytes,
-    state: ShareGroupState,
-    /// When each member is taken for dead.
-    sessions: BTreeMap<StrBytes, Millis>,
+    state: Arc<ShareGroupState>,
     waiting: Vec<Heartbeat>,
     admin_operations: VecDeque<(AdminOperation, Answer)>,
-    /// The group is to be gone once its deliveries are forgotten.
-    farewell: Option<Answer>,
+    /// The group is deleted once the persister has deleted its state.
+    pending_delete: Option<Answer>,
     stage: Stage,
     /// No persister request is sent before this time.
-    quiet_until: Millis,
+    retry_at: Millis,
     /// Partitions whose deliveries are kept since the last change, and the epoch of that.
     fresh: (i32, Vec<(TopicId, i32)>),
     /// [`Topics::version`] when the subscriptions were last looked up.
@@ -93,39 +81,69 @@ pub(crate) struct ShareGroup {
 }
 
 impl ShareGroup {
-    pub(crate) fn new(id: StrBytes, state: ShareGroupState) -> Self {
+    pub(crate) fn new(id: StrBytes, state: Arc<ShareGroupState>) -> Self {
         Self {
             id,
             state,
-            sessions: BTreeMap::new(),
             waiting: Vec::new(),
             admin_operations: VecDeque::new(),
-            farewell: None,
+            pending_delete: None,
             stage: Stage::Idle,
-            quiet_until: 0,
+            retry_at: 0,
             fresh: (0, Vec::new()),
             topics_version: -1,
         }
     }
 
     pub(crate) fn replay(&mut self, record: wire::records::group::GroupRecord) {
-        self.state.replay(record);
+        Arc::make_mut(&mut self.state).replay(record);
     }
 
-    /// Gives every member a full session timeout.
-    pub(crate) fn begin_sessions(&mut self, context: &mut Context<'_>) {
-        let until = context.now + context.config.share_session_timeout_ms;
-        self.sessions = self.state.members.keys().map(|id| (id.clone(), until)).collect();
-        self.advance(context);
+    pub(crate) fn stored(&self) -> Stored {
+        if self.state.exists() { Stored::Share(self.state.clone()) } else { Stored::Nothing }
+    }
+
+    pub(crate) fn roll_back(
+        &mut self,
+        committed: Arc<ShareGroupState>,
+        error: AppendError,
+        context: &Context<'_>,
+    ) {
+        self.state = committed;
+        self.refuse_waiting(error.into());
+        self.retry_at = context.now + RETRY_MS;
+        self.topics_version = -1;
+    }
+
+    /// Refuses the operations that are queued.
+    pub(crate) fn refuse_waiting(&mut self, error: ResponseError) {
+        for heartbeat in self.waiting.drain(..) {
+            heartbeat.refuse(&ApiError(error, "the group's state could not be written"));
+        }
+        let queued = self.admin_operations.drain(..).map(|(_, reply)| reply);
+        queued.chain(self.pending_delete.take()).for_each(|reply| reply.send(Err(error)));
+    }
+
+    /// The full timeouts of every member.
+    pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
+        self.state.members.keys().filter_map(|member_id| self.renewal(member_id, context)).collect()
+    }
+
+    fn renewal(&self, member_id: &StrBytes, context: &Context<'_>) -> Option<Renewal> {
+        self.state.members.contains_key(member_id).then(|| Renewal {
+            member_id: member_id.clone(),
+            session_ms: context.config.share_session_timeout_ms,
+            revocation: Revocation::Ends,
+        })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.state.members.is_empty() && self.waiting.is_empty() && matches!(self.stage, Stage::Idle)
     }
 
-    /// Whether neither the log nor anybody else knows of it.
-    pub(crate) fn is_gone(&self) -> bool {
-        self.is_empty() && self.admin_operations.is_empty() && self.state == ShareGroupState::default()
+    /// Whether it has no state, and no operation is about to give it one.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.is_empty() && self.admin_operations.is_empty() && !self.state.exists()
     }
 
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
@@ -159,11 +177,13 @@ impl ShareGroup {
             .is_some_and(|member| member.epoch == request.member_epoch && member.epoch == self.state.epoch);
         let says_more = request.subscribed_topic_names.is_some() || request.rack_id.is_some();
         let has_news = self.topics_version != context.topics.version() || self.is_due(context);
-        let until = context.now + context.config.share_session_timeout_ms;
-        self.sessions.entry(request.member_id.clone()).and_modify(|expires_at| *expires_at = until);
         if is_settled && !says_more && !has_news {
-            let answer = self.answer(&self.state, request, context);
-            return heartbeat.reply.send(answer);
+            let had = member.map(|member| &member.assigned);
+            return self.accept(heartbeat, had, context);
+        }
+
+        if let Some(renewal) = self.renewal(&request.member_id, context) {
+            context.runtime.sessions.renew(&renewal, context.now);
         }
         self.waiting.push(heartbeat);
         self.advance(context);
@@ -171,34 +191,42 @@ impl ShareGroup {
 
     /// Whether a failed persister request is due for a retry.
     fn is_due(&self, context: &Context<'_>) -> bool {
-        self.quiet_until != 0 && self.quiet_until <= context.now
+        self.retry_at != 0 && self.retry_at <= context.now
     }
 
-    /// Does the next thing that is to be done, unless the last is still on its way.
+    /// Runs the queued operations, until one must wait for the persister or for a commit.
     pub(crate) fn advance(&mut self, context: &mut Context<'_>) {
         while matches!(self.stage, Stage::Idle) {
-            let may_ask = self.quiet_until <= context.now;
+            self.remove_expired(context);
+            let may_ask = self.retry_at <= context.now;
+            let is_committed = context.runtime.is_committed(&self.stored());
             if may_ask && !self.state.forgetting.is_empty() {
-                return self.ask(
-                    PersisterOperation::Forget { partitions: self.forgotten(context.topics) },
-                    None,
-                    context,
-                );
+                if is_committed {
+                    let partitions = self.forgotten(context.topics);
+                    self.ask(PersisterOperation::Forget { partitions }, None, context);
+                }
+                return;
             }
-            if let Some(reply) = self.farewell.take_if(|_| self.state.forgetting.is_empty()) {
-                self.write(ShareGroupState::default(), Vec::new(), Some(reply), context);
+
+            if let Some(reply) = self.pending_delete.take_if(|_| self.state.forgetting.is_empty()) {
+                self.state = Arc::default();
+                context.runtime.mark_replaced();
+                respond(reply, context);
                 continue;
             }
-            if self.farewell.is_some() {
+            if self.pending_delete.is_some() {
+                return;
+            }
+
+            if !is_committed && !self.admin_operations.is_empty() {
                 return;
             }
             if let Some((admin_operation, reply)) = self.admin_operations.pop_front() {
                 self.carry_out(admin_operation, reply, context);
                 continue;
             }
-            let expired = self.expired(context.now);
+
             let is_settled = self.waiting.is_empty()
-                && expired.is_empty()
                 && self.fresh.1.is_empty()
                 && self.topics_version == context.topics.version()
                 && !self.is_due(context);
@@ -207,58 +235,71 @@ impl ShareGroup {
             }
             let new = self.new_partitions(context.topics);
             if !new.is_empty() && may_ask {
-                let partitions = new.into_iter().map(|(topic, partition)| (topic, partition, UNDECIDED));
-                let state_epoch = self.state.epoch.max(FIRST_EPOCH) + 1;
-                let kind = PersisterOperation::Initialize { state_epoch, partitions: partitions.collect() };
-                return self.ask(kind, None, context);
+                if is_committed {
+                    self.initialize(new, context);
+                }
+                return;
             }
-            self.quiet_until = if new.is_empty() { 0 } else { self.quiet_until };
-            self.take_in(&expired, context);
+            if new.is_empty() && self.state.forgetting.is_empty() {
+                self.retry_at = 0;
+            }
+            self.apply_waiting(context);
         }
     }
 
-    /// Applies the queued heartbeats and the expired sessions.
-    fn take_in(&mut self, expired: &[StrBytes], context: &mut Context<'_>) {
-        let mut next = self.state.clone();
-        for member_id in expired {
-            tracing::info!(group = %self.id, member = %member_id, "member removed: session or rebalance timeout expired");
-            next.remove(member_id);
+    fn remove_expired(&mut self, context: &mut Context<'_>) {
+        let is_member = |member_id: &StrBytes| self.state.members.contains_key(member_id);
+        for member_id in context.runtime.sessions.take_expired(&self.id, context.now, is_member) {
+            Arc::make_mut(&mut self.state).remove(&member_id);
+            self.topics_version = -1;
         }
-        let (epoch, fresh) = std::mem::take(&mut self.fresh);
+    }
+
+    fn initialize(&mut self, partitions: Vec<(TopicId, i32)>, context: &mut Context<'_>) {
+        let partitions = partitions.into_iter().map(|(topic, partition)| (topic, partition, UNDECIDED));
+        let state_epoch = self.state.epoch.max(FIRST_EPOCH) + 1;
+        let kind = PersisterOperation::Initialize { state_epoch, partitions: partitions.collect() };
+        self.ask(kind, None, context);
+    }
+
+    /// Applies the queued heartbeats, the newly initialized partitions and the changes of topics.
+    fn apply_waiting(&mut self, context: &mut Context<'_>) {
         self.topics_version = context.topics.version();
-        let mut result = Vec::new();
+        let state = Arc::make_mut(&mut self.state);
+        let former_epoch = state.epoch;
+        let mut accepted = Vec::new();
         for heartbeat in std::mem::take(&mut self.waiting) {
-            match next.apply_heartbeat(&heartbeat.request, &heartbeat.client) {
-                Ok(()) => result.push(heartbeat),
+            let had = state.members.get(&heartbeat.request.member_id).map(|member| member.assigned.clone());
+            match state.apply_heartbeat(&heartbeat.request, &heartbeat.client) {
+                Ok(()) => accepted.push((heartbeat, had)),
                 Err(refusal) => heartbeat.refuse(&refusal),
             }
         }
-        next.keep(epoch, &fresh, context.topics);
+
+        let (epoch, fresh) = std::mem::take(&mut self.fresh);
+        state.keep(epoch, &fresh, context.topics);
         // Newly initialized partitions get an epoch of their own, as in Kafka.
-        let epoch = if fresh.is_empty() { self.state.epoch } else { next.epoch };
-        let spec = next.update_subscriptions(epoch, context.topics);
-        let interval_ms = context.topics.protocol_settings(&self.id).share_assignment_interval_ms;
+        let epoch = if fresh.is_empty() { former_epoch } else { state.epoch };
+        let spec = state.update_subscriptions(epoch, context.topics);
+
         // A member that joins does not wait for the interval: that would leave it idle for a whole heartbeat.
-        let is_due = may_assign(next.target_at, interval_ms, context.wall);
-        if result
-            .iter()
-            .map(|heartbeat| heartbeat.request.member_epoch)
-            .any(|epoch| epoch == 0 || (epoch > 0 && is_due))
-        {
-            next.assign(&spec, context.wall);
+        let interval_ms = context.topics.protocol_settings(&self.id).share_assignment_interval_ms;
+        let is_due = may_assign(state.target_at, interval_ms, context.wall);
+        let mut epochs = accepted.iter().map(|(heartbeat, _)| heartbeat.request.member_epoch);
+        if epochs.any(|epoch| epoch == 0 || (epoch > 0 && is_due)) {
+            state.assign(&spec, context.wall);
         }
-        result.iter().for_each(|heartbeat| next.catch_up(&heartbeat.request.member_id, &spec));
-        let answers = result.into_iter().map(|heartbeat| {
-            let answer = self.answer(&next, &heartbeat.request, context);
-            (heartbeat.reply, answer)
-        });
-        let answers = answers.collect();
-        self.write(next, answers, None, context);
+        accepted.iter().for_each(|(heartbeat, _)| state.catch_up(&heartbeat.request.member_id, &spec));
+
+        for (heartbeat, had) in accepted {
+            self.accept(heartbeat, had.as_ref(), context);
+        }
     }
 
     fn ask(&mut self, kind: PersisterOperation, reply: Option<Answer>, context: &mut Context<'_>) {
         debug_assert!(matches!(self.stage, Stage::Idle), "a persister request begins in {:?}", self.stage);
-        self.stage = Stage::Away(reply);
+        debug_assert!(context.runtime.is_committed(&self.stored()), "a persister request follows a commit");
+        self.stage = Stage::AwaitingPersister(reply);
         context.send(PersisterRequest { group_id: self.id.clone(), kind });
     }
 
@@ -269,7 +310,7 @@ impl ShareGroup {
         outcome: Result<(), ResponseError>,
         context: &mut Context<'_>,
     ) {
-        let Stage::Away(reply) = std::mem::replace(&mut self.stage, Stage::Idle) else { return };
+        let Stage::AwaitingPersister(reply) = std::mem::replace(&mut self.stage, Stage::Idle) else { return };
         match (outcome, kind, reply) {
             // A request that timed out has left state behind, which the deletion of its group did not know of.
             (
@@ -281,24 +322,22 @@ impl ShareGroup {
                 let partitions = partitions.into_iter().map(|(topic, at, _)| (topic, at));
                 let partitions = partitions.filter(|(topic, at)| !self.is_initialized(*topic, *at)).collect();
                 // The retry must not come at once, in case the state cannot be deleted.
-                self.quiet_until = context.now + RETRY_MS;
+                self.retry_at = context.now + RETRY_MS;
                 return self.ask(PersisterOperation::Forget { partitions }, None, context);
             }
             (Err(error), _, Some(reply)) => reply.send(Err(error)),
             (Err(error), ..) => {
                 tracing::debug!(group = %self.id, %error, "the share coordinator is not available");
-                self.quiet_until = context.now + RETRY_MS;
+                self.retry_at = context.now + RETRY_MS;
             }
             (Ok(()), PersisterOperation::Forget { .. }, _) => {
-                let next = ShareGroupState { forgetting: BTreeMap::new(), ..self.state.clone() };
-                self.write(next, Vec::new(), None, context);
+                Arc::make_mut(&mut self.state).forgetting.clear();
             }
             (Ok(()), PersisterOperation::Initialize { state_epoch, partitions }, reply) => {
                 let partitions: Vec<_> = partitions.iter().map(|(topic, at, _)| (*topic, *at)).collect();
-                if reply.is_some() {
-                    let mut next = self.state.clone();
-                    next.keep(state_epoch, &partitions, context.topics);
-                    self.write(next, Vec::new(), reply, context);
+                if let Some(reply) = reply {
+                    Arc::make_mut(&mut self.state).keep(state_epoch, &partitions, context.topics);
+                    respond(reply, context);
                 } else {
                     // An earlier request's partitions may still wait for the same change.
                     self.fresh.0 = state_epoch;
@@ -309,71 +348,11 @@ impl ShareGroup {
         self.advance(context);
     }
 
-    fn write(
-        &mut self,
-        next: ShareGroupState,
-        answers: Vec<(Reply<ShareGroupHeartbeatResponse>, ShareGroupHeartbeatResponse)>,
-        done: Option<Answer>,
-        context: &mut Context<'_>,
-    ) {
-        debug_assert!(
-            matches!(self.stage, Stage::Idle),
-            "a change is based on a state that is {:?}",
-            self.stage
-        );
-        let records = record::changes(&self.id, &self.state, &next);
-        let change = Change { next: Box::new(next), answers, done };
-        if records.is_empty() {
-            return self.settle(change, context);
-        }
-        self.stage = Stage::Writing;
-        context.append(records, Step::Shared { group_id: self.id.clone(), change });
-    }
-
-    /// The log has a change, or has refused it: then nothing was said.
-    pub(crate) fn changed(&mut self, change: Change, appended: Appended, context: &mut Context<'_>) {
-        debug_assert!(matches!(self.stage, Stage::Writing), "an append ends in {:?}", self.stage);
-        self.stage = Stage::Idle;
-        match appended {
-            Ok(_) => self.settle(change, context),
-            Err(error) => {
-                let error = ResponseError::from(error);
-                let refusal = ApiError(error, "the group's state could not be written");
-                change.answers.into_iter().for_each(|(reply, _)| reply.send(refused(&refusal)));
-                change.done.into_iter().for_each(|reply| reply.send(Err(error)));
-                self.farewell.take().into_iter().for_each(|reply| reply.send(Err(error)));
-                self.sessions.values_mut().for_each(|at| *at = (*at).max(context.now + RETRY_MS));
-                self.quiet_until = context.now + RETRY_MS;
-                self.topics_version = -1;
-                // Otherwise it is tried again by then, not before.
-                if self.waiting.is_empty() && self.admin_operations.is_empty() {
-                    return;
-                }
-            }
-        }
-        self.advance(context);
-    }
-
-    fn settle(&mut self, change: Change, context: &Context<'_>) {
-        self.state = *change.next;
-        let until = context.now + context.config.share_session_timeout_ms;
-        self.sessions.retain(|member_id, _| self.state.members.contains_key(member_id));
-        for member_id in self.state.members.keys() {
-            self.sessions.entry(member_id.clone()).or_insert(until);
-        }
-        change.answers.into_iter().for_each(|(reply, answer)| reply.send(answer));
-        change.done.into_iter().for_each(|reply| reply.send(Ok(())));
-    }
-
-    /// When [`Self::advance`] has something to do, if nobody speaks before.
-    pub(crate) fn deadline(&self) -> Option<Millis> {
-        let retry = (self.quiet_until != 0).then_some(self.quiet_until);
-        self.sessions.values().copied().chain(retry).min().filter(|_| matches!(self.stage, Stage::Idle))
-    }
-
-    fn expired(&self, now: Millis) -> Vec<StrBytes> {
-        let expired = self.sessions.iter().filter(|(_, expires_at)| **expires_at <= now);
-        expired.map(|(member_id, _)| member_id.clone()).collect()
+    /// When [`Self::advance`] has something to do. The end of a write or persister request calls it in any case.
+    pub(crate) fn deadline(&self, runtime: &Runtime) -> Option<Millis> {
+        let retry = (self.retry_at != 0).then_some(self.retry_at);
+        let is_idle = matches!(self.stage, Stage::Idle) && !runtime.is_writing();
+        runtime.sessions.deadline().into_iter().chain(retry).min().filter(|_| is_idle)
     }
 
     fn is_initialized(&self, topic: TopicId, partition: i32) -> bool {
@@ -404,29 +383,38 @@ impl ShareGroup {
         known.flat_map(|topic| (0..topic.partitions).map(move |partition| (topic.id, partition))).collect()
     }
 
-    /// The heartbeat response. It includes the assignment only if that has changed.
-    fn answer(
-        &self,
-        next: &ShareGroupState,
-        request: &ShareGroupHeartbeatRequest,
-        context: &Context<'_>,
-    ) -> ShareGroupHeartbeatResponse {
-        let told = ShareGroupHeartbeatResponse::default().with_member_id(Some(request.member_id.clone()));
-        let Some(member) = next.members.get(&request.member_id) else {
-            return told.with_member_epoch(request.member_epoch);
-        };
-        // A member that joins, or has missed a response, sends its subscription.
-        let had = self.state.members.get(&request.member_id).map(|member| &member.assigned);
-        let is_dirty = had != Some(&member.assigned) || request.subscribed_topic_names.is_some();
-        told.with_member_epoch(member.epoch)
-            .with_heartbeat_interval_ms(context.config.share_heartbeat_interval_ms)
-            .with_assignment(is_dirty.then(|| {
-                let of_topic = |topic: TopicId, partitions| {
-                    response::TopicPartitions::default().with_topic_id(topic.0).with_partitions(partitions)
-                };
-                response::Assignment::default().with_topic_partitions(by_topic(&member.assigned, of_topic))
-            }))
+    /// Responds to a heartbeat. The response includes the assignment only if that differs from what the member `had`.
+    fn accept(&self, heartbeat: Heartbeat, had: Option<&Partitions>, context: &mut Context<'_>) {
+        let Heartbeat { request, reply, .. } = heartbeat;
+        let mut response = ShareGroupHeartbeatResponse::default()
+            .with_member_id(Some(request.member_id.clone()))
+            .with_member_epoch(request.member_epoch);
+        if let Some(member) = self.state.members.get(&request.member_id) {
+            // A member that joins, or has missed a response, sends its subscription.
+            let has_changed = had != Some(&member.assigned) || request.subscribed_topic_names.is_some();
+            response.member_epoch = member.epoch;
+            response.heartbeat_interval_ms = context.config.share_heartbeat_interval_ms;
+            response.assignment = has_changed.then(|| assignment(&member.assigned));
+        }
+
+        let renewal = self.renewal(&request.member_id, context);
+        context.runtime.respond(renewal, |written| match written {
+            Ok(()) => reply.send(response),
+            Err(error) => reply.send(refused(&ApiError::not_written(error))),
+        });
     }
+}
+
+fn assignment(partitions: &Partitions) -> response::Assignment {
+    let of_topic = |topic: TopicId, partitions| {
+        response::TopicPartitions::default().with_topic_id(topic.0).with_partitions(partitions)
+    };
+    response::Assignment::default().with_topic_partitions(by_topic(partitions, of_topic))
+}
+
+/// Responds to an admin request once its change is committed.
+fn respond(reply: Answer, context: &mut Context<'_>) {
+    context.runtime.respond(None, |written| reply.send(written.map_err(Into::into)));
 }
 
 fn refused(ApiError(error, message): &ApiError) -> ShareGroupHeartbeatResponse {

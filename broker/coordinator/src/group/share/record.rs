@@ -14,12 +14,13 @@ const STABLE: i8 = 0;
 
 /// The records that lead from `former` to `next`. A state without anything is that of a group that does not
 /// exist.
-pub(super) fn changes(
+pub(crate) fn changes(
     group_id: &StrBytes,
     former: &ShareGroupState,
     next: &ShareGroupState,
 ) -> Vec<GroupRecord> {
-    let (group_id, exists) = (group_id.clone(), *next != ShareGroupState::default());
+    let group_id = group_id.clone();
+    let exists = next.exists();
     let mut records = Vec::new();
     // Kafka's loader demands this order of a removed member's tombstones.
     for member_id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
@@ -46,8 +47,9 @@ pub(super) fn changes(
             records.push(GroupRecord::ShareGroupCurrentMemberAssignment(key, current));
         }
     }
-    for (member_id, partitions) in differences(&former.target, &next.target).filter(|(_, now)| now.is_some())
-    {
+    // A member that has left and joined again has no target until the next assignment.
+    let targets = differences(&former.target, &next.target).filter(|(id, _)| next.members.contains_key(id));
+    for (member_id, partitions) in targets {
         let key = ShareGroupTargetAssignmentMemberKey { group_id: group_id.clone(), member_id };
         let value = partitions.map(|partitions| ShareGroupTargetAssignmentMemberValue {
             topic_partitions: by_topic(partitions, |topic_id, partitions| TargetPartitions {

@@ -56,17 +56,21 @@ pub(super) struct Member {
 }
 
 impl ShareGroupState {
+    /// Whether the log is to have the group. Its first change raises the epoch.
+    pub(super) fn exists(&self) -> bool {
+        *self != Self::default()
+    }
+
     /// Takes in what a member says. Nothing has changed where it is refused.
     pub(super) fn apply_heartbeat(
         &mut self,
         request: &ShareGroupHeartbeatRequest,
         client: &Client,
     ) -> Result<(), ApiError> {
-        let unknown = ApiError(ResponseError::UnknownMemberId, "the group has no such member");
         let known = self.members.get(&request.member_id);
         let mut member = match (known, request.member_epoch) {
             (known, JOINS) => known.cloned().unwrap_or_default(),
-            (None, _) => return Err(unknown),
+            (None, _) => return Err(ApiError::UNKNOWN_MEMBER),
             (Some(_), LEAVES) => {
                 self.remove(&request.member_id);
                 return Ok(());
@@ -163,7 +167,7 @@ impl ShareGroupState {
         }
     }
 
-    pub(super) fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         if self.members.is_empty() { "Empty" } else { "Stable" }
     }
 }

@@ -1,8 +1,7 @@
-//! A streams group in StreamsGroupDescribe and ListGroups.
+//! A streams group in StreamsGroupDescribe.
 
 use std::collections::BTreeMap;
 
-use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::streams::{
     DescribedGroup, DescribedMember, DescribedSubtopology, DescribedTopology, Subtopology, TaskOffset,
@@ -13,20 +12,19 @@ use super::configure::ConfiguredTopology;
 use super::state::Member;
 use super::tasks::{self, TaskId};
 use super::topology::GroupTopology;
-use super::{StreamsGroup, assignor};
+use super::{StreamsState, assignor};
 
-impl StreamsGroup {
-    pub(super) fn describe(&self) -> DescribedGroup {
-        let state = &self.state;
-        let configured = state.configured.as_ref().map(|(_, configured)| &**configured);
+impl StreamsState {
+    pub(crate) fn describe(&self, group_id: &StrBytes) -> DescribedGroup {
+        let configured = self.configured.as_ref().map(|(_, configured)| &**configured);
         let configured = configured.filter(|configured| configured.is_ready());
         DescribedGroup {
-            group_id: self.id.clone(),
-            group_state: state.name().into(),
-            group_epoch: state.epoch,
-            assignment_epoch: state.target_epoch,
-            topology: state.topology.as_ref().map(|topology| describe_topology(topology, configured)),
-            members: state.members.iter().map(|(id, member)| self.describe_member(id, member)).collect(),
+            group_id: group_id.clone(),
+            group_state: self.name().into(),
+            group_epoch: self.epoch,
+            assignment_epoch: self.target_epoch,
+            topology: self.topology.as_ref().map(|topology| describe_topology(topology, configured)),
+            members: self.members.iter().map(|(id, member)| self.describe_member(id, member)).collect(),
             assignor_name: Some(assignor::NAME.into()),
             ..DescribedGroup::default()
         }
@@ -48,17 +46,9 @@ impl StreamsGroup {
             task_offsets: offsets(&member.offsets),
             task_end_offsets: offsets(&member.end_offsets),
             assignment: tasks::assignment(&member.current.assigned),
-            target_assignment: self.state.target.get(member_id).map(tasks::assignment).unwrap_or_default(),
+            target_assignment: self.target.get(member_id).map(tasks::assignment).unwrap_or_default(),
             is_classic: false,
         }
-    }
-
-    pub(crate) fn list(&self) -> ListedGroup {
-        ListedGroup::default()
-            .with_group_id(self.id.clone().into())
-            .with_protocol_type("streams".into())
-            .with_group_state(self.state.name().into())
-            .with_group_type("streams".into())
     }
 }
 

@@ -6,22 +6,18 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicPartition;
 
-use super::StreamsGroup;
+use super::{StreamsGroup, StreamsState};
 use crate::group::Commit;
 
-impl StreamsGroup {
+impl StreamsState {
     /// An earlier member epoch is accepted for the inputs of tasks that the member has owned since that epoch.
     pub(crate) fn may_commit(&self, commit: &Commit, has_member_epochs: bool) -> Result<(), ResponseError> {
-        // The commit would follow the member's removal in the log, when others may have its tasks.
-        let member =
-            self.state.members.get(&commit.member_id).filter(|_| !self.leaving.contains(&commit.member_id));
-        let current = &member.ok_or(ResponseError::UnknownMemberId)?.current;
+        let current = &self.members.get(&commit.member_id).ok_or(ResponseError::UnknownMemberId)?.current;
         if !has_member_epochs {
             return Err(ResponseError::UnsupportedVersion);
         }
         let owned_since = |TopicPartition { topic, partition }: &TopicPartition| {
-            let subtopology =
-                self.state.topology.as_ref()?.readers.get(&StrBytes::from(topic.to_string()))?;
+            let subtopology = self.topology.as_ref()?.readers.get(&StrBytes::from(topic.to_string()))?;
             current.assignment_epochs.get(&(subtopology.clone(), *partition))
         };
         let is_owned = |partition| owned_since(partition).is_some_and(|since| *since <= commit.generation);
@@ -32,11 +28,12 @@ impl StreamsGroup {
     }
 
     pub(crate) fn may_fetch(&self, member_id: Option<&StrBytes>, epoch: i32) -> Result<(), ResponseError> {
-        let member =
-            member_id.and_then(|id| self.state.members.get(id)).ok_or(ResponseError::UnknownMemberId)?;
+        let member = member_id.and_then(|id| self.members.get(id)).ok_or(ResponseError::UnknownMemberId)?;
         if member.current.epoch == epoch { Ok(()) } else { Err(ResponseError::StaleMemberEpoch) }
     }
+}
 
+impl StreamsGroup {
     /// The topics whose offsets neither expire nor can be deleted.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
         let topology = self.state.topology.iter().filter(|_| !self.state.members.is_empty());

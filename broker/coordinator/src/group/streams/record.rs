@@ -19,7 +19,7 @@ const STATES: [(i8, MemberState); 3] =
     [(1, MemberState::Stable), (2, MemberState::Revoking), (3, MemberState::Waiting)];
 
 /// The records that lead from `former` to `next`, in the order that Kafka's loader demands.
-pub(super) fn changes(group_id: &StrBytes, former: &StreamsState, next: &StreamsState) -> Vec<Record> {
+pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &StreamsState) -> Vec<Record> {
     let group = || GroupKey { group_id: group_id.clone() };
     let key = |member_id: &StrBytes| MemberKey { group_id: group_id.clone(), member_id: member_id.clone() };
     let mut records = Vec::new();
@@ -47,8 +47,10 @@ pub(super) fn changes(group_id: &StrBytes, former: &StreamsState, next: &Streams
         records.push(Record::Metadata(group(), Some(value)));
     }
     for (id, target) in differences(&former.target, &next.target) {
-        records
-            .extend(target.map(|target| Record::TargetAssignment(key(&id), Some(tasks::assignment(target)))));
+        // A member that has left and joined again has no target until the next assignment.
+        if next.members.contains_key(&id) {
+            records.push(Record::TargetAssignment(key(&id), target.map(tasks::assignment)));
+        }
     }
     if former.target_epoch != next.target_epoch {
         let value = TargetAssignmentMetadataValue {

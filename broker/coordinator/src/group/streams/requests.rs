@@ -1,8 +1,9 @@
 //! Routes the requests of streams groups to their group.
 
+use std::sync::Arc;
+
 use kafka_protocol::ResponseError;
-use kafka_protocol::protocol::StrBytes;
-use wire::messages::streams::{DescribedGroup, StreamsGroupTopologyDescriptionUpdateRequest};
+use wire::messages::streams::StreamsGroupTopologyDescriptionUpdateRequest;
 
 use super::state::JOINS;
 use super::{Heartbeat, StreamsError, StreamsGroup};
@@ -14,32 +15,28 @@ impl Groups {
     /// StreamsGroupHeartbeat, after [`check_streams_heartbeat`](super::check_streams_heartbeat). The response
     /// comes when the log has what the member has changed.
     pub fn streams_heartbeat(&mut self, heartbeat: Heartbeat, now: Millis) {
-        let (group_id, joins) = (heartbeat.request.group_id.clone(), heartbeat.request.member_epoch == JOINS);
+        let group_id = heartbeat.request.group_id.clone();
+        let joins = heartbeat.request.member_epoch == JOINS;
         if joins {
-            self.group(&group_id, now);
-        } else if !self.groups.contains_key(&group_id) {
+            self.find_or_create(&group_id, now);
+        } else if self.find(&group_id).is_none() {
             return heartbeat.reply.send(not_found().into());
         }
-        self.step(&group_id, now, |group, context| match group.as_streams(joins) {
-            Some(group) => group.heartbeat(heartbeat, context),
-            None => heartbeat.reply.send(not_found().into()),
-        });
-        self.remove_if_unheard_of(&group_id);
-    }
 
-    /// StreamsGroupDescribe, for one group.
-    #[must_use]
-    pub fn describe_streams_group(
-        &self,
-        group_id: &StrBytes,
-        with_description: bool,
-    ) -> Option<DescribedGroup> {
-        let Kind::Streams(group) = &self.groups.get(group_id)?.kind else { return None };
-        let mut described = group.describe();
-        if with_description {
-            group.description.attach(&mut described);
-        }
-        Some(described)
+        self.step(&group_id, now, |kind, context| match kind {
+            Kind::Streams(group) => {
+                group.heartbeat(heartbeat, context);
+            }
+            // A member that joins takes over an empty classic group and its offsets, unless it is refused.
+            Kind::Classic(classic) if joins && classic.members.is_empty() => {
+                let mut group = StreamsGroup::new(classic.id.clone(), Arc::default());
+                if group.heartbeat(heartbeat, context) {
+                    kind.replace(Kind::Streams(group), context);
+                }
+            }
+            Kind::Classic(_) | Kind::Consumer(_) | Kind::Share(_) => heartbeat.reply.send(not_found().into()),
+        });
+        self.remove_if_unused(&group_id);
     }
 
     /// StreamsGroupTopologyDescriptionUpdate.

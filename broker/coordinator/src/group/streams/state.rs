@@ -1,5 +1,4 @@
-//! The state of a streams group. A change is made on a copy, which replaces it once the log has the
-//! difference.
+//! The state of a streams group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +19,7 @@ pub(super) const LEAVES: i32 = -1;
 pub(super) const AWAY: i32 = -2;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct StreamsState {
+pub(crate) struct StreamsState {
     /// Grows whenever members, topics or the assignor's configs change. 0 before the first record.
     pub(super) epoch: i32,
     /// The inputs for which `epoch` was last raised.
@@ -95,7 +94,7 @@ impl StreamsState {
         }
     }
 
-    pub(super) fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         if self.members.is_empty() {
             "Empty"
         } else if self.inputs.validated_topology_epoch.is_none() {

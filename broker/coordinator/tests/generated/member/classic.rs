@@ -113,7 +113,10 @@ impl Process {
             .with_generation_id(self.epoch)
             .with_assignments(assign(&joined.members, cluster));
         // A static leader that skips the assignment does not know which topics and subscriptions that is for.
-        self.classic = State::Heartbeat(if joined.skip_assignment { -1 } else { cluster.version() });
+        // Nor does one that assigns a generation again after a lost response: its first assignment holds.
+        let is_repeated = self.synced_generation.replace(self.epoch) == Some(self.epoch);
+        let is_unsure = joined.skip_assignment || (is_repeated && joined.leader == self.id);
+        self.classic = State::Heartbeat(if is_unsure { -1 } else { cluster.version() });
 
         let (reply, response) = Reply::channel();
         groups.sync(request, reply, self.sent_at);

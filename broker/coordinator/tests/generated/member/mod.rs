@@ -62,6 +62,8 @@ pub(super) struct Process {
     /// Whether the coordinator knows that the member has its last assignment.
     has_reported: bool,
     classic: classic::State,
+    /// The generation of its last SyncGroup.
+    synced_generation: Option<i32>,
     tasks: Vec<TaskIds>,
 }
 

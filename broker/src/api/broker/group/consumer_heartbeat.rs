@@ -9,7 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use security::acl::Operation::Describe;
 use security::acl::Resource;
 
-use super::client;
+use super::{await_write, client};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -39,7 +39,8 @@ pub(in crate::api::broker) async fn handle(
     let step = |groups: &mut coordinator::group::Groups, reply, now| {
         groups.consumer_heartbeat_with(ConsumerHeartbeat { request, client, reply }, filter, now);
     };
-    broker.coordinators.ask_groups(&group_id, step).await.unwrap_or_else(|error| refused(error, ""))
+    let response = await_write(broker, broker.coordinators.ask_groups(&group_id, step)).await;
+    response.unwrap_or_else(|error| refused(error, ""))
 }
 
 /// The group keeps the filter, which applies the ACLs of the moment at which it is used.

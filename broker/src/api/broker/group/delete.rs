@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use coordinator::group::Groups;
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 
-use super::error_code;
+use super::{await_write, error_code};
 use crate::api::broker::Broker;
 use crate::join::join_all;
 use crate::network::RequestContext;
@@ -17,10 +18,8 @@ pub(in crate::api::broker) async fn handle(
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
     let delete = async |group_id: StrBytes| {
-        let deleted = broker
-            .coordinators
-            .ask_groups(&group_id, |groups, reply, now| groups.delete(&group_id, reply, now))
-            .await;
+        let step = |groups: &mut Groups, reply, now| groups.delete(&group_id, reply, now);
+        let deleted = await_write(broker, broker.coordinators.ask_groups(&group_id, step)).await;
         DeletableGroupResult { group_id, error_code: error_code(deleted.flatten()), error_message: None }
     };
     let mut seen = BTreeSet::new();

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use coordinator::group::Groups;
+use coordinator::journal::Reply;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
-use super::require_group_id;
+use super::{await_write, error_code, require_group_id};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -29,17 +31,21 @@ pub(in crate::api::broker) async fn handle(
     if let Err(error) = require_group_id(group_id).and(checked) {
         return LeaveGroupResponse::default().with_error_code(error.code());
     }
-    let left = broker.coordinators.with_groups(group_id, |groups, now| {
-        let leave = |member: MemberIdentity| {
-            let error_code = groups.leave(group_id, &member, now).map_or_else(|error| error.code(), |()| 0);
-            MemberResponse::default()
-                .with_member_id(member.member_id)
-                .with_group_instance_id(member.group_instance_id)
-                .with_error_code(error_code)
-        };
-        members.into_iter().map(leave).collect::<Vec<_>>()
-    });
-    match left {
+
+    let mut results = Vec::new();
+    let step = |groups: &mut Groups, reply: Reply<_>, now| {
+        for member in members {
+            let result =
+                MemberResponse::default().with_error_code(error_code(groups.leave(group_id, &member, now)));
+            results.push(
+                result.with_member_id(member.member_id).with_group_instance_id(member.group_instance_id),
+            );
+        }
+        groups.after_changes(group_id, reply, now);
+    };
+    let written = await_write(broker, broker.coordinators.ask_groups(group_id, step)).await.flatten();
+
+    match written.map(|()| results) {
         Err(error) => LeaveGroupResponse::default().with_error_code(error.code()),
         Ok(members) if context.api_version < BATCHED => {
             let error_code = members.first().map_or(0, |member| member.error_code);

@@ -62,13 +62,13 @@ pub(super) fn limit_repeats<T: Ord + Clone>() -> impl FnMut(&T) -> bool {
     }
 }
 
-/// Waits for a commit for at most `offsets.commit.timeout.ms`. It can still take effect later, as in Kafka.
-pub(super) async fn await_commit(
+/// Waits for a coordinator's write for at most `offsets.commit.timeout.ms`. It can still take effect later, as in Kafka.
+pub(super) async fn await_write<T>(
     broker: &Broker,
-    commit: impl Future<Output = Result<Result<(), ResponseError>, ResponseError>>,
-) -> Result<(), ResponseError> {
+    write: impl Future<Output = Result<T, ResponseError>>,
+) -> Result<T, ResponseError> {
     let timeout = Duration::from_millis(broker.config.groups.offsets_commit_timeout_ms.unsigned_abs().into());
-    tokio::time::timeout(timeout, commit).await.map_err(|_| ResponseError::CoordinatorNotAvailable)??
+    tokio::time::timeout(timeout, write).await.map_err(|_| ResponseError::CoordinatorNotAvailable)?
 }
 
 /// Refuses the requests of streams groups until the cluster has enabled them.

@@ -10,7 +10,7 @@ use kafka_protocol::messages::offset_commit_response::{
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::{OffsetCommitRequest, OffsetCommitRequestPartition};
 
-use super::{Committing, GivenOffset, await_commit, topic_name};
+use super::{Committing, GivenOffset, await_write, topic_name};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -49,7 +49,7 @@ pub(in crate::api::broker) async fn handle(
     let group_id = commit.group_id.clone();
     let step =
         |groups: &mut Groups, reply, now| groups.commit_with_version(commit, context.api_version, reply, now);
-    let committed = await_commit(broker, broker.coordinators.ask_groups(&group_id, step)).await;
+    let committed = await_write(broker, broker.coordinators.ask_groups(&group_id, step)).await.flatten();
     let topics = committing.responses(committed).map(|((name, id), partitions)| {
         let partitions = partitions.into_iter().map(|(index, error_code)| {
             OffsetCommitResponsePartition::default().with_partition_index(index).with_error_code(error_code)

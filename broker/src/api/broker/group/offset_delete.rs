@@ -1,8 +1,10 @@
 //! OffsetDelete: offsets of topics that a group reads no more.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use coordinator::group::Groups;
+use coordinator::journal::Reply;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
@@ -10,7 +12,7 @@ use kafka_protocol::messages::offset_delete_response::{
 use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use wire::ids::TopicPartition;
 
-use super::{error_code, partition_exists, require_group_id};
+use super::{await_write, error_code, partition_exists, require_group_id};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -31,9 +33,30 @@ async fn delete(
 ) -> Result<Vec<OffsetDeleteResponseTopic>, ResponseError> {
     let group_id = &request.group_id;
     require_group_id(group_id)?;
-    let in_use = broker.coordinators.with_groups(group_id, |groups, _| groups.topics_in_use(group_id))??;
-    let (mut topics, mut deleted) = (Vec::new(), Vec::new());
-    for topic in request.topics {
+
+    // One step checks and deletes, so that no member subscribes in between.
+    let mut topics = Vec::new();
+    let step = |groups: &mut Groups, reply: Reply<_>, _| match groups.topics_in_use(group_id) {
+        Ok(in_use) => {
+            let deletable;
+            (topics, deletable) = check(broker, &request, &in_use);
+            groups.delete_offsets(group_id, deletable, reply);
+        }
+        Err(error) => reply.send(Err(error)),
+    };
+    await_write(broker, broker.coordinators.ask_groups(group_id, step)).await??;
+    Ok(topics)
+}
+
+/// The result for each partition, and the partitions whose offsets can be deleted.
+fn check(
+    broker: &Broker,
+    request: &OffsetDeleteRequest,
+    in_use: &BTreeSet<String>,
+) -> (Vec<OffsetDeleteResponseTopic>, Vec<TopicPartition>) {
+    let mut topics = Vec::new();
+    let mut deleted = Vec::new();
+    for topic in &request.topics {
         let mut partitions = Vec::new();
         for index in topic.partitions.iter().map(|partition| partition.partition_index) {
             let outcome = if !partition_exists(broker, &topic.name, index) {
@@ -47,9 +70,9 @@ async fn delete(
             let partition = OffsetDeleteResponsePartition::default().with_partition_index(index);
             partitions.push(partition.with_error_code(error_code(outcome)));
         }
-        topics.push(OffsetDeleteResponseTopic::default().with_name(topic.name).with_partitions(partitions));
+        topics.push(
+            OffsetDeleteResponseTopic::default().with_name(topic.name.clone()).with_partitions(partitions),
+        );
     }
-    let step = |groups: &mut Groups, reply, _| groups.delete_offsets(group_id, deleted, reply);
-    broker.coordinators.ask_groups(group_id, step).await??;
-    Ok(topics)
+    (topics, deleted)
 }

@@ -18,7 +18,7 @@ use wire::messages::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 
-use super::{limit_repeats, topic_name};
+use super::{await_write, limit_repeats, topic_name};
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::network::RequestContext;
@@ -46,8 +46,11 @@ pub(in crate::api::broker) async fn handle(
         let mut passes = limit_repeats();
         let groups =
             request.groups.into_iter().filter(|group| group.topics.is_some() || passes(&group.group_id));
-        let groups = groups.map(|group| fetcher.fetch(group)).collect();
-        return OffsetFetchResponse::default().with_groups(groups);
+        let mut fetched = Vec::new();
+        for group in groups.collect::<Vec<_>>() {
+            fetched.push(fetcher.fetch(group).await);
+        }
+        return OffsetFetchResponse::default().with_groups(fetched);
     }
     let topics = request.topics.map(|topics| {
         let topic = |OffsetFetchRequestTopic { name, partition_indexes }| OffsetFetchRequestTopics {
@@ -60,7 +63,7 @@ pub(in crate::api::broker) async fn handle(
     let group =
         OffsetFetchRequestGroup { group_id: request.group_id, topics, ..OffsetFetchRequestGroup::default() };
     let asked = (context.api_version < GROUP_ERROR).then(|| group.topics.clone().unwrap_or_default());
-    let fetched = fetcher.fetch(group);
+    let fetched = fetcher.fetch(group).await;
     if let Some(asked) = asked.filter(|_| fetched.error_code != 0) {
         let topics = asked.into_iter().map(|topic| failed(topic, fetched.error_code));
         return OffsetFetchResponse::default().with_topics(topics.collect());
@@ -106,19 +109,28 @@ struct Fetcher<'a> {
     broker: &'a Broker,
     access: Access,
     by_id: bool,
-    /// Whether to refuse what an open transaction may change.
+    /// Whether to wait for the writes in flight, and to refuse what an open transaction may change.
     stable: bool,
     /// Limits the repeats of offsets with metadata, which is far larger than the request for it.
     passes: Box<dyn FnMut(&OffsetKey) -> bool + Send>,
 }
 
 impl Fetcher<'_> {
-    fn fetch(&mut self, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
+    async fn fetch(&mut self, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
         let group_id = group.group_id;
         let response = OffsetFetchResponseGroup::default().with_group_id(group_id.clone().into());
         if let Err(error) = self.access.check(Describe, Resource::group(&group_id)) {
             return response.with_error_code(error.code());
         }
+        if self.stable {
+            let step = |groups: &mut Groups, reply, _| groups.after_offset_writes(&group_id, reply);
+            if let Err(error) =
+                await_write(self.broker, self.broker.coordinators.ask_groups(&group_id, step)).await
+            {
+                return response.with_error_code(error.code());
+            }
+        }
+
         let fetched = self.broker.coordinators.with_groups(&group_id, |groups, _| {
             groups.may_fetch(&group_id, group.member_id.as_ref(), group.member_epoch)?;
             let topics = group.topics.unwrap_or_else(|| self.all_topics(groups, &group_id));

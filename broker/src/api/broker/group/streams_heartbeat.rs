@@ -11,7 +11,7 @@ use wire::messages::streams::{
     KeyValue, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TopicInfo,
 };
 
-use super::{client, require_streams_groups};
+use super::{await_write, client, require_streams_groups};
 use crate::api::broker::Broker;
 use crate::api::broker::forward::create_topics_for;
 use crate::network::RequestContext;
@@ -45,7 +45,7 @@ async fn heartbeat(
     let step = |groups: &mut Groups, reply, now| {
         groups.streams_heartbeat(StreamsHeartbeat { request, version, client, reply }, now);
     };
-    Ok(broker.coordinators.ask_groups(&group_id, step).await?)
+    Ok(await_write(broker, broker.coordinators.ask_groups(&group_id, step)).await?)
 }
 
 /// Creates all the topics or none. Returns the reason why they are still missing, if one is known.

@@ -11,7 +11,7 @@ use wire::messages::{
 };
 
 use crate::api::broker::Broker;
-use crate::api::broker::group::{Committing, GivenOffset, await_commit, topic_name};
+use crate::api::broker::group::{Committing, GivenOffset, await_write, topic_name};
 use crate::coordinators::VerificationRequest;
 use crate::network::RequestContext;
 
@@ -101,5 +101,5 @@ async fn commit_as(
         // The commit has its place before the transaction's end.
         drop(pass);
     };
-    await_commit(broker, broker.coordinators.ask_groups(&group_id, step)).await
+    await_write(broker, broker.coordinators.ask_groups(&group_id, step)).await?
 }

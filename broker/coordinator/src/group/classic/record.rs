@@ -1,0 +1,119 @@
+//! A classic group's record in the log, and the return to it after a failed write.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kafka_protocol::protocol::StrBytes;
+use wire::records::group::{GroupMetadataKey, GroupMetadataValue, GroupRecord, MemberMetadata};
+
+use super::{ClassicGroup, Client, Member, Phase, State, protocol};
+use crate::group::Context;
+use crate::journal::{AppendError, Millis};
+
+impl ClassicGroup {
+    /// Has the group written as it is now.
+    pub(crate) fn store(&mut self) {
+        let assignments = self.members.iter().map(|(id, member)| (id.clone(), member.assignment.clone()));
+        self.store_with(&assignments.collect());
+    }
+
+    /// Has the group written with these assignments, by member id.
+    pub(super) fn store_with(&mut self, assignments: &BTreeMap<StrBytes, Bytes>) {
+        let member = |(id, member): (&StrBytes, &Member)| MemberMetadata {
+            member_id: id.clone(),
+            group_instance_id: member.instance_id.clone(),
+            client_id: member.client.id.clone(),
+            client_host: member.client.host.clone(),
+            rebalance_timeout: member.rebalance_timeout_ms,
+            session_timeout: member.session_timeout_ms,
+            subscription: member.metadata(self.protocol.as_ref()),
+            assignment: assignments.get(id).cloned().unwrap_or_default(),
+        };
+        self.stored = Some(Arc::new(GroupMetadataValue {
+            protocol_type: self.protocol_type.clone().unwrap_or_default(),
+            generation: self.generation,
+            protocol: self.protocol.clone(),
+            leader: self.leader.clone(),
+            current_state_timestamp: self.state_since,
+            members: self.members.iter().map(member).collect(),
+        }));
+    }
+
+    /// The latest record, if it is of the current generation.
+    pub(super) fn stored_generation(&self) -> Option<Arc<GroupMetadataValue>> {
+        self.stored.clone().filter(|value| value.generation == self.generation)
+    }
+
+    /// The group as the log has it. Its members' sessions begin again.
+    pub(crate) fn from_record(id: StrBytes, value: Arc<GroupMetadataValue>, now: Millis) -> Self {
+        let mut group = Self::new(id, now);
+        group.generation = value.generation;
+        group.protocol_type = Some(value.protocol_type.clone()).filter(|name| !name.is_empty());
+        group.protocol.clone_from(&value.protocol);
+        group.leader.clone_from(&value.leader);
+        group.state_since = value.current_state_timestamp;
+        group.state = if value.members.is_empty() { State::Empty } else { State::Stable };
+        for recorded in &value.members {
+            group.restore_member(recorded, now);
+        }
+        group.stored = Some(value);
+        group
+    }
+
+    fn restore_member(&mut self, recorded: &MemberMetadata, now: Millis) {
+        let assignor = self.protocol.clone().unwrap_or_default();
+        let member = Member {
+            instance_id: recorded.group_instance_id.clone(),
+            client: Client { id: recorded.client_id.clone(), host: recorded.client_host.clone() },
+            rebalance_timeout_ms: recorded.rebalance_timeout,
+            session_timeout_ms: recorded.session_timeout,
+            protocols: vec![protocol(assignor, recorded.subscription.clone())],
+            assignment: recorded.assignment.clone(),
+            phase: Phase::Idle,
+            newcomer: false,
+            expires_at: now + Millis::from(recorded.session_timeout),
+        };
+        self.members.insert(recorded.member_id.clone(), member);
+    }
+
+    /// Undoes what depended on a failed write. Members that have joined or left stay so, as in Kafka.
+    pub(crate) fn roll_back(
+        &mut self,
+        committed: Option<Arc<GroupMetadataValue>>,
+        error: AppendError,
+        context: &mut Context<'_>,
+    ) {
+        let was_assigning = self.state == State::CompletingRebalance && self.stored_generation().is_some();
+        self.stored = committed;
+        if was_assigning {
+            self.end_sync(Err(error.into()), context.now);
+            self.rebalance(context);
+        } else if let Some(value) = self.stored_generation().filter(|_| self.state == State::Stable) {
+            self.restore_static_members(&value, context.now);
+        }
+    }
+
+    /// Gives each static member's place back to the member id that the log has.
+    fn restore_static_members(&mut self, value: &GroupMetadataValue, now: Millis) {
+        for recorded in &value.members {
+            if !self.members.contains_key(&recorded.member_id) {
+                let instance_id = recorded.group_instance_id.as_ref();
+                if let Some(successor) = instance_id.and_then(|id| self.static_member(id)).cloned() {
+                    self.members.remove(&successor);
+                }
+                self.restore_member(recorded, now);
+            }
+        }
+        self.leader.clone_from(&value.leader);
+    }
+}
+
+pub(crate) fn record(group_id: &StrBytes, value: &GroupMetadataValue) -> GroupRecord {
+    GroupRecord::GroupMetadata(GroupMetadataKey { group: group_id.clone() }, Some(value.clone()))
+}
+
+/// The record that takes a classic group out of the log.
+pub(crate) fn tombstones(group_id: &StrBytes) -> Vec<GroupRecord> {
+    vec![GroupRecord::GroupMetadata(GroupMetadataKey { group: group_id.clone() }, None)]
+}

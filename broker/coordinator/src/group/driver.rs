@@ -1,0 +1,210 @@
+//! Connects one group's state machine and offsets to its runtime.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::protocol::StrBytes;
+
+use super::kind::Kind;
+use super::offsets::{OffsetWrite, Offsets, tombstones};
+use super::runtime::{Runtime, Sessions, Stored};
+use super::{Context, Groups, Step, classic, entry};
+use crate::journal::{Appended, Millis, Record, Reply, owned_text};
+
+pub(super) type Answer = Reply<Result<(), ResponseError>>;
+
+#[derive(Debug)]
+pub(super) struct Group {
+    pub(super) kind: Kind,
+    pub(super) offsets: Offsets,
+    pub(super) runtime: Runtime,
+    /// Whether clients can list and describe it: it has had a commit or a JoinGroup.
+    pub(super) is_visible: bool,
+    /// Whether the write in flight deletes the group and its offsets.
+    is_deleting: bool,
+    /// DeleteGroups requests that wait for the write in flight, which could bring members back by failing.
+    pub(super) deletions: Vec<Answer>,
+}
+
+impl Group {
+    /// Whether a request finds no group, because its deletion is in flight and nothing has used its id since.
+    pub(super) fn is_deleted(&self) -> bool {
+        self.is_deleting && self.kind.is_unused() && self.offsets.will_be_empty()
+    }
+
+    /// Whether any write of the group is in flight.
+    pub(super) fn is_writing(&self) -> bool {
+        self.runtime.is_writing() || self.offsets.is_writing()
+    }
+
+    /// Whether the log has nothing of it, and nothing is on its way there.
+    pub(super) fn is_unused(&self) -> bool {
+        self.kind.is_unused()
+            && !self.is_writing()
+            && self.offsets.will_be_empty()
+            && matches!(self.runtime.committed(), Stored::Nothing)
+    }
+}
+
+impl Groups {
+    /// The group, as a request finds it.
+    pub(super) fn find(&self, group_id: &StrBytes) -> Option<&Group> {
+        self.groups.get(group_id).filter(|group| !group.is_deleted())
+    }
+
+    pub(super) fn find_or_create(&mut self, group_id: &StrBytes, now: Millis) -> &mut Group {
+        let wall = now + self.wall_offset_ms;
+        self.groups.entry(owned_text(group_id)).or_insert_with_key(|id| Group {
+            kind: Kind::unused(id.clone(), wall),
+            offsets: Offsets::default(),
+            runtime: Runtime::default(),
+            is_visible: false,
+            is_deleting: false,
+            deletions: Vec::new(),
+        })
+    }
+
+    pub(super) fn remove_if_unused(&mut self, group_id: &StrBytes) {
+        if self.groups.get(group_id).is_some_and(Group::is_unused) {
+            self.groups.remove(group_id);
+        }
+    }
+
+    /// Takes a step in a group, if there is one, and writes what has changed.
+    pub(super) fn step<T>(
+        &mut self,
+        group_id: &StrBytes,
+        now: Millis,
+        step: impl FnOnce(&mut Kind, &mut Context<'_>) -> T,
+    ) -> Option<T> {
+        let result = self.with_context(group_id, now, |kind, context| {
+            let result = step(kind, context);
+            kind.downgrade_if_all_classic(context);
+            result
+        });
+        self.flush(group_id, Vec::new(), now);
+        result
+    }
+
+    fn with_context<T>(
+        &mut self,
+        group_id: &StrBytes,
+        now: Millis,
+        step: impl FnOnce(&mut Kind, &mut Context<'_>) -> T,
+    ) -> Option<T> {
+        let Group { kind, runtime, .. } = self.groups.get_mut(group_id)?;
+        let own_config = self.topics.settings_of(group_id, &self.config);
+        let mut context = Context {
+            now,
+            wall: now + self.wall_offset_ms,
+            config: own_config.as_ref().unwrap_or(&self.config),
+            topics: &*self.topics,
+            runtime,
+            persister_requests: &mut self.persister_requests,
+        };
+        Some(step(kind, &mut context))
+    }
+
+    /// Appends the group's changes behind `tombstones`, sends the responses that need not wait, and sets its timer.
+    fn flush(&mut self, group_id: &StrBytes, tombstones: Vec<Record>, now: Millis) {
+        let Some(Group { kind, runtime, .. }) = self.groups.get_mut(group_id) else { return };
+        let latest = kind.stored();
+        let was_committed = runtime.is_committed(&latest);
+        if let Some(records) = runtime.flush(kind.id(), latest, tombstones, &*self.topics, now) {
+            self.entries.push(entry(None, records, Step::State { group_id: kind.id().clone() }));
+        }
+
+        if !runtime.is_writing() && matches!(kind, Kind::Classic(_)) {
+            runtime.sessions = Sessions::default();
+        }
+        if !runtime.is_writing() && !was_committed {
+            // The change has needed no record, so it is committed already.
+            self.with_context(group_id, now, Kind::resume);
+            return self.flush(group_id, Vec::new(), now);
+        }
+        if let Some(at) = kind.deadline(runtime) {
+            self.timers.set(kind.id(), at);
+        }
+    }
+
+    /// Handles the outcome of a write of the group's state.
+    pub(super) fn state_written(&mut self, group_id: &StrBytes, appended: Appended, now: Millis) {
+        let Some(group) = self.groups.get_mut(group_id) else { return };
+        let finished = group.runtime.finish_write(appended.map(drop), now);
+        let was_deleting = std::mem::take(&mut group.is_deleting);
+        if was_deleting {
+            group.offsets.finish_write(appended);
+        }
+        if appended.is_ok() {
+            let is_joined = matches!(&group.kind, Kind::Classic(_)) && !group.kind.is_unused();
+            group.is_visible = is_joined
+                || group.offsets.has_committed()
+                || !matches!(group.runtime.committed(), Stored::Nothing);
+        }
+        let deletions = std::mem::take(&mut group.deletions);
+        let is_visible = group.is_visible;
+
+        self.with_context(group_id, now, |kind, context| match finished {
+            Ok(()) => kind.resume(context),
+            Err(failure) => kind.roll_back(failure, context),
+        });
+        // A deletion goes first, so that a series of other writes cannot starve it.
+        for reply in deletions {
+            match appended {
+                Err(error) => reply.send(Err(error.into())),
+                Ok(_) if !is_visible && was_deleting => reply.send(Err(ResponseError::GroupIdNotFound)),
+                Ok(_) => self.delete(group_id, reply, now),
+            }
+        }
+        self.flush(group_id, Vec::new(), now);
+        if !is_visible {
+            self.remove_if_unused(group_id);
+        }
+    }
+
+    /// DeleteGroups, for one group. The response comes when the log has it.
+    pub fn delete(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>, now: Millis) {
+        let Some(group) = self.groups.get_mut(group_id) else {
+            return reply.send(Err(ResponseError::GroupIdNotFound));
+        };
+        if matches!(group.kind, Kind::Share(_)) {
+            self.step_share(group_id, now, |group, context| group.delete(reply, context));
+        } else if !group.kind.has_no_members() {
+            reply.send(Err(ResponseError::NonEmptyGroup));
+        } else if group.runtime.is_writing() {
+            group.deletions.push(reply);
+        } else {
+            group.runtime.respond(None, |written| reply.send(written.map_err(Into::into)));
+            self.write_deletion(group_id, now);
+        }
+    }
+
+    /// Writes the tombstones of an empty group and of all its offsets in one batch.
+    pub(super) fn write_deletion(&mut self, group_id: &StrBytes, now: Millis) {
+        let Some(group) = self.groups.get_mut(group_id) else { return };
+        debug_assert!(group.kind.has_no_members(), "only an empty group is deleted");
+        let partitions = group.offsets.all_partitions();
+        let mut records = tombstones(group_id, &partitions);
+        if matches!(group.runtime.committed(), Stored::Nothing) {
+            // Kafka's loader takes offsets without a group for a classic group.
+            records.extend(classic::tombstones(group_id).into_iter().map(Record::from));
+        }
+        group.offsets.begin_write(OffsetWrite::Delete(partitions));
+        group.is_deleting = true;
+
+        self.with_context(group_id, now, |kind, context| {
+            kind.replace(Kind::unused(kind.id().clone(), context.wall), context);
+        });
+        self.flush(group_id, records, now);
+    }
+
+    /// Responds once the changes that the group's members have made so far are committed, as [`Self::leave`] needs.
+    pub fn after_changes(
+        &mut self,
+        group_id: &StrBytes,
+        reply: Reply<Result<(), ResponseError>>,
+        now: Millis,
+    ) {
+        let Some(group) = self.groups.get_mut(group_id) else { return reply.send(Ok(())) };
+        group.runtime.respond(None, |written| reply.send(written.map_err(Into::into)));
+        self.flush(group_id, Vec::new(), now);
+    }
+}

@@ -1,0 +1,163 @@
+//! The runtime that every type of group shares. It writes the group's state and holds back its responses.
+//!
+//! A state machine changes its state at once, so each decision sees the changes that are not committed yet. The
+//! runtime writes the difference between that state and the committed one. A response waits until the state from
+//! which it was made is committed. If a write fails, all waiting responses fail, and the group returns to the
+//! committed state.
+//!
+//! A group has at most one write of its state in flight, and later changes share the next one. The log can refuse one
+//! batch and accept the next, so it must never get a change that builds on one whose outcome is unknown.
+
+mod sessions;
+mod stored;
+
+use std::fmt;
+
+use kafka_protocol::protocol::StrBytes;
+
+pub(crate) use sessions::{Renewal, Revocation, Sessions};
+pub(crate) use stored::Stored;
+
+use super::Topics;
+use crate::journal::{AppendError, Millis, Record};
+
+/// The backoff before a timer's change is tried again after a failed write.
+pub(crate) const RETRY_MS: Millis = 1_000;
+
+/// The outcome of the write that a response has waited for.
+pub(crate) type Written = Result<(), AppendError>;
+
+/// A response that waits for a commit.
+struct Response {
+    renewal: Option<Renewal>,
+    send: Box<dyn FnOnce(Written) + Send + Sync>,
+}
+
+impl fmt::Debug for Response {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Response").field("renewal", &self.renewal).finish_non_exhaustive()
+    }
+}
+
+/// The state that is on its way to the log.
+#[derive(Debug)]
+struct Write {
+    state: Stored,
+    is_replacement: bool,
+    responses: Vec<Response>,
+}
+
+/// A failed write, after which the group must return to [`Runtime::committed`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Failure {
+    pub(crate) error: AppendError,
+    /// Whether the group was deleted or has changed its type since the committed state.
+    pub(crate) is_replaced: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Runtime {
+    committed: Stored,
+    writing: Option<Write>,
+    /// The responses that were made from a later state than that of `writing`.
+    waiting: Vec<Response>,
+    /// Whether the latest state is that of a new group, and so no change of the state that was written last.
+    is_replaced: bool,
+    pub(crate) sessions: Sessions,
+}
+
+impl Runtime {
+    /// The runtime of a group that was loaded from the log.
+    pub(crate) fn new(committed: Stored) -> Self {
+        Self { committed, ..Self::default() }
+    }
+
+    pub(crate) fn committed(&self) -> &Stored {
+        &self.committed
+    }
+
+    pub(crate) fn is_writing(&self) -> bool {
+        self.writing.is_some()
+    }
+
+    pub(crate) fn is_committed(&self, latest: &Stored) -> bool {
+        !self.is_writing() && !self.is_replaced && self.committed.is_same(latest)
+    }
+
+    /// Notes that the group was deleted or has changed its type. The next write removes its former records.
+    pub(crate) fn mark_replaced(&mut self) {
+        self.is_replaced = true;
+    }
+
+    /// Calls `send` once the state at the end of this step is committed, or has been rolled back. The member of
+    /// `renewal` cannot send a heartbeat while it waits, so its session does not expire until then.
+    pub(crate) fn respond(
+        &mut self,
+        renewal: Option<Renewal>,
+        send: impl FnOnce(Written) + Send + Sync + 'static,
+    ) {
+        if let Some(renewal) = &renewal {
+            self.sessions.suspend(&renewal.member_id);
+        }
+        self.waiting.push(Response { renewal, send: Box::new(send) });
+    }
+
+    /// Ends a step. Returns the records to append, if `latest` differs from the log and no write is in flight.
+    /// `tombstones` begin the same batch.
+    pub(crate) fn flush(
+        &mut self,
+        group_id: &StrBytes,
+        latest: Stored,
+        mut tombstones: Vec<Record>,
+        topics: &dyn Topics,
+        now: Millis,
+    ) -> Option<Vec<Record>> {
+        if let Some(write) = &mut self.writing {
+            debug_assert!(tombstones.is_empty(), "a deletion waits for the write in flight");
+            if !self.is_replaced && write.state.is_same(&latest) {
+                write.responses.append(&mut self.waiting);
+            }
+            return None;
+        }
+
+        let is_replacement = std::mem::take(&mut self.is_replaced);
+        tombstones.extend(self.committed.changes(&latest, is_replacement, group_id, topics));
+        let responses = std::mem::take(&mut self.waiting);
+        if tombstones.is_empty() {
+            self.committed = latest;
+            self.send(responses, Ok(()), now);
+            return None;
+        }
+
+        self.writing = Some(Write { state: latest, is_replacement, responses });
+        Some(tombstones)
+    }
+
+    /// Handles the outcome of the write in flight.
+    pub(crate) fn finish_write(&mut self, written: Written, now: Millis) -> Result<(), Failure> {
+        debug_assert!(self.is_writing(), "a group is not removed while its state is written");
+        let Some(Write { state, is_replacement, mut responses }) = self.writing.take() else { return Ok(()) };
+        let Err(error) = written else {
+            self.committed = state;
+            self.send(responses, written, now);
+            return Ok(());
+        };
+
+        responses.append(&mut self.waiting);
+        self.send(responses, written, now);
+        let is_replaced = std::mem::take(&mut self.is_replaced) || is_replacement;
+        Err(Failure { error, is_replaced })
+    }
+
+    fn send(&mut self, responses: Vec<Response>, written: Written, now: Millis) {
+        for Response { renewal, send } in responses {
+            if let Some(mut renewal) = renewal {
+                if written.is_err() {
+                    renewal.revocation = Revocation::Unchanged;
+                }
+                self.sessions.resume(&renewal, now);
+            }
+            send(written);
+        }
+    }
+}

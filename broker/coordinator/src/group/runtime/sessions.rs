@@ -1,0 +1,136 @@
+//! The session and rebalance deadlines of the members of a group with server-side assignment. They are kept only in
+//! memory.
+//!
+//! A session outlives its member until it expires, because the member's removal can still be rolled back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_protocol::protocol::StrBytes;
+
+use crate::journal::{Millis, owned_text};
+
+/// The effect of a response on the deadline for revoking partitions or tasks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Revocation {
+    Unchanged,
+    /// The member has nothing to revoke.
+    Ends,
+    /// The member has this time to revoke.
+    Begins(Millis),
+}
+
+impl Revocation {
+    /// Each revocation has its own timeout, also one that begins as another ends.
+    pub(crate) fn between<T: Ord>(
+        before: Option<&BTreeSet<T>>,
+        after: &BTreeSet<T>,
+        timeout_ms: i32,
+    ) -> Self {
+        if after.is_empty() {
+            Self::Ends
+        } else if before.is_none_or(|before| before.is_disjoint(after)) {
+            Self::Begins(timeout_ms.into())
+        } else {
+            Self::Unchanged
+        }
+    }
+}
+
+/// The timeouts that begin when a member gets a response.
+#[derive(Clone, Debug)]
+pub(crate) struct Renewal {
+    pub(crate) member_id: StrBytes,
+    pub(crate) session_ms: Millis,
+    pub(crate) revocation: Revocation,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Session {
+    expires_at: Millis,
+    revoke_by: Option<Millis>,
+    /// The number of responses that the member waits for.
+    suspensions: usize,
+}
+
+impl Session {
+    fn deadline(&self) -> Option<Millis> {
+        (self.suspensions == 0).then(|| self.expires_at.min(self.revoke_by.unwrap_or(Millis::MAX)))
+    }
+
+    fn renew(&mut self, renewal: &Renewal, now: Millis) {
+        self.expires_at = now + renewal.session_ms;
+        match renewal.revocation {
+            Revocation::Unchanged => {}
+            Revocation::Ends => self.revoke_by = None,
+            Revocation::Begins(timeout_ms) => self.revoke_by = Some(now + timeout_ms),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Sessions {
+    by_member: BTreeMap<StrBytes, Session>,
+    by_deadline: BTreeSet<(Millis, StrBytes)>,
+}
+
+impl Sessions {
+    pub(crate) fn contains(&self, member_id: &StrBytes) -> bool {
+        self.by_member.contains_key(member_id)
+    }
+
+    pub(crate) fn renew(&mut self, renewal: &Renewal, now: Millis) {
+        self.update(&renewal.member_id, |session| session.renew(renewal, now));
+    }
+
+    pub(super) fn suspend(&mut self, member_id: &StrBytes) {
+        self.update(member_id, |session| session.suspensions += 1);
+    }
+
+    pub(super) fn resume(&mut self, renewal: &Renewal, now: Millis) {
+        self.update(&renewal.member_id, |session| {
+            debug_assert!(session.suspensions > 0, "a suspended session is not removed");
+            session.suspensions = session.suspensions.saturating_sub(1);
+            session.renew(renewal, now);
+        });
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        self.by_deadline.first().map(|(at, _)| *at)
+    }
+
+    /// Removes the sessions that have expired, and returns those for which `is_member` holds.
+    pub(crate) fn take_expired(
+        &mut self,
+        group_id: &StrBytes,
+        now: Millis,
+        is_member: impl Fn(&StrBytes) -> bool,
+    ) -> Vec<StrBytes> {
+        let mut expired = Vec::new();
+        while self.deadline().is_some_and(|at| at <= now)
+            && let Some((_, member_id)) = self.by_deadline.pop_first()
+        {
+            self.by_member.remove(&member_id);
+            if is_member(&member_id) {
+                tracing::info!(group = %group_id, member = %member_id, "member removed: session or rebalance timeout expired");
+                expired.push(member_id);
+            }
+        }
+        expired
+    }
+
+    fn update(&mut self, member_id: &StrBytes, change: impl FnOnce(&mut Session)) {
+        let (member_id, mut session) = match self.by_member.get_key_value(member_id) {
+            Some((member_id, session)) => (member_id.clone(), *session),
+            None => (owned_text(member_id), Session::default()),
+        };
+        if let Some(at) = session.deadline() {
+            self.by_deadline.remove(&(at, member_id.clone()));
+        }
+
+        change(&mut session);
+        if let Some(at) = session.deadline() {
+            self.by_deadline.insert((at, member_id.clone()));
+        }
+        self.by_member.insert(member_id, session);
+    }
+}

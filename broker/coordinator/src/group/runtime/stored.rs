@@ -1,0 +1,118 @@
+//! A snapshot of the part of a group that the log has, and the records between two snapshots.
+
+use std::sync::Arc;
+
+use kafka_protocol::protocol::StrBytes;
+use wire::records::group::GroupMetadataValue;
+
+use crate::group::consumer::{self, GroupState};
+use crate::group::share::{self, ShareGroupState};
+use crate::group::streams::{self, StreamsState};
+use crate::group::{Topics, classic};
+use crate::journal::Record;
+
+/// State machines change their state with [`Arc::make_mut`]. So a snapshot costs nothing until the next change, and
+/// an unchanged state is recognized by its address.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Stored {
+    /// The log has no record of the group. It can have offsets.
+    #[default]
+    Nothing,
+    Classic(Arc<GroupMetadataValue>),
+    Consumer(Arc<GroupState>),
+    Share(Arc<ShareGroupState>),
+    Streams(Arc<StreamsState>),
+}
+
+impl Stored {
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Nothing, Self::Nothing) => true,
+            (Self::Classic(one), Self::Classic(other)) => Arc::ptr_eq(one, other),
+            (Self::Consumer(one), Self::Consumer(other)) => Arc::ptr_eq(one, other),
+            (Self::Share(one), Self::Share(other)) => Arc::ptr_eq(one, other),
+            (Self::Streams(one), Self::Streams(other)) => Arc::ptr_eq(one, other),
+            _ => false,
+        }
+    }
+
+    /// The records that lead to `next`. A group that replaces another begins with the tombstones of that one. If
+    /// the log had records of both, compaction could bring the former back.
+    pub(super) fn changes(
+        &self,
+        next: &Self,
+        is_replacement: bool,
+        group_id: &StrBytes,
+        topics: &dyn Topics,
+    ) -> Vec<Record> {
+        if self.is_same(next) {
+            return Vec::new();
+        }
+        match (self, next) {
+            (Self::Classic(_), Self::Classic(_)) => next.creation(group_id, topics),
+            (Self::Consumer(former), Self::Consumer(next)) if !is_replacement => {
+                consumer_changes(group_id, former, next, topics)
+            }
+            (Self::Share(former), Self::Share(next)) if !is_replacement => {
+                encode(share::changes(group_id, former, next))
+            }
+            (Self::Streams(former), Self::Streams(next)) if !is_replacement => {
+                encode(streams::changes(group_id, former, next))
+            }
+            // Kafka's loader takes offsets without a group for a classic group.
+            (Self::Nothing, Self::Streams(_)) => {
+                [encode(classic::tombstones(group_id)), next.creation(group_id, topics)].concat()
+            }
+            _ => [self.tombstones(group_id), next.creation(group_id, topics)].concat(),
+        }
+    }
+
+    fn creation(&self, group_id: &StrBytes, topics: &dyn Topics) -> Vec<Record> {
+        match self {
+            Self::Nothing => Vec::new(),
+            Self::Classic(value) => vec![classic::record(group_id, value).into()],
+            Self::Consumer(state) => consumer_changes(group_id, &GroupState::default(), state, topics),
+            Self::Share(state) => encode(share::changes(group_id, &ShareGroupState::default(), state)),
+            Self::Streams(state) => encode(streams::changes(group_id, &StreamsState::default(), state)),
+        }
+    }
+
+    /// The tombstones of the members, and then those of the group, which is the order that Kafka's loader demands.
+    fn tombstones(&self, group_id: &StrBytes) -> Vec<Record> {
+        let (mut records, own) = match self {
+            Self::Nothing => return Vec::new(),
+            Self::Classic(_) => return encode(classic::tombstones(group_id)),
+            Self::Share(state) => {
+                return encode(share::changes(group_id, state, &ShareGroupState::default()));
+            }
+            Self::Consumer(state) => (
+                encode(consumer::changes(group_id, state, &GroupState::default())),
+                encode(consumer::tombstones(group_id)),
+            ),
+            Self::Streams(state) => (
+                encode(streams::changes(group_id, state, &StreamsState::default())),
+                encode(streams::tombstones(group_id)),
+            ),
+        };
+        records.retain(|record| record.value.is_none());
+        records.extend(own);
+        records
+    }
+}
+
+fn consumer_changes(
+    group_id: &StrBytes,
+    former: &GroupState,
+    next: &GroupState,
+    topics: &dyn Topics,
+) -> Vec<Record> {
+    let mut records = consumer::changes(group_id, former, next);
+    if !records.is_empty() && topics.protocol_settings(group_id).has_first_release_brokers {
+        records.iter_mut().for_each(consumer::encode_for_first_release);
+    }
+    encode(records)
+}
+
+fn encode(records: Vec<impl Into<Record>>) -> Vec<Record> {
+    records.into_iter().map(Into::into).collect()
+}

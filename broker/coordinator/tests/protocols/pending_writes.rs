@@ -1,0 +1,303 @@
+//! Decisions on a state that is not committed yet, and the return from it after a failed write.
+
+use coordinator::group::{Client, GroupConfig, Groups, Join};
+use coordinator::journal::{AppendError, CoordinatorShard, Reply};
+use kafka_protocol::ResponseError::{
+    self, CoordinatorNotAvailable, GroupIdNotFound, NonEmptyGroup, StaleMemberEpoch, UnknownMemberId,
+};
+use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::leave_group_request::MemberIdentity;
+use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
+use kafka_protocol::messages::{
+    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, SyncGroupRequest, SyncGroupResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use tokio::sync::oneshot::Receiver;
+use wire::ids::TopicPartition;
+
+use super::consumer::{beat, join, owning, partitions, send, start};
+use super::harness::{GROUP, Harness, PLAIN};
+
+const MANUAL: (&str, i32) = ("", -1);
+const TRANSACTIONAL: (bool, i16) = (true, 6);
+
+impl Harness {
+    fn fail(&mut self) {
+        self.log.append(&mut self.groups, Err(AppendError::Unavailable), self.now);
+    }
+
+    fn start_delete(&mut self) -> Receiver<Result<(), ResponseError>> {
+        let (reply, response) = Reply::channel();
+        self.groups.delete(&GROUP.into(), reply, self.now);
+        response
+    }
+
+    fn has_offset(&self) -> bool {
+        self.groups.committed_offset(&GROUP.into(), &TopicPartition::new("t", 0), false).unwrap().is_some()
+    }
+
+    fn consumer_members(&self) -> Vec<String> {
+        let members =
+            self.groups.describe_consumer_group(&GROUP.into()).into_iter().flat_map(|it| it.members);
+        members.map(|member| member.member_id.to_string()).collect()
+    }
+
+    fn join_static(&mut self) -> Receiver<JoinGroupResponse> {
+        // Version 0 of the consumer protocol, without topics and user data.
+        let subscription = vec![0, 0, 0, 0, 0, 0, 255, 255, 255, 255];
+        let protocol =
+            JoinGroupRequestProtocol::default().with_name("range".into()).with_metadata(subscription.into());
+        let request = JoinGroupRequest::default()
+            .with_group_id(StrBytes::from(GROUP).into())
+            .with_group_instance_id(Some("instance".into()))
+            .with_session_timeout_ms(30_000)
+            .with_rebalance_timeout_ms(3_000)
+            .with_protocol_type("consumer".into())
+            .with_protocols(vec![protocol]);
+        let (reply, response) = Reply::channel();
+        let join =
+            Join { request, client: Client::default(), takes_id_first: true, can_skip_assignment: true };
+        self.groups.join(join, reply, self.now);
+        response
+    }
+
+    /// A classic group whose only member has its JoinGroup response.
+    fn with_classic_leader() -> (Self, JoinGroupResponse) {
+        let mut harness = Self::new(&[("t", 1)]);
+        let joined = harness.join_static();
+        harness.wait(3_000);
+        let joined = harness.finish(joined);
+        (harness, joined)
+    }
+
+    fn sync(&mut self, joined: &JoinGroupResponse, assignment: &'static [u8]) -> Receiver<SyncGroupResponse> {
+        let assignment = SyncGroupRequestAssignment::default()
+            .with_member_id(joined.member_id.clone())
+            .with_assignment(assignment.into());
+        let request = SyncGroupRequest::default()
+            .with_group_id(StrBytes::from(GROUP).into())
+            .with_member_id(joined.member_id.clone())
+            .with_generation_id(joined.generation_id)
+            .with_assignments(vec![assignment]);
+        let (reply, response) = Reply::channel();
+        self.groups.sync(request, reply, self.now);
+        response
+    }
+
+    fn classic_heartbeat(&mut self, joined: &JoinGroupResponse) -> Result<(), ResponseError> {
+        let request = HeartbeatRequest::default()
+            .with_group_id(StrBytes::from(GROUP).into())
+            .with_member_id(joined.member_id.clone())
+            .with_group_instance_id(Some("instance".into()))
+            .with_generation_id(joined.generation_id);
+        self.groups.heartbeat(&request, self.now)
+    }
+}
+
+#[test]
+fn a_pending_join_is_not_described_but_protects_the_group_and_its_offsets() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    harness.commit(MANUAL, ("t", 0), PLAIN).unwrap();
+
+    let mut joined = start(&mut harness, join("a"));
+    assert!(joined.try_recv().is_err());
+    assert_eq!(harness.group_types(), ["classic"]);
+    assert!(harness.groups.topics_in_use(&GROUP.into()).unwrap().contains("t"));
+    assert_eq!(harness.start_delete().try_recv().unwrap(), Err(NonEmptyGroup));
+    assert_eq!(harness.start_commit(MANUAL, ("t", 0), PLAIN).try_recv().unwrap(), Err(UnknownMemberId));
+
+    // The member's session begins with its response, and the offset's retention ends before that.
+    harness.wait(GroupConfig::default().offsets_retention_ms);
+    assert_eq!(harness.finish(joined).error_code, 0);
+    assert_eq!(harness.consumer_members(), ["a"]);
+    assert!(harness.has_offset());
+}
+
+#[test]
+fn a_member_cannot_commit_a_partition_whose_release_is_pending() {
+    let mut harness = Harness::new(&[("t", 2)]);
+    send(&mut harness, join("a"));
+    send(&mut harness, join("b"));
+    let kept = partitions(&send(&mut harness, beat("a", 2)))[0];
+
+    start(&mut harness, owning(beat("a", 2), &[kept]));
+    let taken = start(&mut harness, beat("b", 3));
+    let late = harness.start_commit(("a", 2), ("t", 1 - kept), TRANSACTIONAL);
+    assert_eq!(harness.finish(late), Err(StaleMemberEpoch));
+    assert_eq!(partitions(&harness.finish(taken)), [1 - kept]);
+}
+
+#[test]
+fn a_failed_write_fails_the_changes_that_were_made_since() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    send(&mut harness, join("a"));
+
+    let left = start(&mut harness, beat("a", -1));
+    let joined = start(&mut harness, join("b"));
+    harness.fail();
+    assert!(harness.groups.take_entries().is_empty());
+    assert_eq!(harness.finish(left).error_code, CoordinatorNotAvailable.code());
+    assert_eq!(harness.finish(joined).error_code, CoordinatorNotAvailable.code());
+    assert_eq!(harness.consumer_members(), ["a"]);
+    assert_eq!(harness.commit(("a", 2), ("t", 0), PLAIN), Ok(()));
+}
+
+#[test]
+fn a_failed_removal_of_an_expired_member_is_repeated() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    send(&mut harness, join("a"));
+
+    harness.now += GroupConfig::default().consumer_session_timeout_ms;
+    harness.groups.tick(harness.now);
+    harness.fail();
+    assert_eq!(harness.consumer_members(), ["a"]);
+    harness.wait(1_000);
+    assert!(harness.consumer_members().is_empty());
+}
+
+#[test]
+fn a_deletion_shares_the_outcome_of_the_last_members_departure() {
+    for succeeds in [true, false] {
+        let mut harness = Harness::new(&[("t", 1)]);
+        send(&mut harness, join("a"));
+        harness.commit(("a", 2), ("t", 0), PLAIN).unwrap();
+
+        start(&mut harness, beat("a", -1));
+        let deleted = harness.start_delete();
+        let repeated = harness.start_delete();
+        let mut overtaking = harness.start_commit(MANUAL, ("t", 0), PLAIN);
+        assert_eq!(overtaking.try_recv().unwrap(), Err(CoordinatorNotAvailable));
+        if !succeeds {
+            harness.fail();
+        }
+        assert_eq!(harness.finish(deleted), if succeeds { Ok(()) } else { Err(CoordinatorNotAvailable) });
+        assert_eq!(
+            harness.finish(repeated),
+            Err(if succeeds { GroupIdNotFound } else { CoordinatorNotAvailable })
+        );
+
+        harness.reload();
+        assert_eq!(harness.has_offset(), !succeeds);
+        assert_eq!(harness.group_types().is_empty(), succeeds);
+    }
+}
+
+#[test]
+fn a_member_that_joins_behind_a_deletion_starts_a_new_group() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    send(&mut harness, join("a"));
+    harness.commit(("a", 2), ("t", 0), PLAIN).unwrap();
+    send(&mut harness, beat("a", -1));
+
+    let deleted = harness.start_delete();
+    assert_eq!(harness.groups.topics_in_use(&GROUP.into()), Err(GroupIdNotFound));
+    let joined = start(&mut harness, join("b"));
+    assert_eq!(harness.finish(joined).member_epoch, 2);
+    assert_eq!(harness.finish(deleted), Ok(()));
+
+    harness.log.compact();
+    harness.reload();
+    assert_eq!(harness.consumer_members(), ["b"]);
+    assert!(!harness.has_offset());
+}
+
+#[test]
+fn a_stable_fetch_waits_for_the_groups_pending_commit() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    harness.start_commit(MANUAL, ("t", 0), PLAIN);
+
+    let (reply, mut waited) = Reply::channel();
+    harness.groups.after_offset_writes(&GROUP.into(), reply);
+    assert!(waited.try_recv().is_err());
+    assert!(harness.group_types().is_empty());
+    harness.finish(waited);
+    assert!(harness.has_offset());
+}
+
+#[test]
+fn a_failed_first_commit_leaves_no_group() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    let committed = harness.start_commit(MANUAL, ("t", 0), PLAIN);
+    harness.fail();
+    assert_eq!(harness.finish(committed), Err(CoordinatorNotAvailable));
+    assert_eq!(harness.start_delete().try_recv().unwrap(), Err(GroupIdNotFound));
+}
+
+#[test]
+fn the_log_and_the_members_get_the_first_assignment_of_a_generation() {
+    let (mut harness, joined) = Harness::with_classic_leader();
+    harness.sync(&joined, b"first");
+    let second = harness.sync(&joined, b"second");
+    assert_eq!(harness.finish(second).assignment, b"first"[..]);
+
+    harness.reload();
+    let after_failover = harness.sync(&joined, b"third");
+    assert_eq!(harness.finish(after_failover).assignment, b"first"[..]);
+}
+
+#[test]
+fn a_static_member_keeps_its_place_if_its_replacement_is_not_written() {
+    let (mut harness, joined) = Harness::with_classic_leader();
+    let synced = harness.sync(&joined, b"");
+    harness.finish(synced);
+
+    let replaced = harness.join_static();
+    assert_eq!(harness.classic_heartbeat(&joined), Err(ResponseError::FencedInstanceId));
+    harness.fail();
+    assert_eq!(harness.finish(replaced).error_code, CoordinatorNotAvailable.code());
+    assert_eq!(harness.classic_heartbeat(&joined), Ok(()));
+}
+
+#[test]
+fn a_failed_upgrade_leaves_a_classic_group() {
+    let (mut harness, joined) = Harness::with_classic_leader();
+    let synced = harness.sync(&joined, b"");
+    harness.finish(synced);
+
+    let upgraded = start(&mut harness, join("a"));
+    harness.fail();
+    assert_eq!(harness.finish(upgraded).error_code, CoordinatorNotAvailable.code());
+    assert_eq!(harness.group_types(), ["classic"]);
+    assert_eq!(harness.classic_heartbeat(&joined), Ok(()));
+}
+
+#[test]
+fn leave_group_waits_for_the_record_of_the_empty_group() {
+    let (mut harness, joined) = Harness::with_classic_leader();
+    let member = MemberIdentity::default().with_member_id(joined.member_id);
+    harness.groups.leave(&GROUP.into(), &member, harness.now).unwrap();
+
+    let (reply, mut left) = Reply::channel();
+    harness.groups.after_changes(&GROUP.into(), reply, harness.now);
+    assert!(left.try_recv().is_err());
+    assert_eq!(harness.finish(left), Ok(()));
+}
+
+/// The generated tests have a few members, so their maps have one node and share nothing with a snapshot.
+#[test]
+fn the_log_has_every_change_of_a_large_group() {
+    let mut harness = Harness::new(&[("t", 50)]);
+    harness.configure(|settings| settings.consumer_assignment_interval_ms = 1_000);
+    let mut random = StdRng::seed_from_u64(1);
+    let describe = |groups: &Groups| groups.describe_consumer_group(&GROUP.into());
+
+    for step in 1..=1_500 {
+        let request = if random.random_ratio(3, 4) { join("") } else { beat("", -1) };
+        start(&mut harness, request.with_member_id(format!("m{}", random.random_range(0..400)).into()));
+        match random.random_range(0..10) {
+            0 => harness.fail(),
+            1..4 => harness.wait(50),
+            _ => {}
+        }
+
+        if step % 300 == 0 {
+            harness.wait(0);
+            harness.wait(0);
+            let loaded = harness.log.load(Groups::new(Default::default(), harness.cluster.clone(), 0), 0);
+            assert_eq!(describe(&loaded), describe(&harness.groups), "step {step}");
+        }
+    }
+    assert!(harness.consumer_members().len() > 200);
+}
