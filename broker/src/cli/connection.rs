@@ -1,11 +1,13 @@
 //! The connection options of the commands that talk to a running cluster.
 
 use std::ops::Deref;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use admin::client::{Admin, Connect, Options};
 use anyhow::Context as _;
 use clap::Args;
-use wire::client::Client;
+use futures::future::BoxFuture;
+use wire::client::{CallError, Client, ConnectError};
 
 use crate::config::{self, SecurityProtocol};
 use crate::network::{Connector, ListenerSecurity};
@@ -28,11 +30,9 @@ pub(super) struct Connection {
 
 impl CommandConfig {
     pub(super) async fn connect(&self, address: &str, client_id: &'static str) -> anyhow::Result<Connection> {
-        let (mut connector, mut arguments) = (Connector::default(), shlex::try_quote(address)?.into_owned());
+        let connector = connector(self.command_config.as_deref())?;
+        let mut arguments = shlex::try_quote(address)?.into_owned();
         if let Some(path) = &self.command_config {
-            let security = ListenerSecurity::for_command(&config::load(path, &[])?);
-            connector =
-                Connector::for_command(security.with_context(|| format!("loading {}", path.display()))?);
             arguments =
                 format!("{arguments} --command-config {}", shlex::try_quote(&path.to_string_lossy())?);
         }
@@ -60,12 +60,31 @@ impl Deref for Connection {
     }
 }
 
+/// Connects the admin client.
+pub(super) async fn admin(options: &Options) -> anyhow::Result<Admin> {
+    Ok(Admin::connect(AdminConnector(connector(options.command_config())?), options).await?)
+}
+
+struct AdminConnector(Connector);
+
+impl Connect for AdminConnector {
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<Client, ConnectError>> {
+        Box::pin(self.0.connect(address, "plimsoll-admin"))
+    }
+}
+
+fn connector(command_config: Option<&Path>) -> anyhow::Result<Connector> {
+    let Some(path) = command_config else { return Ok(Connector::default()) };
+    let security = ListenerSecurity::for_command(&config::load(path, &[])?);
+    Ok(Connector::for_command(security.with_context(|| format!("loading {}", path.display()))?))
+}
+
 /// A hint for an error that a listener with another security protocol causes.
 pub(super) fn hint(error: &anyhow::Error) -> Option<&'static str> {
-    use wire::client::{CallError, ConnectError};
     let is_closed = error.chain().any(|cause| {
         matches!(cause.downcast_ref(), Some(CallError::Closed))
             || matches!(cause.downcast_ref(), Some(ConnectError::ApiVersions(_)))
+            || cause.downcast_ref().is_some_and(admin::client::Error::suggests_another_protocol)
     });
     is_closed.then_some(
         "a listener with TLS or SASL needs --command-config with its security.protocol and credentials",

@@ -1,6 +1,7 @@
 //! The command line. Every command's `--help` is made from these comments.
 
 mod advice;
+mod brokers;
 mod check;
 mod connection;
 mod container;
@@ -13,6 +14,7 @@ mod hang_up;
 mod hold;
 mod log_dirs;
 mod migrate;
+mod noun;
 mod rebuild;
 mod removal;
 mod server;
@@ -28,6 +30,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::Properties;
 use crate::node::Node;
+use noun::Noun;
 
 /// A Kafka-compatible broker that stays up when its disks fill.
 #[derive(Debug, Parser)]
@@ -61,6 +64,8 @@ enum Command {
     Format(format::Format),
     /// Show a cluster on one screen: quorum, brokers, disks, partitions at risk and pauses.
     Status(status::Status),
+    /// List, drain and remove brokers, and change the controllers that vote.
+    Broker(Noun<brokers::BrokerVerbs>),
     /// Show a running broker's log directories, and handle deleted files, damaged records and stray logs.
     LogDirs(log_dirs::LogDirs),
     /// Pause or resume the cluster's automatic operations, or list the pauses.
@@ -97,6 +102,7 @@ pub fn run() -> ExitCode {
         Command::Server(server) => block_on(server.run()),
         Command::Container(container) => block_on(container.run()),
         Command::Status(status) => block_on(status.run()),
+        Command::Broker(noun) => block_on(noun.run()),
         Command::Format(format) => format.run(),
         Command::Check(check) => check.run(),
         Command::Migrate(migrate) => migrate.run(),

@@ -1,0 +1,137 @@
+//! One connection to each broker, opened when it is first needed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use kafka_protocol::protocol::Request;
+use tokio::time::{sleep, timeout};
+use wire::client::{CallError, Client};
+use wire::ids::BrokerId;
+
+use super::{Admin, Error};
+
+/// The delay before the next address is tried beside one that has not responded.
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_secs(1);
+
+/// A connection to one broker. Its requests time out, and are not retried.
+#[derive(Clone, Debug)]
+pub struct Peer {
+    address: String,
+    client: Arc<Client>,
+    timeout: Duration,
+}
+
+impl Peer {
+    /// The broker's `host:port`.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// The connection itself, whose requests have no timeout.
+    #[must_use]
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Sends `request` in the newest version that both ends know.
+    ///
+    /// # Errors
+    /// If no response arrives. The response's error codes are not checked.
+    pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+        self.call_up_to(request, i16::MAX).await
+    }
+
+    pub(crate) async fn call_up_to<R: Request>(
+        &self,
+        request: R,
+        version: i16,
+    ) -> Result<R::Response, Error> {
+        let version = self.version::<R>()?.min(version);
+        match timeout(self.timeout, self.client.call_at(request, version)).await {
+            Ok(response) => response.map_err(|cause| self.failed(cause)),
+            Err(_) => Err(Error::Timeout { address: self.address.clone(), after: self.timeout }),
+        }
+    }
+
+    pub(crate) fn version<R: Request>(&self) -> Result<i16, Error> {
+        self.client.version::<R>().map_err(|cause| self.failed(cause))
+    }
+
+    fn failed(&self, cause: CallError) -> Error {
+        Error::Call { address: self.address.clone(), cause: cause.into() }
+    }
+}
+
+impl Admin {
+    /// The connection to a broker.
+    ///
+    /// # Errors
+    /// If the broker is fenced, unknown or unreachable. Connecting is not retried.
+    pub async fn peer(&self, broker: BrokerId) -> Result<Peer, Error> {
+        let known = || self.state.lock().addresses.get(&broker).cloned();
+        if known().is_none() {
+            self.describe_cluster(&self.any_peer().await?).await?;
+        }
+
+        let address = known().ok_or(Error::BrokerDown(broker))?;
+        let connected = self.peer_at(&address).await;
+        if connected.is_err() {
+            // The broker may return at another address.
+            self.state.lock().addresses.remove(&broker);
+        }
+        connected
+    }
+
+    /// The connection to the first candidate that responds, which then stays the first.
+    pub(super) async fn any_peer(&self) -> Result<Peer, Error> {
+        let candidates = self.state.lock().candidates.clone();
+        let mut waiting = candidates.iter();
+        let mut running = FuturesUnordered::new();
+        let mut errors = Vec::new();
+        let peer = loop {
+            running.extend(waiting.next().map(|address| self.peer_at(address)));
+            tokio::select! {
+                result = running.next() => match result {
+                    Some(Ok(peer)) => break peer,
+                    Some(Err(error)) => errors.push(error),
+                    None => return Err(Error::Unreachable(errors)),
+                },
+                () = sleep(NEXT_ADDRESS_DELAY), if waiting.len() > 0 => {}
+            }
+        };
+
+        self.state.lock().candidates.sort_by_key(|address| *address != peer.address);
+        Ok(peer)
+    }
+
+    async fn peer_at(&self, address: &str) -> Result<Peer, Error> {
+        if let Some(peer) = self.state.lock().peers.get(address).filter(|peer| !peer.client.is_closed()) {
+            return Ok(peer.clone());
+        }
+
+        let address = address.to_owned();
+        let limit = self.request_timeout();
+        let client = match timeout(limit, self.connector.connect(&address)).await {
+            Ok(Ok(client)) => client,
+            Ok(Err(cause)) => return Err(Error::Connect { address, cause: cause.into() }),
+            Err(_) => return Err(Error::Timeout { address, after: limit }),
+        };
+
+        let peer = Peer { address: address.clone(), client: client.into(), timeout: limit };
+        self.state.lock().peers.insert(address, peer.clone());
+        Ok(peer)
+    }
+
+    /// Makes the broker the last candidate. After a timeout its connection is dropped too, because responses come
+    /// in order and later requests would wait behind the late one.
+    pub(super) fn avoid(&self, peer: &Peer, error: &Error) {
+        let mut state = self.state.lock();
+        state.candidates.sort_by_key(|address| *address == peer.address);
+        if matches!(error, Error::Timeout { .. }) {
+            state.peers.remove(&peer.address);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The log directories of brokers, and the replicas in them.
+
+use wire::ids::{BrokerId, TopicPartition};
+use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
+
+use super::{Admin, Error, Peer, Results, check};
+
+/// A log directory.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct LogDir {
+    /// Its absolute path.
+    pub path: String,
+    /// Why it is offline.
+    pub error: Option<Error>,
+    /// The size of its filesystem, if the broker reports it.
+    pub total_bytes: Option<u64>,
+    /// The free bytes of its filesystem, if the broker reports them.
+    pub usable_bytes: Option<u64>,
+    /// Whether it takes no new replicas.
+    pub is_cordoned: bool,
+    /// Its replicas.
+    pub replicas: Vec<Replica>,
+}
+
+/// A replica in a log directory.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Replica {
+    /// Its partition.
+    pub partition: TopicPartition,
+    /// The size of its local segments.
+    pub size_bytes: u64,
+    /// The lag behind the high watermark or, for a future replica, behind the current one.
+    pub offset_lag: i64,
+    /// Whether it is the copy that will replace the replica in another directory of the broker.
+    pub is_future: bool,
+}
+
+impl Admin {
+    /// The log directories of each of `brokers`.
+    pub async fn log_dirs(
+        &self,
+        brokers: impl IntoIterator<Item = BrokerId>,
+    ) -> Results<BrokerId, Vec<LogDir>> {
+        let describe = async |peer: &Peer| {
+            let response = peer.call(DescribeLogDirsRequest::default()).await?;
+            check(response.error_code, None)?;
+            Ok(response.results.into_iter().map(log_dir).collect())
+        };
+        self.on_brokers(brokers, describe).await
+    }
+}
+
+fn log_dir(described: DescribeLogDirsResult) -> LogDir {
+    let replicas = described.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|replica| Replica {
+            partition: TopicPartition { topic: topic.name.clone(), partition: replica.partition_index },
+            size_bytes: u64::try_from(replica.partition_size).unwrap_or_default(),
+            offset_lag: replica.offset_lag,
+            is_future: replica.is_future_key,
+        })
+    });
+    LogDir {
+        replicas: replicas.collect(),
+        path: described.log_dir,
+        error: check(described.error_code, None).err(),
+        total_bytes: u64::try_from(described.total_bytes).ok(),
+        usable_bytes: u64::try_from(described.usable_bytes).ok(),
+        is_cordoned: described.is_cordoned,
+    }
+}

@@ -1,0 +1,70 @@
+//! The confirmation of changes that cannot be undone.
+
+use std::io::{IsTerminal as _, stdin};
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+
+/// Whether a command may carry out the plan that it has printed.
+#[derive(Clone, Copy, Debug, Default, Args)]
+#[command(about = None, long_about = None)]
+pub struct Consent {
+    /// Show what would happen, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask. Required without a terminal.
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl Consent {
+    /// Whether nothing may be changed.
+    #[must_use]
+    pub const fn is_dry_run(self) -> bool {
+        self.dry_run
+    }
+
+    /// Whether to go on: `false` in a dry run, and `true` with `--yes` or the user's agreement to `question`.
+    ///
+    /// # Errors
+    /// If the user declines, or there is no terminal to ask on.
+    pub async fn confirm(self, question: &str) -> anyhow::Result<bool> {
+        if self.dry_run || self.yes {
+            return Ok(self.proceed());
+        }
+
+        ensure!(is_interactive(), "nothing was changed: without a terminal to ask on, this needs --yes");
+        let reply = ask(&format!("{question} [y/N] ")).await?.unwrap_or_default();
+        ensure!(["y", "yes"].contains(&reply.to_lowercase().as_str()), "nothing was changed");
+        Ok(true)
+    }
+
+    /// Like [`confirm`](Self::confirm), for a change that needs no agreement.
+    #[must_use]
+    pub fn proceed(self) -> bool {
+        if self.dry_run {
+            eprintln!("Dry run: nothing was changed.");
+        }
+        !self.dry_run
+    }
+}
+
+/// Whether a person can reply to questions.
+#[must_use]
+pub fn is_interactive() -> bool {
+    stdin().is_terminal()
+}
+
+/// Prints `prompt` on standard error, and reads the reply. It is absent at the end of the input.
+///
+/// # Errors
+/// If standard input cannot be read.
+pub async fn ask(prompt: &str) -> anyhow::Result<Option<String>> {
+    eprint!("{prompt}");
+    let line = tokio::task::spawn_blocking(|| stdin().lines().next().transpose()).await?;
+    let line = line.context("reading the reply")?;
+    if line.is_none() {
+        eprintln!();
+    }
+    Ok(line.map(|line| line.trim().to_owned()))
+}

@@ -1,0 +1,94 @@
+//! The parts of a command that failed.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use super::printable;
+use crate::client::Results;
+
+/// The most subjects that are named for one cause.
+const SUBJECTS_MAX: usize = 5;
+/// The most causes that are printed.
+const CAUSES_MAX: usize = 20;
+
+/// Collects failures, so that a command does what it can and then exits with all their causes.
+#[derive(Debug, Default)]
+#[must_use]
+pub struct Failures {
+    /// The subjects of each cause.
+    causes: BTreeMap<String, Vec<String>>,
+}
+
+impl Failures {
+    /// Notes that `subject` failed.
+    pub fn add(&mut self, subject: impl Display, cause: impl Display) {
+        let subject = printable(&subject.to_string()).into_owned();
+        let subjects = self.causes.entry(cause.to_string()).or_default();
+        if !subjects.contains(&subject) {
+            subjects.push(subject);
+        }
+    }
+
+    /// Notes the failure of `subject`, or returns its value.
+    pub fn check<T>(&mut self, subject: impl Display, result: Result<T, impl Display>) -> Option<T> {
+        result.map_err(|cause| self.add(subject, cause)).ok()
+    }
+
+    /// Notes the failures among `results`, and returns the rest. `noun`, such as `topic`, precedes each subject.
+    pub fn keep<K: Ord + Display, T>(&mut self, noun: &str, results: Results<K, T>) -> BTreeMap<K, T> {
+        let kept = results.into_iter().filter_map(|(subject, result)| {
+            let value = self.check(format!("{noun} {subject}").trim_start(), result)?;
+            Some((subject, value))
+        });
+        kept.collect()
+    }
+
+    /// Whether nothing has failed.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.causes.is_empty()
+    }
+
+    /// One line for each cause.
+    #[must_use]
+    pub fn lines(&self) -> Vec<String> {
+        let line = |(cause, subjects): (&String, &Vec<String>)| match subjects.split_at_checked(SUBJECTS_MAX)
+        {
+            Some((named, rest)) if !rest.is_empty() => {
+                format!("{} and {} more: {cause}", named.join(", "), rest.len())
+            }
+            _ => format!("{}: {cause}", subjects.join(", ")),
+        };
+        let mut lines: Vec<_> = self.causes.iter().take(CAUSES_MAX).map(line).collect();
+        if self.causes.len() > CAUSES_MAX {
+            lines.push(format!("and {} more", self.causes.len() - CAUSES_MAX));
+        }
+        lines
+    }
+
+    /// Ends the command.
+    ///
+    /// # Errors
+    /// If anything has failed.
+    pub fn finish(self) -> anyhow::Result<()> {
+        anyhow::ensure!(self.is_empty(), "{}", self.lines().join("\n  "));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::Error;
+
+    #[test]
+    fn subjects_with_one_cause_share_a_line() {
+        let mut failures = Failures::default();
+        let results = (0..8).map(|index| (index, if index == 0 { Ok(()) } else { Err(Error::NoLeader) }));
+        assert_eq!(failures.keep("", results.collect()).len(), 1);
+        failures.add("group a\n", "gone");
+
+        let message = failures.finish().unwrap_err().to_string();
+        assert_eq!(message, "group a\\n: gone\n  1, 2, 3, 4, 5 and 2 more: the partition has no leader");
+    }
+}

@@ -1,0 +1,15 @@
+//! What commands print and ask.
+
+mod consent;
+mod failures;
+mod output;
+mod progress;
+mod table;
+mod text;
+
+pub use consent::{Consent, ask, is_interactive};
+pub use failures::Failures;
+pub use output::Output;
+pub use progress::Progress;
+pub use table::Table;
+pub use text::{bytes, count, duration, list, or_dash, printable, quote};

@@ -1,0 +1,47 @@
+//! The choice between text for people and JSON for scripts.
+
+use std::fmt::Display;
+
+use clap::Args;
+use serde::Serialize;
+
+/// The format of standard output. With JSON, it holds one document and nothing else.
+#[derive(Clone, Copy, Debug, Default, Args)]
+#[command(next_help_heading = "Common options", about = None, long_about = None)]
+pub struct Output {
+    /// Print JSON.
+    #[arg(long, global = true)]
+    json: bool,
+}
+
+impl Output {
+    /// Whether JSON was requested.
+    #[must_use]
+    pub const fn is_json(self) -> bool {
+        self.json
+    }
+
+    /// Prints a command's result: `value` as JSON, or else `text`.
+    ///
+    /// # Errors
+    /// If `value` has no JSON form.
+    pub fn result(self, value: &impl Serialize, text: impl Display) -> anyhow::Result<()> {
+        if self.json {
+            println!("{}", serde_json::to_string_pretty(value)?);
+        } else {
+            self.text(text);
+        }
+        Ok(())
+    }
+
+    /// Prints whole lines for people. With JSON they go to standard error.
+    pub fn text(self, text: impl Display) {
+        let text = text.to_string();
+        let ending = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+        if self.json {
+            eprint!("{text}{ending}");
+        } else {
+            print!("{text}{ending}");
+        }
+    }
+}

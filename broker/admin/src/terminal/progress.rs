@@ -1,0 +1,50 @@
+//! A line of progress on standard error.
+
+use std::io::{IsTerminal as _, Write as _, stderr};
+use std::time::{Duration, Instant};
+
+use super::printable;
+
+/// Without a terminal, the least time between two lines.
+const LINE_INTERVAL: Duration = Duration::from_secs(2);
+/// Clears the line and the screen below it, with wrapping off so that a long line can be redrawn.
+const REDRAW: &str = "\r\x1b[J\x1b[?7l";
+const WRAP: &str = "\x1b[?7h";
+
+/// On a terminal it redraws one line, which goes when this is dropped. Otherwise it prints changed lines now and then.
+#[derive(Debug, Default)]
+pub struct Progress {
+    shown: Option<(String, Instant)>,
+}
+
+impl Progress {
+    /// Shows the present state.
+    pub fn show(&mut self, line: &str) {
+        let line = printable(line);
+        if stderr().is_terminal() {
+            draw(&line);
+        } else if self
+            .shown
+            .as_ref()
+            .is_none_or(|(shown, at)| *shown != line && at.elapsed() >= LINE_INTERVAL)
+        {
+            eprintln!("{line}");
+        } else {
+            return;
+        }
+        self.shown = Some((line.into_owned(), Instant::now()));
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if self.shown.is_some() && stderr().is_terminal() {
+            draw("");
+        }
+    }
+}
+
+fn draw(line: &str) {
+    // The work goes on if the terminal is gone.
+    let _ = write!(stderr(), "{REDRAW}{line}{WRAP}");
+}
