@@ -9,6 +9,7 @@
 
 mod acls;
 mod admin;
+mod balancing;
 mod cluster;
 mod controllers_found_one_quorum;
 mod coordinators_survive_a_restart;

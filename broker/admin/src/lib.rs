@@ -4,6 +4,7 @@
 #[macro_use(eprint, eprintln, print, println)]
 extern crate anstream;
 
+pub mod balance;
 pub mod client;
 pub mod commands;
 pub mod terminal;

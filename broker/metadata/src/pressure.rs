@@ -1,7 +1,7 @@
 //! The disk pressure that brokers publish. Each sets two of its own dynamic configs, so that controllers and
 //! other brokers know of it without a new kind of metadata record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -9,6 +9,21 @@ use wire::ids::{BrokerId, DirectoryId, TopicId};
 
 use crate::image::ConfigResource;
 use crate::{BrokerImage, MetadataImage};
+
+/// Whether a partition stays in at least as many racks if its replica on `from` moves to `to`. Brokers without a rack
+/// count as one rack.
+#[must_use]
+pub fn keeps_rack_count(
+    racks: &HashMap<BrokerId, String>,
+    replicas: &[BrokerId],
+    from: BrokerId,
+    to: BrokerId,
+) -> bool {
+    let others_have = |broker: BrokerId| {
+        replicas.iter().any(|replica| *replica != from && racks.get(replica) == racks.get(&broker))
+    };
+    others_have(from) || !others_have(to)
+}
 
 /// The highest watermark that a log directory has passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! The command line. Every command's `--help` is made from these comments.
 
 mod advice;
+mod balance;
 mod brokers;
 mod check;
 mod connection;
@@ -68,6 +69,10 @@ enum Command {
     Broker(Noun<brokers::BrokerVerbs>),
     /// Show a running broker's log directories, and handle deleted files, damaged records and stray logs.
     LogDirs(log_dirs::LogDirs),
+    /// Even out disk use and leaders over the brokers and their log directories.
+    ///
+    /// It shows its plan first. If it is interrupted, run it again.
+    Rebalance(balance::Rebalance),
     /// Pause or resume the cluster's automatic operations, or list the pauses.
     Hold(hold::Hold),
     /// Register topics again from stray logs and remote storage, after the metadata or the brokers' disks were lost.
@@ -107,6 +112,7 @@ pub fn run() -> ExitCode {
         Command::Check(check) => check.run(),
         Command::Migrate(migrate) => migrate.run(),
         Command::DumpLog(dump_log) => dump_log.run(),
+        Command::Rebalance(rebalance) => block_on(rebalance.run()),
         Command::Hold(hold) => block_on(hold.run()),
         Command::LogDirs(log_dirs) => block_on(log_dirs.run()),
         Command::RebuildTopics(rebuild) => block_on(rebuild.run()),

@@ -56,7 +56,11 @@ impl Peer {
         }
     }
 
-    pub(crate) fn version<R: Request>(&self) -> Result<i16, Error> {
+    /// The version in which the request is sent.
+    ///
+    /// # Errors
+    /// If the broker does not serve it.
+    pub fn version<R: Request>(&self) -> Result<i16, Error> {
         self.client.version::<R>().map_err(|cause| self.failed(cause))
     }
 

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
+use metadata::pressure::keeps_rack_count;
 use wire::ids::{BrokerId, DirectoryId, TopicPartition};
 
 /// A replica that could move.
@@ -61,9 +62,7 @@ impl Targets {
 
     /// Whether the partition would be on as many brokers and racks as before.
     fn may_host(&self, broker: BrokerId, candidate: &Candidate) -> bool {
-        let rack = self.racks.get(&broker);
-        let mut others = candidate.replicas.iter().filter(|replica| **replica != self.source);
-        let keeps_racks = rack == self.racks.get(&self.source) || others.all(|it| self.racks.get(it) != rack);
+        let keeps_racks = keeps_rack_count(&self.racks, &candidate.replicas, self.source, broker);
         broker == self.source || (!candidate.replicas.contains(&broker) && keeps_racks)
     }
 

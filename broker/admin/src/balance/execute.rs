@@ -1,0 +1,120 @@
+//! Carries out a plan, one batch after the other.
+
+use std::collections::BTreeSet;
+use std::time::SystemTime;
+
+use super::batch::{self, Move, Rooms};
+use super::run::Session;
+use super::throttle::{Throttles, without_deleted};
+use super::watch::{InFlight, Remaining};
+use crate::terminal::Failures;
+
+impl Session<'_> {
+    /// Returns the moves that were refused or cancelled.
+    pub(super) async fn carry_out(&self, moves: Vec<Move>) -> anyhow::Result<Failures> {
+        let mut failures = Failures::default();
+        let mut later = Remaining::new(moves.len(), moves.iter().map(Move::copied_bytes).sum());
+        for planned in batch::batches(moves, self.pace.throttle) {
+            // Nothing begins while reassignments are paused, or while the cluster does not respond.
+            let mut admitted = None;
+            let admit = async || {
+                if !self.is_held().await? {
+                    let moves = self.admit(&planned, &mut failures).await?;
+                    admitted = Some((Throttles::prepare(self.admin, &moves).await?, moves));
+                }
+                Ok(Remaining::new(usize::from(admitted.is_none()), 0))
+            };
+            self.wait(&later, admit).await?;
+            let (throttles, moves) = admitted.unwrap_or_default();
+            self.retry(&later, async || throttles.apply(self.admin, self.pace.throttle).await).await?;
+
+            later.moves -= planned.len();
+            later.bytes -= planned.iter().map(Move::copied_bytes).sum::<u64>();
+            self.run_batch(moves, &later, &mut failures).await?;
+            self.retry(&later, async || throttles.remove(self.admin).await).await?;
+        }
+        Ok(failures)
+    }
+
+    async fn retry(
+        &self,
+        later: &Remaining,
+        step: impl AsyncFn() -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        self.wait(later, async || step().await.map(|()| Remaining::default())).await
+    }
+
+    /// The moves whose partitions are still as planned, and whose targets still have room.
+    async fn admit(&self, moves: &[Move], failures: &mut Failures) -> anyhow::Result<Vec<Move>> {
+        let running: BTreeSet<_> = self.admin.cluster().await?.running().collect();
+        let holds = self.holds().await?;
+        let targets: BTreeSet<_> =
+            moves.iter().flat_map(|it| &it.copies).map(|(broker, _)| *broker).collect();
+        let measured = self.measure(&targets & &running).await?;
+        let topics = self.admin.topics(moves.iter().map(|planned| planned.name.topic.to_string())).await;
+        let reassignments = self.admin.reassignments().await?;
+
+        let mut rooms = Rooms::new(&measured);
+        let mut admitted = Vec::new();
+        for planned in moves.iter().filter(|planned| !reassignments.contains_key(&planned.name)) {
+            let topic = topics.get(planned.name.topic.as_str()).and_then(|topic| topic.as_ref().ok());
+            let partition = topic.and_then(|topic| topic.partition(planned.name.partition));
+            if partition.is_none_or(|partition| partition.replicas != planned.before) {
+                continue;
+            }
+            let refusing = planned.copies.iter().find(|(broker, path)| {
+                holds.keeps_from(*broker, SystemTime::now()) || !rooms.take(*broker, path, planned.bytes)
+            });
+            match refusing {
+                Some((broker, path)) => {
+                    failures.add(
+                        &planned.name,
+                        format!("not begun: {path} of broker {broker} is down, held or out of room"),
+                    );
+                }
+                None => admitted.push(planned.clone()),
+            }
+        }
+        Ok(admitted)
+    }
+
+    async fn run_batch(
+        &self,
+        mut moves: Vec<Move>,
+        later: &Remaining,
+        failures: &mut Failures,
+    ) -> anyhow::Result<()> {
+        let reassigned = moves.iter().filter(|planned| planned.before != planned.after);
+        let targets = reassigned.map(|planned| (planned.name.clone(), Some(planned.after.clone()))).collect();
+        let accepted = failures.keep("", without_deleted(self.admin.reassign(&targets).await));
+        moves.retain(|planned| planned.before == planned.after || accepted.contains_key(&planned.name));
+
+        let mut batch =
+            InFlight { moves: moves.iter().map(|planned| (planned.clone(), 0)).collect(), failures };
+        self.wait(later, async || self.look_at_batch(&mut batch).await).await?;
+        self.until_brokers_know(moves).await;
+        Ok(())
+    }
+
+    /// Waits until every broker's metadata has the end of the moves. Until then it lists both the old and the new
+    /// replicas, and a plan from that would raise the replication factor.
+    pub(super) async fn until_brokers_know(&self, moves: Vec<Move>) {
+        let names = Vec::from_iter(moves.iter().map(|it| it.name.topic.to_string()).collect::<BTreeSet<_>>());
+        if names.is_empty() {
+            return;
+        }
+        let knows = async |peer: &_| {
+            let topics = self.admin.describe_topics(peer, &names).await?;
+            Ok(moves.iter().all(|planned| {
+                let topic = topics.get(planned.name.topic.as_str()).and_then(|topic| topic.as_ref().ok());
+                let Some(partition) = topic.and_then(|topic| topic.partition(planned.name.partition)) else {
+                    return true;
+                };
+                let can_be_cancelled = planned.after.iter().any(|broker| !planned.before.contains(broker));
+                partition.replicas == planned.after
+                    || (can_be_cancelled && partition.replicas == planned.before)
+            }))
+        };
+        self.admin.until_applied(knows).await;
+    }
+}

@@ -1,0 +1,101 @@
+//! The placement of a cluster's replicas, as the planner sees it.
+
+use std::collections::{BTreeSet, HashMap};
+
+use wire::ids::{BrokerId, TopicPartition};
+
+/// A position in [`Layout::directories`].
+pub(super) type DirectoryIndex = usize;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Layout {
+    /// The directories of the running brokers.
+    pub(super) directories: Vec<Directory>,
+    pub(super) partitions: Vec<Partition>,
+    pub(super) racks: HashMap<BrokerId, String>,
+    pub(super) registered: BTreeSet<BrokerId>,
+    /// Whether `plimsoll hold balancing` forbids moving leaders.
+    pub(super) are_leaders_held: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Directory {
+    pub(super) broker: BrokerId,
+    pub(super) path: String,
+    /// The size of its filesystem, in proportion to which it is filled.
+    pub(super) total_bytes: u64,
+    /// The size of the replicas that it can take before its low watermark.
+    pub(super) room_bytes: u64,
+    pub(super) is_offline: bool,
+    /// Whether it is cordoned, or placement on its broker is paused.
+    pub(super) is_closed: bool,
+}
+
+impl Directory {
+    pub(super) fn is_open(&self) -> bool {
+        !self.is_offline && !self.is_closed
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Partition {
+    pub(super) name: TopicPartition,
+    /// The size of its largest replica.
+    pub(super) bytes: u64,
+    /// The preferred leader comes first.
+    pub(super) replicas: Vec<Replica>,
+    pub(super) leader: Option<BrokerId>,
+    pub(super) is_in_sync: bool,
+    pub(super) is_moving: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Replica {
+    pub(super) broker: BrokerId,
+    /// Unknown if its broker or its directory is down.
+    pub(super) directory: Option<DirectoryIndex>,
+}
+
+pub(super) fn brokers(replicas: &[Replica]) -> Vec<BrokerId> {
+    replicas.iter().map(|replica| replica.broker).collect()
+}
+
+/// The replicas in one directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Usage {
+    pub(super) bytes: u64,
+    pub(super) replicas: usize,
+    /// The partitions whose preferred leader is here.
+    pub(super) leaders: usize,
+}
+
+impl Layout {
+    /// The usage of each directory.
+    pub(super) fn usage(&self) -> Vec<Usage> {
+        let mut usage = vec![Usage::default(); self.directories.len()];
+        for partition in &self.partitions {
+            for (position, replica) in partition.replicas.iter().enumerate() {
+                if let Some(usage) = replica.directory.and_then(|index| usage.get_mut(index)) {
+                    usage.bytes += partition.bytes;
+                    usage.replicas += 1;
+                    usage.leaders += usize::from(position == 0);
+                }
+            }
+        }
+        usage
+    }
+
+    /// The difference between the fullest and the emptiest open directory, as a fraction of their mean.
+    pub(super) fn spread(&self, usage: &[Usage]) -> f64 {
+        let open = self.directories.iter().zip(usage).filter(|(directory, _)| directory.is_open());
+        spread(open.map(|(directory, usage)| (usage.bytes as f64, directory.total_bytes as f64)))
+    }
+}
+
+/// The range of the ratios of amount to capacity, as a fraction of their mean.
+pub(super) fn spread(amounts: impl Iterator<Item = (f64, f64)> + Clone) -> f64 {
+    let ratios = amounts.clone().map(|(amount, capacity)| amount / capacity);
+    let range = ratios.clone().fold(0.0, f64::max) - ratios.fold(f64::MAX, f64::min);
+    let (amount, capacity) = amounts.fold((0.0, 0.0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
+    if amount > 0.0 { range / (amount / capacity) } else { 0.0 }
+}

@@ -1,0 +1,95 @@
+//! Finds a place for every replica of a broker or a directory.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use wire::ids::{BrokerId, TopicPartition};
+
+use super::{Draft, Obstacle, Slot};
+use crate::balance::layout::{Directory, DirectoryIndex, Replica};
+
+impl Draft<'_> {
+    /// Returns the partitions that keep a replica there.
+    pub(super) fn drain(
+        &mut self,
+        brokers: &BTreeSet<BrokerId>,
+        path: Option<&str>,
+        keeps_racks: bool,
+    ) -> Vec<(TopicPartition, Obstacle)> {
+        let is_drained = |directory: &Directory| {
+            brokers.contains(&directory.broker)
+                && path.is_none_or(|path| Path::new(path) == Path::new(&directory.path))
+        };
+        for directory in self.layout.directories.iter_mut().filter(|directory| is_drained(directory)) {
+            directory.is_closed = true;
+        }
+
+        let directories = &self.original.directories;
+        let must_leave = |replica: Replica| match replica.directory {
+            Some(index) => is_drained(&directories[index]),
+            None if path.is_none() => brokers.contains(&replica.broker),
+            // An offline directory does not list its replicas.
+            None => {
+                directories.iter().any(|it| it.broker == replica.broker && it.is_offline && is_drained(it))
+            }
+        };
+        let mut leaving: Vec<_> = self.slots().filter(|slot| must_leave(self.replica(*slot))).collect();
+        // The largest are the hardest to place.
+        leaving.sort_by_key(|slot| Reverse(self.bytes(*slot)));
+
+        let targets = self.open_directories();
+        let mut obstacles = Vec::new();
+        for slot in leaving {
+            let target = match self.best_target(slot, &targets, true) {
+                Err(Obstacle::Racks | Obstacle::NoRoom) if !keeps_racks => {
+                    self.best_target(slot, &targets, false)
+                }
+                target => target,
+            };
+            match target {
+                Ok(target) => self.apply(slot, target),
+                Err(obstacle) => obstacles.push((self.layout.partitions[slot.0].name.clone(), obstacle)),
+            }
+        }
+        obstacles
+    }
+
+    /// A directory of the same broker if one has room, because that needs no network. Otherwise the emptiest.
+    fn best_target(
+        &self,
+        slot: Slot,
+        targets: &[DirectoryIndex],
+        keeps_racks: bool,
+    ) -> Result<DirectoryIndex, Obstacle> {
+        let partition = &self.layout.partitions[slot.0];
+        if partition.is_moving {
+            return Err(Obstacle::Moving);
+        }
+        if partition.leader.is_none() {
+            return Err(Obstacle::NoLeader);
+        }
+
+        let cost = |target: DirectoryIndex| {
+            let usage = self.usage[target];
+            let is_small = partition.bytes <= self.small_bytes;
+            let amount =
+                if is_small { usage.replicas as f64 + 1.0 } else { (usage.bytes + partition.bytes) as f64 };
+            (
+                self.layout.directories[target].broker != self.replica(slot).broker,
+                amount / self.capacity(target),
+            )
+        };
+        let mut best = None;
+        let mut obstacle = Obstacle::NoBroker;
+        for target in targets.iter().copied() {
+            match self.check(slot, target, keeps_racks) {
+                Ok(()) if best.is_none_or(|best| cost(target) < cost(best)) => best = Some(target),
+                Ok(()) | Err(Obstacle::NoBroker) => {}
+                Err(Obstacle::Racks) if obstacle == Obstacle::NoRoom => {}
+                Err(other) => obstacle = other,
+            }
+        }
+        best.ok_or(obstacle)
+    }
+}

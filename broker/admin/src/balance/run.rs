@@ -1,0 +1,238 @@
+//! The steps of both commands: finish earlier moves, plan, confirm, move, and plan again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use wire::ids::{BrokerId, TopicPartition};
+
+use super::batch::{self, Move};
+use super::layout::Layout;
+use super::plan::{Goal, Plan};
+use super::report::Report;
+use super::throttle::Throttles;
+use super::watch::Remaining;
+use super::{Pace, Watermarks, leaders};
+use crate::client::{self, Admin, ConfigChange, Resource};
+use crate::terminal::{Failures, Output, count, list, printable};
+
+/// The number of plans that one command carries out. Later ones cover what has changed or failed during the first.
+const PLANS_MAX: usize = 3;
+
+const CORDONED: &str = "cordoned.log.dirs";
+
+pub(super) struct Session<'a> {
+    pub(super) admin: &'a Admin,
+    pub(super) watermarks: &'a dyn Watermarks,
+    pub(super) output: Output,
+    pub(super) pace: Pace,
+}
+
+impl Session<'_> {
+    pub(super) async fn reach(&self, goal: &Goal) -> anyhow::Result<()> {
+        let mut report = None;
+        let result = tokio::select! {
+            result = self.plan_and_move(goal, &mut report) => result,
+            Ok(()) = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
+        };
+
+        if let Some(mut report) = report {
+            report.is_done = result.is_ok() && !self.pace.consent.is_dry_run();
+            self.output.result(&report, "")?;
+        }
+        if result.is_err() && self.admin.reassignments().await.is_ok_and(|moves| !moves.is_empty()) {
+            eprintln!(
+                "Moves are in flight. Run this command again to resume; `plimsoll partition cancel` ends them."
+            );
+        }
+        result
+    }
+
+    async fn plan_and_move(&self, goal: &Goal, total: &mut Option<Report>) -> anyhow::Result<()> {
+        let mut layout = self.survey().await?;
+        check(goal, &layout)?;
+        if !self.pace.consent.is_dry_run() {
+            ensure!(
+                !self.is_held().await?,
+                "reassignments are paused; `plimsoll hold --release` resumes them"
+            );
+            if self.finish_earlier_moves(&layout).await? {
+                layout = self.survey().await?;
+            }
+        }
+
+        let mut failures = Failures::default();
+        for round in 0..=PLANS_MAX {
+            let plan = Plan::new(layout, goal);
+            let moves = batch::moves(&plan);
+            let is_last = moves.is_empty() || round == PLANS_MAX;
+            let elections =
+                if matches!(goal, Goal::Even { .. }) { leaders::misplaced(&plan.before) } else { Vec::new() };
+            if is_last && !moves.is_empty() {
+                failures.add(count(moves.len(), "partition"), "still to be moved; run the command again");
+                return failures.finish();
+            }
+
+            let mut report = Report::new(&plan, &moves, self.pace.throttle);
+            report.elections = if is_last { elections.len() } else { 0 };
+            if round == 0 || !is_last {
+                self.output.text(&report);
+            }
+            match total {
+                Some(total) => total.extend(report),
+                None => *total = Some(report),
+            }
+
+            let mut obstacles = Failures::default();
+            plan.obstacles.iter().for_each(|(name, obstacle)| obstacles.add(name, obstacle));
+            if is_last {
+                obstacles.finish().context("cannot drain")?;
+                return self.conclude(goal, &plan, elections, round > 0).await;
+            }
+            for line in obstacles.lines() {
+                self.output.text(format_args!("Cannot drain {line}"));
+            }
+            if !self.pace.consent.confirm("Carry out this plan?").await? {
+                return obstacles.finish().context("cannot drain");
+            }
+
+            self.cordon(goal, &plan.before).await?;
+            failures = self.carry_out(moves).await?;
+            for line in failures.lines() {
+                self.output.text(line);
+            }
+            layout = self.survey_when_settled().await?;
+        }
+        unreachable!("the last round returns")
+    }
+
+    /// Returns whether there were any.
+    async fn finish_earlier_moves(&self, layout: &Layout) -> anyhow::Result<bool> {
+        let throttles = Throttles::find(self.admin).await?;
+        let moving = layout.partitions.iter().filter(|partition| partition.is_moving).count();
+        if moving > 0 {
+            self.output.text(format_args!("Waiting for {} in flight.", count(moving, "move")));
+            throttles.apply(self.admin, self.pace.throttle).await?;
+            let reassignments = self.admin.reassignments().await?;
+            self.wait(&Remaining::default(), async || self.look_at_all().await).await?;
+            self.until_brokers_know(reassignments.into_iter().map(Move::from).collect()).await;
+        }
+        if !throttles.is_empty() {
+            self.output.text("Removing the throttles of earlier moves.");
+        }
+        throttles.remove(self.admin).await?;
+        Ok(moving > 0)
+    }
+
+    /// Brokers apply the end of a move one after the other, and one of them may be restarting.
+    async fn survey_when_settled(&self) -> anyhow::Result<Layout> {
+        let mut layout = Layout::default();
+        let look = async || {
+            layout = self.survey().await?;
+            let moves = layout.partitions.iter().filter(|partition| partition.is_moving).count();
+            Ok(Remaining::new(moves, 0))
+        };
+        self.wait(&Remaining::default(), look).await?;
+        Ok(layout)
+    }
+
+    /// Keeps new replicas off what is drained. A broker that is down gets none, and cannot be configured.
+    async fn cordon(&self, goal: &Goal, layout: &Layout) -> anyhow::Result<()> {
+        let Goal::Drain { brokers, directory, .. } = goal else { return Ok(()) };
+        for broker in brokers {
+            let mut own = layout.directories.iter().filter(|it| it.broker == *broker && !it.is_offline);
+            let Some(found) =
+                own.find(|it| directory.as_ref().is_none_or(|path| Path::new(path) == Path::new(&it.path)))
+            else {
+                continue;
+            };
+            let resource = Resource::Broker(*broker);
+            let configs = client::only(self.admin.configs([resource.clone()], &[CORDONED]).await)?;
+            let change = match configs
+                .get(CORDONED)
+                .map(|config| config.value.as_deref().unwrap_or_default().trim())
+            {
+                None => {
+                    eprintln!("Broker {broker} has no {CORDONED}, so new topics can still be placed on it.");
+                    continue;
+                }
+                Some("*") => continue,
+                Some(_) if directory.is_some() => ConfigChange::Append(found.path.clone()),
+                Some(_) => ConfigChange::Set("*".to_owned()),
+            };
+            let changes = BTreeMap::from([(resource, [(CORDONED.to_owned(), change)].into())]);
+            client::only(self.admin.alter_configs(&changes, false).await)
+                .with_context(|| format!("cordoning broker {broker}"))?;
+        }
+        Ok(())
+    }
+
+    /// Ends the command once no replica is left to move.
+    async fn conclude(
+        &self,
+        goal: &Goal,
+        plan: &Plan,
+        elections: Vec<TopicPartition>,
+        is_confirmed: bool,
+    ) -> anyhow::Result<()> {
+        if !elections.is_empty() {
+            self.output.text(format_args!("Preferred leaders to elect: {}.", elections.len()));
+            if is_confirmed || self.pace.consent.confirm("Elect them?").await? {
+                self.elect(elections).await?;
+            }
+        }
+        if !self.pace.consent.is_dry_run() {
+            self.cordon(goal, &plan.before).await?;
+        }
+        self.output.text(conclusion(goal, &plan.before));
+        Ok(())
+    }
+}
+
+/// Refuses a drain of something that does not exist, which would otherwise succeed at once.
+fn check(goal: &Goal, layout: &Layout) -> anyhow::Result<()> {
+    let Goal::Drain { brokers, directory, .. } = goal else { return Ok(()) };
+    let hosts: BTreeSet<BrokerId> =
+        layout.partitions.iter().flat_map(|it| &it.replicas).map(|it| it.broker).collect();
+    for broker in brokers {
+        if !layout.registered.contains(broker) && !hosts.contains(broker) {
+            bail!("the cluster has no broker {broker}; it has {}", list(&layout.registered));
+        }
+        let Some(path) = directory else { continue };
+        let own: Vec<_> =
+            layout.directories.iter().filter(|it| it.broker == *broker).map(|it| &it.path).collect();
+        ensure!(
+            !own.is_empty(),
+            "broker {broker} is down, so its replicas' directories are unknown; drain all of it"
+        );
+        ensure!(
+            own.iter().any(|own| Path::new(own) == Path::new(path)),
+            "broker {broker} has no log directory {path}; it has {}",
+            list(own)
+        );
+    }
+    Ok(())
+}
+
+fn conclusion(goal: &Goal, layout: &Layout) -> String {
+    match goal {
+        Goal::Drain { brokers, directory: Some(path), .. } => {
+            format!("{} of broker {} has no replica.", printable(path), list(brokers))
+        }
+        Goal::Drain { brokers, .. } => {
+            format!("Broker {} has no replica. Stop it, and run `plimsoll broker remove`.", list(brokers))
+        }
+        Goal::Even { moves_replicas: false, .. } => {
+            "The leaders are as even as their replicas allow.".to_owned()
+        }
+        Goal::Even { tolerance, .. } => {
+            let spread = layout.spread(&layout.usage());
+            let limit = if spread > *tolerance {
+                " No further move helps: the partitions are too large or out of sync, or racks or watermarks forbid it."
+            } else {
+                ""
+            };
+            format!("The directories differ by {:.1}% of their mean.{limit}", spread * 100.0)
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Reads the layout from a cluster.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::SystemTime;
+
+use metadata::{Holds, Movement};
+use wire::ids::{BrokerId, TopicPartition};
+
+use super::layout::{Directory, Layout, Partition, Replica};
+use super::run::Session;
+use crate::client::{self, LogDir, Resource};
+use crate::terminal::Failures;
+
+/// The part of a filesystem that moves leave free on a broker without watermarks.
+const DEFAULT_FREE_RATIO: f64 = 0.15;
+
+/// A log directory, and the bytes that it can take before its low watermark.
+pub(super) struct Measured {
+    pub(super) directory: LogDir,
+    pub(super) room_bytes: u64,
+}
+
+impl Session<'_> {
+    /// The pauses of `plimsoll hold`. Apache Kafka has none.
+    pub(super) async fn holds(&self) -> anyhow::Result<Holds> {
+        let configs = client::only(self.admin.configs([Resource::Cluster], &[Holds::KEY]).await)?;
+        let value = configs.get(Holds::KEY).and_then(|config| config.value.as_deref());
+        Ok(Holds::parse(value.unwrap_or_default())?)
+    }
+
+    /// The directories of each broker. It fails unless all respond.
+    pub(super) async fn measure(
+        &self,
+        brokers: impl IntoIterator<Item = BrokerId> + Clone,
+    ) -> anyhow::Result<BTreeMap<BrokerId, Vec<Measured>>> {
+        let mut failures = Failures::default();
+        let listed = failures.keep("broker", self.admin.log_dirs(brokers.clone()).await);
+        let rooms = self.admin.on_brokers(brokers, async |peer| self.watermarks.room(peer).await).await;
+        let rooms = failures.keep("broker", rooms);
+        failures.finish()?;
+
+        let measure = |(broker, directories): (BrokerId, Vec<LogDir>)| {
+            let rooms = rooms.get(&broker).and_then(Option::as_ref);
+            let measured = directories.into_iter().map(|directory| {
+                let room_bytes = match rooms {
+                    Some(rooms) => rooms.get(&directory.path).copied().unwrap_or(0),
+                    None => default_room(&directory),
+                };
+                Measured { directory, room_bytes }
+            });
+            (broker, measured.collect())
+        };
+        Ok(listed.into_iter().map(measure).collect())
+    }
+
+    pub(super) async fn survey(&self) -> anyhow::Result<Layout> {
+        let cluster = self.admin.cluster().await?;
+        let holds = self.holds().await?;
+        let now = SystemTime::now();
+        let mut layout = Layout {
+            racks: cluster.brokers.iter().filter_map(|it| Some((it.id, it.rack.clone()?))).collect(),
+            registered: cluster.brokers.iter().map(|broker| broker.id).collect(),
+            are_leaders_held: holds.has(Movement::Balancing, now),
+            ..Layout::default()
+        };
+
+        let mut stored = HashMap::<TopicPartition, Stored>::new();
+        for (broker, directories) in self.measure(Vec::from_iter(cluster.running())).await? {
+            for Measured { directory, room_bytes } in directories {
+                for replica in directory.replicas {
+                    let stored = stored.entry(replica.partition).or_default();
+                    stored.bytes = stored.bytes.max(replica.size_bytes);
+                    stored.has_future |= replica.is_future;
+                    if !replica.is_future {
+                        stored.replicas.push(Replica { broker, directory: Some(layout.directories.len()) });
+                    }
+                }
+                layout.directories.push(Directory {
+                    broker,
+                    path: directory.path,
+                    total_bytes: directory.total_bytes.unwrap_or(0).max(1),
+                    room_bytes,
+                    is_offline: directory.error.is_some(),
+                    is_closed: directory.is_cordoned || holds.keeps_from(broker, now),
+                });
+            }
+        }
+
+        let reassignments = self.admin.reassignments().await?;
+        for partition in self.admin.all_topics().await?.into_iter().flat_map(|topic| topic.partitions) {
+            let stored = stored.remove(&partition.name).unwrap_or_default();
+            let is_reassigning = reassignments.contains_key(&partition.name);
+            layout.partitions.push(stored.describe(partition, is_reassigning));
+        }
+        Ok(layout)
+    }
+}
+
+/// What the log directories have of one partition.
+#[derive(Default)]
+struct Stored {
+    bytes: u64,
+    replicas: Vec<Replica>,
+    has_future: bool,
+}
+
+impl Stored {
+    fn describe(self, partition: client::Partition, is_reassigning: bool) -> Partition {
+        let replica = |broker: &BrokerId| {
+            let listed = self.replicas.iter().find(|replica| replica.broker == *broker);
+            listed.copied().unwrap_or(Replica { broker: *broker, directory: None })
+        };
+        Partition {
+            bytes: self.bytes,
+            replicas: partition.replicas.iter().map(replica).collect(),
+            leader: partition.leader,
+            is_in_sync: partition.leader.is_some() && partition.isr.len() == partition.replicas.len(),
+            is_moving: is_reassigning || self.has_future,
+            name: partition.name,
+        }
+    }
+}
+
+fn default_room(directory: &LogDir) -> u64 {
+    let spare_bytes = (directory.total_bytes.unwrap_or(0) as f64 * DEFAULT_FREE_RATIO) as u64;
+    directory.usable_bytes.unwrap_or(0).saturating_sub(spare_bytes)
+}

@@ -1,0 +1,50 @@
+//! `plimsoll rebalance`, and the watermarks that it and `plimsoll broker drain` keep.
+
+use std::collections::BTreeMap;
+
+use admin::balance::{self, Watermarks};
+use admin::client::{Error, Options, Peer};
+use admin::terminal::Output;
+use clap::Args;
+use futures::future::BoxFuture;
+
+use super::connection;
+use crate::pressure::report::{PressureReport, PressureRequest};
+
+#[derive(Debug, Args)]
+pub(super) struct Rebalance {
+    #[command(flatten)]
+    arguments: balance::Rebalance,
+    #[command(flatten)]
+    options: Options,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Rebalance {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let admin = connection::admin(&self.options).await?;
+        self.arguments.run(&admin, &ReportedWatermarks, self.output).await
+    }
+}
+
+/// Takes a directory's room from its broker's pressure report, as the moves under disk pressure do.
+pub(super) struct ReportedWatermarks;
+
+impl Watermarks for ReportedWatermarks {
+    fn room<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<Option<BTreeMap<String, u64>>, Error>> {
+        Box::pin(async {
+            if peer.version::<PressureRequest>().is_err() {
+                return Ok(None);
+            }
+            let response = peer.call(PressureRequest::default()).await?;
+            // An unreadable report gives no directory any room.
+            let report: PressureReport = crate::network::from_json(&response.0).unwrap_or_default();
+            let rooms = report.directories.iter().map(|directory| {
+                let room_bytes = directory.room_bytes(directory.watermarks.low_free_bytes);
+                (directory.path.to_string_lossy().into_owned(), room_bytes)
+            });
+            Ok(Some(rooms.collect()))
+        })
+    }
+}
