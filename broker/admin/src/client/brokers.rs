@@ -55,7 +55,7 @@ impl Admin {
     }
 
     /// Also remembers the brokers' addresses.
-    pub(super) async fn describe_cluster(&self, peer: &Peer) -> Result<Cluster, Error> {
+    pub(crate) async fn describe_cluster(&self, peer: &Peer) -> Result<Cluster, Error> {
         let lists_fenced = peer.version::<DescribeClusterRequest>()? >= FENCED_VERSION;
         let request = DescribeClusterRequest::default().with_include_fenced_brokers(lists_fenced);
         let response = peer.call(request).await?;

@@ -55,6 +55,9 @@ pub enum Error {
     /// The partition is offline.
     #[error("the partition has no leader")]
     NoLeader,
+    /// The user may not see all that the result depends on.
+    #[error("some may be hidden, because no ACL allows Describe on the cluster")]
+    Hidden,
     /// The response does not mention the subject.
     #[error("the broker's response omits it")]
     Omitted,
@@ -107,8 +110,9 @@ impl Error {
                     | Code::EligibleLeadersNotAvailable,
                 ..
             }
+            | Self::Hidden
             | Self::Omitted => false,
-            Self::Refused { code, .. } => code.is_retriable(),
+            Self::Refused { code, .. } => code.is_retriable() || *code == Code::ConcurrentTransactions,
         }
     }
 

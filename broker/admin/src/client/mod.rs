@@ -3,13 +3,19 @@
 mod brokers;
 mod configs;
 mod connections;
+mod copies;
 mod error;
+mod group_offsets;
+mod groups;
 mod log_dirs;
+mod members;
 mod moves;
+mod offsets;
 mod options;
 mod quorum;
 mod routing;
 mod topics;
+mod transactions;
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -22,6 +28,7 @@ use wire::ids::{BrokerId, TopicPartition};
 pub use brokers::{Broker, Cluster};
 pub use configs::{Config, ConfigChange, ConfigSource, Resource};
 pub use connections::Peer;
+pub use copies::{Moves, NewReplica};
 pub use error::{Error, check};
 pub use log_dirs::{LogDir, Replica};
 pub use moves::{Election, Reassignment};
@@ -29,6 +36,13 @@ pub use options::{ADDRESS_VARIABLE, COMMAND_CONFIG_VARIABLE, DEFAULT_ADDRESS, Op
 pub use quorum::{Quorum, QuorumMember};
 pub use routing::Route;
 pub use topics::{Partition, Topic};
+
+pub(crate) use configs::describe_configs;
+pub(crate) use group_offsets::Committed;
+pub(crate) use groups::{Group, GroupKind};
+pub(crate) use members::Member;
+pub(crate) use offsets::{Isolation, Lookup};
+pub(crate) use transactions::{OpenTransaction, Transaction};
 
 /// The result for each subject of a request. Every subject that was requested has one.
 pub type Results<K, T> = BTreeMap<K, Result<T, Error>>;

@@ -16,6 +16,8 @@ const SILENCE_MAX_MS: i64 = 5000;
 pub struct Quorum {
     /// The active controller.
     pub leader: BrokerId,
+    /// The name of the listener at which the controllers reach each other.
+    pub listener: Option<String>,
     /// The controllers that vote.
     pub voters: Vec<QuorumMember>,
     /// The brokers, and the controllers that do not vote.
@@ -60,8 +62,10 @@ impl Admin {
                 lag: log.high_watermark.saturating_sub(state.log_end_offset).max(0),
                 responds: now_ms.saturating_sub(state.last_fetch_timestamp) <= SILENCE_MAX_MS,
             };
+            let mut listeners = response.nodes.iter().flat_map(|node| &node.listeners);
             Ok(Quorum {
                 leader: BrokerId(log.leader_id.0),
+                listener: listeners.next().map(|listener| listener.name.to_string()),
                 voters: log.current_voters.iter().map(member).collect(),
                 observers: log.observers.iter().map(member).collect(),
             })

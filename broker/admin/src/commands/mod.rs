@@ -1,8 +1,27 @@
 //! The commands: one module for each noun, with an enum of its verbs.
 
+mod acl;
+mod arguments;
 mod broker;
+mod config;
+mod group;
+mod loss;
+mod partition;
+mod position;
+mod readers;
+mod sizes;
+mod topic;
+mod transaction;
+mod user;
 
+pub use acl::AclCommand;
 pub use broker::BrokerCommand;
+pub use config::ConfigCommand;
+pub use group::GroupCommand;
+pub use partition::PartitionCommand;
+pub use topic::TopicCommand;
+pub use transaction::TransactionCommand;
+pub use user::UserCommand;
 
 use crate::client::Admin;
 use crate::terminal::Output;
@@ -14,4 +33,14 @@ pub trait Verbs: clap::Subcommand {
     /// # Errors
     /// If any part of it was refused, or a broker that it needs did not respond.
     fn run(self, admin: &Admin, output: Output) -> impl Future<Output = anyhow::Result<()>>;
+}
+
+fn now_ms() -> i64 {
+    std::time::UNIX_EPOCH
+        .elapsed()
+        .map_or(0, |elapsed| i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX))
+}
+
+fn ids(brokers: &[wire::ids::BrokerId]) -> Vec<i32> {
+    brokers.iter().map(|broker| broker.0).collect()
 }

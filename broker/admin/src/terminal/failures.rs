@@ -24,8 +24,15 @@ impl Failures {
     pub fn add(&mut self, subject: impl Display, cause: impl Display) {
         let subject = printable(&subject.to_string()).into_owned();
         let subjects = self.causes.entry(cause.to_string()).or_default();
-        if !subjects.contains(&subject) {
+        if !subjects.iter().take(SUBJECTS_MAX).any(|named| *named == subject) {
             subjects.push(subject);
+        }
+    }
+
+    /// Notes each subject with its cause.
+    pub fn extend(&mut self, failed: impl IntoIterator<Item = (impl Display, impl Display)>) {
+        for (subject, cause) in failed {
+            self.add(subject, cause);
         }
     }
 

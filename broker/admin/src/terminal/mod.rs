@@ -3,6 +3,7 @@
 mod consent;
 mod failures;
 mod output;
+mod password;
 mod progress;
 mod table;
 mod text;
@@ -10,6 +11,7 @@ mod text;
 pub use consent::{Consent, ask, is_interactive};
 pub use failures::Failures;
 pub use output::Output;
+pub(crate) use password::read_password;
 pub use progress::Progress;
 pub use table::Table;
 pub use text::{bytes, count, duration, list, or_dash, printable, quote};

@@ -1,6 +1,9 @@
 //! `plimsoll broker`
 
 mod list;
+mod new_voter;
+mod remove;
+mod voters;
 
 use clap::Subcommand;
 
@@ -15,12 +18,21 @@ use crate::terminal::Output;
 pub enum BrokerCommand {
     /// List the brokers and controllers, with their replicas and disks.
     List,
+    /// Unregister a stopped broker that has no replicas.
+    Remove(remove::Remove),
+    /// Make a running controller a voter of the quorum.
+    AddVoter(voters::AddVoter),
+    /// Remove a controller from the quorum.
+    RemoveVoter(voters::RemoveVoter),
 }
 
 impl Verbs for BrokerCommand {
     async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
         match self {
             Self::List => list::run(admin, output).await,
+            Self::Remove(remove) => remove.run(admin, output).await,
+            Self::AddVoter(add) => add.run(admin, output).await,
+            Self::RemoveVoter(remove) => remove.run(admin, output).await,
         }
     }
 }

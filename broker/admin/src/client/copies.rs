@@ -1,0 +1,108 @@
+//! The progress of the moves between brokers and between directories.
+
+use std::collections::{BTreeMap, HashMap};
+
+use wire::ids::{BrokerId, TopicPartition};
+
+use super::{Admin, Error, LogDir, Reassignment};
+
+/// The moves in progress.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Moves {
+    /// The moves between brokers.
+    pub reassignments: BTreeMap<TopicPartition, Reassignment>,
+    /// The replicas that are being copied, sorted by partition.
+    pub copies: Vec<NewReplica>,
+    /// The brokers whose directories are unknown, with the reason.
+    pub gaps: Vec<(BrokerId, Error)>,
+}
+
+/// A replica that is being copied.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NewReplica {
+    /// Its partition.
+    pub partition: TopicPartition,
+    /// Its broker.
+    pub broker: BrokerId,
+    /// Its directory, once the broker has created it.
+    pub directory: Option<String>,
+    /// For a move within the broker, the directory that it leaves.
+    pub source_directory: Option<String>,
+    /// Its size so far.
+    pub copied_bytes: u64,
+    /// The size of the partition's largest replica.
+    pub total_bytes: u64,
+}
+
+impl Moves {
+    /// Whether a replica of the partition is moving.
+    #[must_use]
+    pub fn includes(&self, partition: &TopicPartition) -> bool {
+        self.reassignments.contains_key(partition)
+            || self.copies.iter().any(|copy| copy.partition == *partition)
+    }
+}
+
+impl Admin {
+    /// Lists the moves in progress.
+    ///
+    /// # Errors
+    /// If no controller responds in time, or it refuses.
+    pub async fn moves(&self) -> Result<Moves, Error> {
+        let reassignments = self.reassignments().await?;
+        let mut directories = Vec::new();
+        let mut gaps = Vec::new();
+        for (broker, described) in self.log_dirs(self.cluster().await?.running()).await {
+            match described {
+                Ok(described) => {
+                    directories.extend(described.into_iter().map(|directory| (broker, directory)))
+                }
+                Err(error) => gaps.push((broker, error)),
+            }
+        }
+        Ok(Moves { copies: copies(&reassignments, &directories), reassignments, gaps })
+    }
+}
+
+fn copies(
+    reassignments: &BTreeMap<TopicPartition, Reassignment>,
+    directories: &[(BrokerId, LogDir)],
+) -> Vec<NewReplica> {
+    let mut largest = HashMap::<&TopicPartition, u64>::new();
+    let mut current = HashMap::new();
+    let mut futures = Vec::new();
+    for (broker, directory) in directories {
+        for replica in &directory.replicas {
+            let size = largest.entry(&replica.partition).or_default();
+            *size = replica.size_bytes.max(*size);
+            if replica.is_future {
+                futures.push((&replica.partition, *broker, (&directory.path, replica.size_bytes)));
+            } else {
+                current.insert((&replica.partition, *broker), (&directory.path, replica.size_bytes));
+            }
+        }
+    }
+
+    let copy = |partition: &TopicPartition, broker, stored: Option<(&String, u64)>| NewReplica {
+        partition: partition.clone(),
+        broker,
+        directory: stored.map(|(path, _)| path.clone()),
+        source_directory: None,
+        copied_bytes: stored.map_or(0, |(_, size)| size),
+        total_bytes: largest.get(partition).copied().unwrap_or_default(),
+    };
+    let mut copies = Vec::new();
+    for (partition, reassignment) in reassignments {
+        for broker in &reassignment.adding {
+            copies.push(copy(partition, *broker, current.get(&(partition, *broker)).copied()));
+        }
+    }
+    for (partition, broker, stored) in futures {
+        let source_directory = current.get(&(partition, broker)).map(|(path, _)| (*path).clone());
+        copies.push(NewReplica { source_directory, ..copy(partition, broker, Some(stored)) });
+    }
+    copies.sort_by(|a, b| a.partition.cmp(&b.partition));
+    copies
+}

@@ -1,0 +1,118 @@
+//! Where partitions begin and end, and where times are in them.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use kafka_protocol::messages::DeleteRecordsRequest;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use wire::ids::TopicPartition;
+use wire::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+
+use super::{Admin, Error, Peer, Results, Route, by_topic, check, topic_name};
+
+/// Whether the records of open and aborted transactions count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Isolation {
+    ReadUncommitted = 0,
+    ReadCommitted = 1,
+}
+
+/// The offset that is looked for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Lookup {
+    Start,
+    End(Isolation),
+    /// The first record from this time on, in milliseconds. Without one, the offset is -1.
+    Time(i64),
+}
+
+impl Admin {
+    pub(crate) async fn list_offsets(
+        &self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+        lookup: Lookup,
+    ) -> Results<TopicPartition, i64> {
+        let (timestamp, isolation) = match lookup {
+            Lookup::Start => (-2, Isolation::ReadUncommitted),
+            Lookup::End(isolation) => (-1, isolation),
+            // Negative timestamps have meanings of their own.
+            Lookup::Time(time_ms) => (time_ms.max(0), Isolation::ReadUncommitted),
+        };
+        let entry = |name: &TopicPartition| ListOffsetsPartition {
+            partition_index: name.partition,
+            timestamp,
+            ..ListOffsetsPartition::default()
+        };
+        let send = async |peer: &Peer, partitions: &[TopicPartition]| {
+            let topics = by_topic(partitions, entry)
+                .map(|(name, partitions)| ListOffsetsTopic { name: name.into(), partitions });
+            let request = ListOffsetsRequest {
+                isolation_level: isolation as i8,
+                topics: topics.collect(),
+                timeout_ms: self.broker_timeout_ms(),
+                ..ListOffsetsRequest::default()
+            };
+            let response = peer.call(request).await?;
+
+            let results = response.topics.iter().flat_map(|topic| {
+                topic.partitions.iter().map(|found| {
+                    let name = TopicPartition { topic: topic.name.clone(), partition: found.partition_index };
+                    (name, check(found.error_code, None).map(|()| found.offset.0))
+                })
+            });
+            Ok(results.collect())
+        };
+        self.call_each(partitions, |name| Route::Leader(name.clone()), send).await
+    }
+
+    /// The offsets that consumers can read.
+    pub(crate) async fn bounds(
+        &self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+        isolation: Isolation,
+    ) -> Results<TopicPartition, Range<i64>> {
+        let starts = self.list_offsets(partitions, Lookup::Start).await;
+        let found = starts.iter().filter(|(_, start)| start.is_ok()).map(|(name, _)| name.clone());
+        let mut ends = self.list_offsets(found, Lookup::End(isolation)).await;
+
+        let bounds = starts.into_iter().map(|(name, start)| {
+            let end = ends.remove(&name).unwrap_or(Err(Error::Omitted));
+            (name, start.and_then(|start| Ok(start..end?.max(start))))
+        });
+        bounds.collect()
+    }
+
+    /// Deletes the records before each offset, and returns the new start offsets.
+    pub(crate) async fn delete_records(
+        &self,
+        offsets: &BTreeMap<TopicPartition, i64>,
+    ) -> Results<TopicPartition, i64> {
+        assert!(
+            offsets.values().all(|offset| *offset >= 0),
+            "-1 would delete records that no preview showed"
+        );
+        let entry = |name: &TopicPartition| {
+            DeleteRecordsPartition::default()
+                .with_partition_index(name.partition)
+                .with_offset(offsets.get(name).copied().unwrap_or_default())
+        };
+        let send = async |peer: &Peer, partitions: &[TopicPartition]| {
+            let topics = by_topic(partitions, entry).map(|(name, partitions)| {
+                DeleteRecordsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
+            });
+            let request = DeleteRecordsRequest::default()
+                .with_topics(topics.collect())
+                .with_timeout_ms(self.broker_timeout_ms());
+            let response = peer.call(request).await?;
+
+            let results = response.topics.iter().flat_map(|topic| {
+                topic.partitions.iter().map(|result| {
+                    let name = TopicPartition::new(&*topic.name.0, result.partition_index);
+                    (name, check(result.error_code, None).map(|()| result.low_watermark))
+                })
+            });
+            Ok(results.collect())
+        };
+        self.call_each(offsets.keys().cloned(), |name| Route::Leader(name.clone()), send).await
+    }
+}

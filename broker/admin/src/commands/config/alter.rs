@@ -1,0 +1,132 @@
+//! `plimsoll config set` and `plimsoll config unset`
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use serde::Serialize;
+
+use super::preview::Preview;
+use super::{RESOURCE_HELP, resource};
+use crate::client::{Admin, Config, ConfigChange, ConfigSource, Peer, Resource, describe_configs, only};
+use crate::commands::arguments;
+use crate::terminal::{Consent, Output, printable};
+
+#[derive(Debug, Args)]
+pub struct Set {
+    #[arg(help = RESOURCE_HELP, value_parser = resource)]
+    resource: Resource,
+    /// Such as retention.ms=7d or retention.bytes=10GiB. KEY+=ITEM adds to a list, and KEY-=ITEM removes from it.
+    #[arg(required = true, value_name = "KEY=VALUE", value_parser = change)]
+    changes: Vec<(String, ConfigChange)>,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+#[derive(Debug, Args)]
+pub struct Unset {
+    #[arg(help = RESOURCE_HELP, value_parser = resource)]
+    resource: Resource,
+    /// The keys.
+    #[arg(required = true, value_name = "KEY")]
+    keys: Vec<String>,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+/// It has no values, which may be secrets.
+#[derive(Serialize)]
+struct Report {
+    dry_run: bool,
+    keys: Vec<String>,
+    /// Present if the change lets records be deleted sooner.
+    deletion: Option<Preview>,
+}
+
+impl Set {
+    pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        alter(admin, output, self.consent, self.resource, self.changes).await
+    }
+}
+
+impl Unset {
+    pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        let changes = self.keys.into_iter().map(|key| (key, ConfigChange::Unset)).collect();
+        alter(admin, output, self.consent, self.resource, changes).await
+    }
+}
+
+fn change(text: &str) -> anyhow::Result<(String, ConfigChange)> {
+    let (key, value) = arguments::setting(text)?;
+    Ok(match (key.strip_suffix('+'), key.strip_suffix('-')) {
+        (Some(key), _) => (key.to_owned(), ConfigChange::Append(value)),
+        (_, Some(key)) => (key.to_owned(), ConfigChange::Subtract(value)),
+        _ => (key, ConfigChange::Set(value)),
+    })
+}
+
+async fn alter(
+    admin: &Admin,
+    output: Output,
+    consent: Consent,
+    resource: Resource,
+    listed: Vec<(String, ConfigChange)>,
+) -> anyhow::Result<()> {
+    let changes: BTreeMap<_, _> = listed.iter().cloned().collect();
+    ensure!(changes.len() == listed.len(), "a key is named twice");
+    let request = BTreeMap::from([(resource.clone(), changes.clone())]);
+    only(admin.alter_configs(&request, true).await).with_context(|| resource.to_string())?;
+
+    let deletion = Preview::of(admin, &resource, &changes).await;
+    let is_agreed = match &deletion {
+        Some(preview) => {
+            output.text(preview);
+            consent.confirm(&format!("Change {resource}?")).await?
+        }
+        None => consent.proceed(),
+    };
+
+    let keys: Vec<_> = changes.keys().cloned().collect();
+    let mut text = String::new();
+    if is_agreed {
+        only(admin.alter_configs(&request, false).await).with_context(|| resource.to_string())?;
+        until_applied(admin, &resource, &changes).await;
+        text = format!("Changed {} of {resource}.", printable(&keys.join(", ")));
+    }
+    output.result(&Report { dry_run: consent.is_dry_run(), keys, deletion }, text)
+}
+
+async fn until_applied(admin: &Admin, resource: &Resource, changes: &BTreeMap<String, ConfigChange>) {
+    let keys: Vec<_> = changes.keys().map(String::as_str).collect();
+    let has_applied = async |peer: &Peer| {
+        // Every broker but the one that a resource names refuses to describe it, which ends the wait for it.
+        let configs =
+            only(describe_configs(peer, std::slice::from_ref(resource), &keys).await?.into_iter().collect())?;
+        Ok(changes.iter().all(|(key, change)| is_applied(change, configs.get(key))))
+    };
+    if !matches!(resource, Resource::Loggers(_)) {
+        admin.until_applied(has_applied).await;
+    }
+}
+
+fn is_applied(change: &ConfigChange, config: Option<&Config>) -> bool {
+    let own = config.filter(|config| config.source == ConfigSource::Own);
+    let items = |list: &str| -> Vec<String> { list.split(',').map(|item| item.trim().to_owned()).collect() };
+    // Brokers print numbers and lists in their own form.
+    let is_same =
+        |a: &str, b: &str| items(a) == items(b) || a.parse::<f64>().is_ok_and(|a| b.parse() == Ok(a));
+    match (change, own.map(|config| config.value.as_deref())) {
+        (ConfigChange::Unset, own) => own.is_none(),
+        (_, None) => false,
+        (_, Some(None)) => true,
+        (ConfigChange::Set(value), Some(Some(present))) => {
+            is_same(&value.to_lowercase(), &present.to_lowercase())
+        }
+        (ConfigChange::Append(added), Some(Some(present))) => {
+            items(added).iter().all(|it| items(present).contains(it))
+        }
+        (ConfigChange::Subtract(gone), Some(Some(present))) => {
+            !items(gone).iter().any(|it| items(present).contains(it))
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! The records that a change of configs lets brokers delete.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::Range;
+
+use serde::Serialize;
+use wire::ids::TopicPartition;
+
+use super::retention::{Retention, TOPIC_KEYS, Tightening, topic_key};
+use crate::client::{Admin, ConfigChange, Error, Isolation, Resource, Topic, only};
+use crate::commands::loss::Loss;
+use crate::commands::now_ms;
+use crate::commands::position::{Bounds, Position};
+use crate::commands::readers::Readers;
+use crate::commands::sizes::Sizes;
+use crate::terminal::{Failures, count};
+
+#[derive(Serialize)]
+pub(super) struct Preview {
+    /// The topics that keep less than before.
+    topics: Vec<String>,
+    warnings: BTreeSet<&'static str>,
+    /// An estimate of the records that are past the new limits now.
+    loss: Loss,
+}
+
+impl Preview {
+    /// It is absent if the changes are known to delete nothing sooner.
+    pub(super) async fn of(
+        admin: &Admin,
+        resource: &Resource,
+        changes: &BTreeMap<String, ConfigChange>,
+    ) -> Option<Self> {
+        if !changes.keys().any(|key| topic_key(resource, key).is_some()) {
+            return None;
+        }
+
+        let mut unknown = Failures::default();
+        let affected = affected(admin, resource, changes, &mut unknown).await;
+        let affected = unknown.check(resource, affected).unwrap_or_default();
+        if affected.is_empty() && unknown.is_empty() {
+            return None;
+        }
+
+        let expired = expired(admin, &affected, &mut unknown).await;
+        let readers = Readers::gather(admin, &mut unknown).await;
+        Some(Self {
+            topics: affected.iter().map(|(topic, _)| topic.name.to_string()).collect(),
+            warnings: affected.iter().flat_map(|(_, tightening)| tightening.warnings.clone()).collect(),
+            loss: Loss::new(&expired, &readers, &unknown),
+        })
+    }
+}
+
+async fn affected(
+    admin: &Admin,
+    resource: &Resource,
+    changes: &BTreeMap<String, ConfigChange>,
+    unknown: &mut Failures,
+) -> Result<Vec<(Topic, Tightening)>, Error> {
+    let mut topics = match resource {
+        Resource::Topic(name) => vec![admin.topic(name).await?],
+        _ => admin.all_topics().await?,
+    };
+    if let Resource::Broker(broker) = resource {
+        for topic in &mut topics {
+            topic.partitions.retain(|partition| partition.replicas.contains(broker));
+        }
+        topics.retain(|topic| !topic.partitions.is_empty());
+    }
+
+    let changed = only(admin.configs([resource.clone()], &[]).await)?;
+    let resource_of = |topic: &Topic| Resource::Topic(topic.name.to_string());
+    let configs = unknown.keep("", admin.configs(topics.iter().map(resource_of), &TOPIC_KEYS).await);
+    let tightened = topics.into_iter().filter_map(|topic| {
+        let configs = configs.get(&resource_of(&topic))?;
+        let before = Retention::new(configs);
+        let mut after = before.clone();
+        for (name, change) in changes {
+            if let Some(key) = topic_key(resource, name) {
+                after.apply(key, change, (resource, changed.get(name)), configs.get(key));
+            }
+        }
+        Some((topic, after.compared_to(&before)?))
+    });
+    Ok(tightened.collect())
+}
+
+/// The offsets that are past the new limits.
+async fn expired(admin: &Admin, affected: &[(Topic, Tightening)], unknown: &mut Failures) -> Bounds {
+    let topics: Vec<_> = affected.iter().map(|(topic, _)| topic.clone()).collect();
+    let partitions = topics.iter().flat_map(Topic::partition_names);
+    let bounds = unknown.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
+    let sizes = Sizes::gather(admin, &topics, unknown).await;
+
+    let mut expired = Bounds::new();
+    let mut by_time = BTreeMap::<i64, Bounds>::new();
+    for (topic, tightening) in affected {
+        for (name, range) in topic.partitions.iter().filter_map(|it| bounds.get_key_value(&it.name)) {
+            let size_bytes = sizes.partition(name).map_or(0, |size| size.replica_bytes);
+            let end = tightening.size_bytes.map_or(range.start, |limit| first_kept(range, size_bytes, limit));
+            expired.insert(name.clone(), range.start..end);
+            if let Some(time_ms) = tightening.time_ms {
+                by_time.entry(time_ms).or_default().insert(name.clone(), range.clone());
+            }
+        }
+    }
+
+    for (time_ms, bounds) in by_time {
+        let oldest_kept = Position::Time(now_ms().saturating_sub(time_ms));
+        let offsets: BTreeMap<TopicPartition, i64> =
+            unknown.keep("", oldest_kept.offsets(admin, &bounds).await);
+        for (name, offset) in offsets {
+            expired.entry(name).and_modify(|range| range.end = range.end.max(offset));
+        }
+    }
+    expired
+}
+
+/// The first offset within the last `limit_bytes` of a log, if its records are of one size.
+fn first_kept(range: &Range<i64>, size_bytes: u64, limit_bytes: i64) -> i64 {
+    let kept_share = (limit_bytes as f64 / size_bytes.max(1) as f64).min(1.0);
+    range.end - ((range.end - range.start) as f64 * kept_share) as i64
+}
+
+impl fmt::Display for Preview {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let topics = match self.topics.as_slice() {
+            [] => "topics".to_owned(),
+            [topic] => topic.clone(),
+            topics => count(topics.len(), "topic"),
+        };
+        writeln!(f, "This lets records of {topics} be deleted sooner.")?;
+        self.warnings.iter().try_for_each(|warning| writeln!(f, "{warning}"))?;
+        if !self.loss.is_empty() {
+            writeln!(
+                f,
+                "About {} are past the new limit now, and go segment by segment.",
+                self.loss.records()
+            )?;
+        }
+        write!(f, "{}", self.loss)
+    }
+}

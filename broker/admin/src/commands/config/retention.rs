@@ -1,0 +1,196 @@
+//! Decides whether a change of configs lets brokers delete more of a topic.
+
+use std::collections::BTreeMap;
+
+use crate::client::{Config, ConfigChange, ConfigSource, Resource};
+
+const TIME: &str = "retention.ms";
+const SIZE: &str = "retention.bytes";
+const POLICY: &str = "cleanup.policy";
+const PRESSURE_TIME: &str = "disk.pressure.retention.ms";
+const UNCLEAN: &str = "unclean.leader.election.enable";
+const REMOTE_DELETE: &str = "remote.log.delete.on.disable";
+
+/// The topic keys that decide which records stay.
+pub(super) const TOPIC_KEYS: [&str; 6] = [TIME, SIZE, POLICY, PRESSURE_TIME, UNCLEAN, REMOTE_DELETE];
+
+/// The topic key that a change of `key` on `resource` affects, if it is one of [`TOPIC_KEYS`].
+pub(super) fn topic_key(resource: &Resource, key: &str) -> Option<&'static str> {
+    let key = match resource {
+        Resource::Topic(_) => key,
+        Resource::Broker(_) | Resource::Cluster => key.strip_prefix("log.").unwrap_or(key),
+        _ => return None,
+    };
+    TOPIC_KEYS.into_iter().find(|known| *known == key)
+}
+
+/// The values of a topic's keys. One that is absent is unknown.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Retention(BTreeMap<&'static str, String>);
+
+/// The ways in which a topic keeps less than before.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Tightening {
+    /// The new `retention.ms`, if it is shorter.
+    pub(super) time_ms: Option<i64>,
+    /// The new `retention.bytes`, if it is smaller.
+    pub(super) size_bytes: Option<i64>,
+    /// The effects whose records cannot be counted.
+    pub(super) warnings: Vec<&'static str>,
+}
+
+impl Retention {
+    pub(super) fn new(configs: &BTreeMap<String, Config>) -> Self {
+        // A broker that lacks a key does not do what it stands for.
+        let value = |key| configs.get(key).and_then(|config| config.value.clone()).unwrap_or_default();
+        Self(TOPIC_KEYS.into_iter().map(|key| (key, value(key))).collect())
+    }
+
+    /// Applies a change that was made on `resource`, where the key had the config `changed`. `config` is the topic's.
+    pub(super) fn apply(
+        &mut self,
+        key: &'static str,
+        change: &ConfigChange,
+        (resource, changed): (&Resource, Option<&Config>),
+        config: Option<&Config>,
+    ) {
+        let is_own =
+            |config: Option<&Config>| config.is_some_and(|config| config.source == ConfigSource::Own);
+        let is_overridden = !matches!(resource, Resource::Topic(_)) && is_own(config);
+        if is_overridden || (*change == ConfigChange::Unset && !is_own(changed)) {
+            return;
+        }
+
+        let present = self.0.remove(key).unwrap_or_default();
+        let value = match change {
+            ConfigChange::Set(value) => Some(value.clone()),
+            ConfigChange::Append(items) => Some(format!("{present},{items}")),
+            ConfigChange::Subtract(items) => {
+                let kept = present
+                    .split(',')
+                    .filter(|item| !items.split(',').any(|gone| gone.trim() == item.trim()));
+                Some(kept.collect::<Vec<_>>().join(","))
+            }
+            ConfigChange::Unset => inherited(key, changed),
+        };
+        self.0.extend(value.map(|value| (key, value)));
+    }
+
+    pub(super) fn compared_to(&self, before: &Self) -> Option<Tightening> {
+        let lowered =
+            |key| self.limit(key).filter(|limit| before.limit(key).is_none_or(|before| *limit < before));
+        let gains = |key, word| self.has(key, word) && !before.has(key, word);
+        let warnings = [
+            (self.0.len() < TOPIC_KEYS.len(), "The inherited value is unknown, and may delete records."),
+            (gains(POLICY, "compact"), "Compaction deletes every record that has a newer one with its key."),
+            (
+                lowered(PRESSURE_TIME).is_some(),
+                "A disk that is nearly full deletes older records, read or not.",
+            ),
+            (gains(UNCLEAN, "true"), "A replica that lacks records may be elected, which loses them."),
+            (
+                gains(REMOTE_DELETE, "true"),
+                "Turning tiered storage off deletes the records in remote storage.",
+            ),
+        ];
+        let tightening = Tightening {
+            time_ms: lowered(TIME),
+            size_bytes: lowered(SIZE),
+            warnings: warnings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect(),
+        };
+        (tightening != Tightening::default()).then_some(tightening)
+    }
+
+    fn has(&self, key: &str, word: &str) -> bool {
+        self.0.get(key).is_some_and(|list| list.split(',').any(|item| item.trim().eq_ignore_ascii_case(word)))
+    }
+
+    /// A limit that is in force. A negative one means none.
+    fn limit(&self, key: &str) -> Option<i64> {
+        self.0.get(key)?.trim().parse().ok().filter(|limit| *limit >= 0 && self.has(POLICY, "delete"))
+    }
+}
+
+fn inherited(key: &str, config: Option<&Config>) -> Option<String> {
+    let Some((name, value)) = config?.inherited.as_ref() else {
+        // No broker key stands behind these, and their defaults delete nothing.
+        return [PRESSURE_TIME, REMOTE_DELETE].contains(&key).then(String::new);
+    };
+    let unit_ms = match name.as_str() {
+        "log.retention.hours" => 3_600_000,
+        "log.retention.minutes" => 60_000,
+        _ => return Some(value.clone()),
+    };
+    Some(value.parse::<i64>().ok()?.saturating_mul(unit_ms).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config(value: &str, source: ConfigSource) -> Config {
+        Config {
+            value: Some(value.to_owned()),
+            source,
+            is_sensitive: false,
+            is_read_only: false,
+            inherited: None,
+        }
+    }
+
+    /// Changes one key of a topic with a `retention.ms` of its own, and an inherited `retention.bytes`.
+    fn effect(policy: &str, resource: &Resource, key: &str, change: &ConfigChange) -> Option<Tightening> {
+        let inherited = Some(("log.retention.minutes".to_owned(), "1".to_owned()));
+        let configs = BTreeMap::from([
+            (TIME.to_owned(), Config { inherited, ..config("100000", ConfigSource::Own) }),
+            (SIZE.to_owned(), config("-1", ConfigSource::Default)),
+            (POLICY.to_owned(), config(policy, ConfigSource::Own)),
+        ]);
+        let key = topic_key(resource, key)?;
+        let before = Retention::new(&configs);
+        let mut after = before.clone();
+        after.apply(key, change, (resource, configs.get(key)), configs.get(key));
+        after.compared_to(&before)
+    }
+
+    fn set(value: &str) -> ConfigChange {
+        ConfigChange::Set(value.to_owned())
+    }
+
+    #[test]
+    fn only_a_lower_limit_that_is_in_force_deletes_more() {
+        let topic = Resource::Topic("t".to_owned());
+        let time = |policy, change| effect(policy, &topic, TIME, &change).and_then(|it| it.time_ms);
+        assert_eq!(time("delete", set("5")), Some(5));
+        assert_eq!(time("delete", ConfigChange::Unset), Some(60_000));
+        assert_eq!(
+            [time("delete", set("200000")), time("delete", set("-1")), time("compact", set("5"))],
+            [None; 3]
+        );
+        assert_eq!(effect("delete", &topic, SIZE, &ConfigChange::Unset), None);
+    }
+
+    #[test]
+    fn a_new_policy_deletes_more() {
+        let topic = Resource::Topic("t".to_owned());
+        let deleting = effect("compact", &topic, POLICY, &ConfigChange::Append("delete".to_owned()));
+        assert_eq!(deleting.unwrap().time_ms, Some(100_000));
+        assert!(
+            effect("delete", &topic, POLICY, &set("compact")).unwrap().warnings[0].contains("Compaction")
+        );
+        assert!(
+            effect("compact", &topic, POLICY, &ConfigChange::Unset).unwrap().warnings[0].contains("unknown")
+        );
+        assert_eq!(
+            effect("compact,delete", &topic, POLICY, &ConfigChange::Subtract("delete".to_owned())),
+            None
+        );
+    }
+
+    #[test]
+    fn the_cluster_affects_only_the_keys_that_a_topic_inherits() {
+        assert_eq!(effect("delete", &Resource::Cluster, "log.retention.ms", &set("5")), None);
+        let sized = effect("delete", &Resource::Cluster, "log.retention.bytes", &set("5"));
+        assert_eq!(sized.unwrap().size_bytes, Some(5));
+    }
+}

@@ -1,0 +1,55 @@
+//! `plimsoll group`
+
+mod delete;
+mod describe;
+mod list;
+mod reset;
+
+use anyhow::ensure;
+use clap::Subcommand;
+
+use super::Verbs;
+use crate::client::{Admin, Group};
+use crate::terminal::{Output, printable};
+
+/// The verbs of `plimsoll group`.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+#[command(about = None, long_about = None)]
+pub enum GroupCommand {
+    /// List the classic, consumer, share and streams groups with their lag.
+    List,
+    /// Show a group's members, and its offset and lag in each partition.
+    Describe(describe::Describe),
+    /// Set the offsets of a group that has no members.
+    Reset(reset::Reset),
+    /// Delete groups that have no members, with their offsets.
+    Delete(delete::Delete),
+}
+
+impl Verbs for GroupCommand {
+    async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        match self {
+            Self::List => list::run(admin, output).await,
+            Self::Describe(describe) => describe.run(admin, output).await,
+            Self::Reset(reset) => reset.run(admin, output).await,
+            Self::Delete(delete) => delete.run(admin, output).await,
+        }
+    }
+}
+
+/// Names a group in a message.
+fn subject(name: &str) -> String {
+    format!("group {}", printable(name))
+}
+
+/// The coordinator would refuse too, but only after the question, and not in a dry run.
+fn refuse_active(group: &Group) -> anyhow::Result<()> {
+    ensure!(
+        !group.has_members(),
+        "{} has members, and is {}: stop them first",
+        subject(&group.name),
+        group.state
+    );
+    Ok(())
+}

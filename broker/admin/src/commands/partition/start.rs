@@ -1,0 +1,264 @@
+//! `plimsoll partition move`
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use clap::{ArgGroup, Args};
+use serde::Serialize;
+use wire::ids::{BrokerId, TopicPartition};
+
+use crate::client::{Admin, only};
+use crate::commands::arguments::{self, Replicas};
+use crate::commands::ids;
+use crate::terminal::{Consent, Failures, Output, Progress, Table, bytes, count, list, printable};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("target").required(true).multiple(true))]
+pub struct Move {
+    /// The partitions, such as orders-0.
+    #[arg(required = true, value_name = "TOPIC-PARTITION", value_parser = arguments::partition)]
+    partitions: Vec<TopicPartition>,
+    /// Their brokers afterwards, such as 2,3,4. The first is the preferred leader.
+    #[arg(long, group = "target", value_name = "IDS", value_parser = arguments::replicas)]
+    replicas: Option<Replicas>,
+    /// The log directory of the replica on one broker, such as 2=/disk2/kafka. May be repeated.
+    #[arg(long, group = "target", value_name = "ID=PATH", value_parser = directory)]
+    directory: Vec<(BrokerId, String)>,
+    /// Show the progress until the moves have completed. They go on if this is interrupted.
+    #[arg(long)]
+    wait: bool,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+/// The brokers of one partition.
+struct Step {
+    name: TopicPartition,
+    from: Vec<BrokerId>,
+    to: Vec<BrokerId>,
+}
+
+#[derive(Serialize)]
+struct Row {
+    topic: String,
+    partition: i32,
+    old_replicas: Vec<i32>,
+    new_replicas: Vec<i32>,
+    is_started: bool,
+}
+
+impl Move {
+    pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        let steps = self.plan(admin).await?;
+        let directories = self.directories(admin).await?;
+        let places = list(self.directory.iter().map(|(broker, path)| format!("{broker}={path}")));
+        let cells = steps
+            .iter()
+            .map(|step| [step.name.to_string(), list(&step.from), list(&step.to), places.clone()]);
+        output.text(Table::new(["PARTITION", "REPLICAS", "NEW REPLICAS", "DIRECTORIES"], cells));
+
+        let shrinking = steps.iter().filter(|step| step.to.len() < step.from.len()).count();
+        let is_agreed = match shrinking {
+            0 => self.consent.proceed(),
+            _ => {
+                self.consent
+                    .confirm(&format!("Leave {} with fewer replicas?", count(shrinking, "partition")))
+                    .await?
+            }
+        };
+
+        let mut failures = Failures::default();
+        let mut started = BTreeSet::new();
+        let mut text = String::new();
+        if is_agreed {
+            started = start(admin, &steps, &directories, &mut failures).await;
+            text = format!(
+                "Started {}. `plimsoll partition moves` shows the progress.",
+                count(started.len(), "move")
+            );
+        }
+        if is_agreed && self.wait {
+            let steps: Vec<_> = steps.iter().filter(|step| started.contains(&step.name)).collect();
+            let moved = wait(admin, &steps, &directories, &mut failures).await?;
+            text = format!("Moved {}.", count(moved, "partition"));
+        }
+
+        let rows = steps.iter().map(|step| Row {
+            topic: step.name.topic.to_string(),
+            partition: step.name.partition,
+            old_replicas: ids(&step.from),
+            new_replicas: ids(&step.to),
+            is_started: started.contains(&step.name),
+        });
+        let report =
+            serde_json::json!({"dry_run": self.consent.is_dry_run(), "partitions": Vec::from_iter(rows)});
+        output.result(&report, text)?;
+        failures.finish()
+    }
+
+    async fn plan(&self, admin: &Admin) -> anyhow::Result<Vec<Step>> {
+        let cluster = admin.cluster().await?;
+        let reassignments = admin.reassignments().await?;
+        let mut steps = Vec::new();
+        for partition in super::find(admin, &self.partitions).await? {
+            let name = partition.name;
+            let from = reassignments.get(&name).map_or(partition.replicas, |moving| moving.target());
+            let to = self.replicas.clone().map_or_else(|| from.clone(), |Replicas(brokers)| brokers);
+            for id in to.iter().filter(|id| !from.contains(id)) {
+                let broker = cluster.broker(*id).with_context(|| format!("there is no broker {id}"))?;
+                ensure!(!broker.is_fenced, "broker {id} is not running, so the move would not complete");
+            }
+            for (id, _) in &self.directory {
+                ensure!(
+                    to.contains(id),
+                    "--directory names broker {id}, but the replicas of {name} are {}",
+                    list(&to)
+                );
+            }
+            steps.push(Step { name, from, to });
+        }
+        Ok(steps)
+    }
+
+    /// The requested directories, of the brokers that have more than one.
+    async fn directories(&self, admin: &Admin) -> anyhow::Result<BTreeMap<BrokerId, String>> {
+        let mut directories = BTreeMap::new();
+        for (broker, path) in &self.directory {
+            let present =
+                only(admin.log_dirs([*broker]).await).with_context(|| format!("broker {broker}"))?;
+            let paths = list(present.iter().map(|directory| printable(&directory.path)));
+            let found = present.iter().find(|directory| Path::new(&directory.path) == Path::new(path));
+            let found = found
+                .with_context(|| format!("broker {broker} has no log directory {path}; it has {paths}"))?;
+            ensure!(found.error.is_none(), "{path} of broker {broker} is offline");
+            if present.len() > 1 {
+                ensure!(
+                    directories.insert(*broker, found.path.clone()).is_none(),
+                    "broker {broker} is named twice"
+                );
+            }
+        }
+        Ok(directories)
+    }
+}
+
+fn directory(text: &str) -> anyhow::Result<(BrokerId, String)> {
+    let (broker, path) = text.split_once('=').context("ID=PATH is expected, such as 2=/disk2/kafka")?;
+    Ok((arguments::broker(broker)?, path.to_owned()))
+}
+
+/// Returns the partitions whose moves have started.
+async fn start(
+    admin: &Admin,
+    steps: &[Step],
+    directories: &BTreeMap<BrokerId, String>,
+    failures: &mut Failures,
+) -> BTreeSet<TopicPartition> {
+    // A broker that has no replica yet remembers the directory, and creates the replica there.
+    let mut started: BTreeSet<_> = steps.iter().map(|step| step.name.clone()).collect();
+    place(admin, &mut started, directories, failures).await;
+
+    let changing = steps.iter().filter(|step| step.from != step.to && started.contains(&step.name));
+    let targets = changing.map(|step| (step.name.clone(), Some(step.to.clone()))).collect();
+    for (name, result) in admin.reassign(&targets).await {
+        if failures.check(&name, result).is_none() {
+            started.remove(&name);
+        }
+    }
+
+    // The broker forgets the directory if it restarts, so it is requested until the replica exists.
+    let deadline = Instant::now() + admin.options().timeout();
+    loop {
+        let absent = place(admin, &mut started, directories, failures).await;
+        if absent.is_empty() || Instant::now() >= deadline {
+            failures.extend(
+                absent
+                    .iter()
+                    .map(|name| (name, "the move has started, but its new replica does not exist yet")),
+            );
+            return started;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Requests the directories. Partitions that are refused leave `partitions`; those without a replica are returned.
+async fn place(
+    admin: &Admin,
+    partitions: &mut BTreeSet<TopicPartition>,
+    directories: &BTreeMap<BrokerId, String>,
+    failures: &mut Failures,
+) -> BTreeSet<TopicPartition> {
+    let mut absent = BTreeSet::new();
+    for (broker, path) in directories {
+        let wanted = partitions.iter().map(|name| (name.clone(), path.clone())).collect();
+        for (name, result) in admin.move_to_directories(*broker, &wanted).await {
+            match failures.check(format_args!("{name} on broker {broker}"), result) {
+                Some(true) => {}
+                Some(false) => drop(absent.insert(name)),
+                None => drop(partitions.remove(&name)),
+            }
+        }
+    }
+    absent
+}
+
+/// Returns the number of partitions that have arrived. Someone may cancel or retarget a move meanwhile.
+async fn wait(
+    admin: &Admin,
+    steps: &[&Step],
+    directories: &BTreeMap<BrokerId, String>,
+    failures: &mut Failures,
+) -> anyhow::Result<usize> {
+    let names: BTreeSet<_> = steps.iter().map(|step| step.name.clone()).collect();
+    let mut progress = Progress::default();
+    loop {
+        let moves = admin.moves().await?;
+        let moving = names.iter().filter(|name| moves.includes(name)).count();
+        if moving == 0 {
+            break;
+        }
+        let copies = || moves.copies.iter().filter(|copy| names.contains(&copy.partition));
+        let copied = bytes(copies().map(|copy| copy.copied_bytes).sum());
+        let total = bytes(copies().map(|copy| copy.total_bytes).sum());
+        progress.show(&format!("Moving {}: {copied} of {total}", count(moving, "partition")));
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+
+    // Brokers learn of the completion after the controller.
+    let names = Vec::from_iter(names);
+    let deadline = Instant::now() + admin.options().timeout() / 6;
+    loop {
+        let astray = astray(admin, steps, &names, directories).await?;
+        if astray.is_empty() || Instant::now() >= deadline {
+            failures.extend(astray.iter().map(|name| (name, "the move was cancelled or changed")));
+            return Ok(steps.len() - astray.len());
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The partitions that are not where they were to go.
+async fn astray(
+    admin: &Admin,
+    steps: &[&Step],
+    names: &[TopicPartition],
+    directories: &BTreeMap<BrokerId, String>,
+) -> anyhow::Result<BTreeSet<TopicPartition>> {
+    let partitions = super::find(admin, names).await?;
+    let elsewhere =
+        partitions.into_iter().zip(steps).filter(|(partition, step)| partition.replicas != step.to);
+    let mut astray: BTreeSet<_> = elsewhere.map(|(partition, _)| partition.name).collect();
+
+    for (broker, path) in directories {
+        let present = only(admin.log_dirs([*broker]).await).with_context(|| format!("broker {broker}"))?;
+        let replicas = present.iter().filter(|directory| directory.path == *path).flat_map(|it| &it.replicas);
+        let arrived: BTreeSet<_> = replicas.filter(|it| !it.is_future).map(|it| &it.partition).collect();
+        astray.extend(names.iter().filter(|name| !arrived.contains(name)).cloned());
+    }
+    Ok(astray)
+}

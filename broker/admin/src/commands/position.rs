@@ -1,0 +1,115 @@
+//! A place in a partition, as people name it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::str::FromStr;
+use std::time::UNIX_EPOCH;
+
+use anyhow::{Context as _, ensure};
+use wire::ids::TopicPartition;
+
+use super::now_ms;
+use crate::client::{Admin, Lookup, Results, Topic};
+
+/// The offsets that each partition holds.
+pub(super) type Bounds = BTreeMap<TopicPartition, Range<i64>>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Position {
+    Start,
+    End,
+    Offset(i64),
+    /// The first record from this time on, in milliseconds.
+    Time(i64),
+}
+
+impl FromStr for Position {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::parse(text, now_ms()).ok_or(
+            "a position is start, end, an offset, an age such as 2h, or a UTC time such as 2030-01-31 or \
+             2030-01-31T18:00:00Z",
+        )
+    }
+}
+
+impl Position {
+    fn parse(text: &str, now_ms: i64) -> Option<Self> {
+        match text {
+            "start" | "earliest" => return Some(Self::Start),
+            "end" | "latest" => return Some(Self::End),
+            _ => {}
+        }
+        if let Ok(offset) = text.parse() {
+            return (offset >= 0).then_some(Self::Offset(offset));
+        }
+        if let Ok(age) = units::duration(text) {
+            return Some(Self::Time(now_ms.saturating_sub(age.as_millis().try_into().ok()?)));
+        }
+
+        let time = humantime::parse_rfc3339_weak(text);
+        let time = time.or_else(|_| humantime::parse_rfc3339_weak(&format!("{text}T00:00:00Z"))).ok()?;
+        Some(Self::Time(time.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok()?))
+    }
+
+    /// The offset in each partition. One that was given as a number may be out of bounds.
+    pub(super) async fn offsets(self, admin: &Admin, bounds: &Bounds) -> Results<TopicPartition, i64> {
+        let each = |offset: &dyn Fn(&Range<i64>) -> i64| {
+            bounds.iter().map(|(name, range)| (name.clone(), Ok(offset(range)))).collect()
+        };
+        match self {
+            Self::Start => each(&|range| range.start),
+            Self::End => each(&|range| range.end),
+            Self::Offset(offset) => each(&|_| offset),
+            Self::Time(time_ms) => {
+                let mut found = admin.list_offsets(bounds.keys().cloned(), Lookup::Time(time_ms)).await;
+                for (offset, range) in found.values_mut().zip(bounds.values()) {
+                    if let Ok(offset) = offset {
+                        // Without a record that is new enough, the position is the end.
+                        *offset = if *offset < 0 { range.end } else { clamp(*offset, range) };
+                    }
+                }
+                found
+            }
+        }
+    }
+}
+
+pub(super) fn clamp(offset: i64, range: &Range<i64>) -> i64 {
+    offset.clamp(range.start, range.end)
+}
+
+/// The partitions with these indexes, or all without any.
+pub(super) fn select(topic: &Topic, indexes: &[i32]) -> anyhow::Result<Vec<TopicPartition>> {
+    ensure!(!topic.partitions.is_empty(), "topic {} has no partitions", topic.name);
+    if indexes.is_empty() {
+        return Ok(topic.partition_names().collect());
+    }
+
+    let last = topic.partitions.len() - 1;
+    let find = |index: &i32| {
+        let partition = topic.partition(*index).map(|partition| partition.name.clone());
+        partition
+            .with_context(|| format!("topic {} has no partition {index}; its last is {last}", topic.name))
+    };
+    indexes.iter().map(find).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_is_a_word_an_offset_an_age_or_a_time() {
+        let parse = |text| Position::parse(text, 10_000_000);
+        assert_eq!(parse("end"), Some(Position::End));
+        assert_eq!(parse("0"), Some(Position::Offset(0)));
+        assert_eq!(parse("2h"), Some(Position::Time(2_800_000)));
+        assert_eq!(parse("1970-01-02"), Some(Position::Time(86_400_000)));
+        assert_eq!(parse("1970-01-01T00:00:01.5Z"), Some(Position::Time(1500)));
+        for text in ["-1", "", "yesterday", "1970-01-01T00:00:00+02:00"] {
+            assert_eq!(parse(text), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! The groups that read each topic, and how far they have come.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::ResponseError;
+use wire::ids::{TopicName, TopicPartition};
+
+use crate::client::{Admin, Error, Results};
+use crate::terminal::Failures;
+
+/// The committed offsets, by topic, group and partition.
+#[derive(Debug, Default)]
+pub(super) struct Readers(BTreeMap<TopicName, BTreeMap<String, BTreeMap<i32, i64>>>);
+
+impl Readers {
+    /// A group reads a topic if it has an offset in it, or a member with one of its partitions. Every reason why
+    /// a group may be missing goes into `unknown`.
+    pub(super) async fn gather(admin: &Admin, unknown: &mut Failures) -> Self {
+        let mut readers = Self::default();
+        let Some(listing) = unknown.check("groups", admin.all_groups().await) else { return readers };
+        unknown.extend(listing.gaps);
+        if unknown.check("groups", admin.may_list_all_groups().await) == Some(false) {
+            unknown.add("groups", Error::Hidden);
+        }
+
+        let mut groups = listing.found;
+        for (group, offsets) in unknown.keep("group", existing(admin.group_offsets(&groups).await)) {
+            for (partition, committed) in offsets {
+                readers.insert(&group, &partition, committed.offset);
+            }
+        }
+
+        groups.retain(|group| group.has_members());
+        for (group, members) in unknown.keep("group", existing(admin.members(&groups).await)) {
+            for partition in members.iter().flat_map(|member| &member.partitions) {
+                readers.insert(&group, partition, None);
+            }
+        }
+        readers
+    }
+
+    pub(super) fn insert(&mut self, group: &str, partition: &TopicPartition, offset: Option<i64>) {
+        let offsets = self.0.entry(partition.topic.clone()).or_default().entry(group.to_owned()).or_default();
+        offsets.extend(offset.map(|offset| (partition.partition, offset)));
+    }
+
+    /// The offset of each group that reads the topic. It is 0 in a partition where the group has committed nothing.
+    pub(super) fn offsets(&self, partition: &TopicPartition) -> impl Iterator<Item = (&str, i64)> {
+        let groups = self.0.get(&partition.topic).into_iter().flatten();
+        groups
+            .map(|(group, offsets)| (group.as_str(), offsets.get(&partition.partition).copied().unwrap_or(0)))
+    }
+}
+
+/// Leaves out the groups that were deleted since they were listed.
+pub(super) fn existing<T>(mut results: Results<String, T>) -> Results<String, T> {
+    let is_deleted = |error: &Error| error.code() == Some(ResponseError::GroupIdNotFound);
+    results.retain(|_, result| !result.as_ref().is_err_and(is_deleted));
+    results
+}

@@ -1,0 +1,118 @@
+//! `plimsoll topic delete`
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use anyhow::Context as _;
+use clap::Args;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::DeleteTopicsRequest;
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use serde::Serialize;
+use wire::ids::TopicId;
+
+use crate::client::{Admin, Isolation, Peer, Results, Route, Topic, check};
+use crate::commands::arguments;
+use crate::commands::loss::Loss;
+use crate::commands::readers::Readers;
+use crate::commands::sizes::Sizes;
+use crate::terminal::{Consent, Failures, Output, bytes, count};
+
+#[derive(Debug, Args)]
+pub struct Delete {
+    /// The exact names of the topics.
+    #[arg(required = true, value_name = "TOPIC", value_parser = arguments::topic)]
+    topics: Vec<String>,
+    /// Succeed if a topic does not exist.
+    #[arg(long)]
+    if_exists: bool,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+#[derive(Default, Serialize)]
+struct Report {
+    dry_run: bool,
+    /// The size of all replicas.
+    disk_bytes: u64,
+    loss: Loss,
+    deleted: Vec<String>,
+}
+
+impl Delete {
+    pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        let topics = self.find(admin).await?;
+        let mut report = Report { dry_run: self.consent.is_dry_run(), ..Report::default() };
+        if topics.is_empty() {
+            return output.result(&report, "Nothing to delete.");
+        }
+
+        let mut unknown = Failures::default();
+        let sizes = Sizes::gather(admin, &topics, &mut unknown).await;
+        let partitions = topics.iter().flat_map(Topic::partition_names);
+        let bounds = unknown.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
+        report.loss = Loss::new(&bounds, &Readers::gather(admin, &mut unknown).await, &unknown);
+        report.disk_bytes =
+            topics.iter().filter_map(|topic| sizes.topic(topic)).map(|size| size.total_bytes).sum();
+
+        let names: Vec<_> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        let size = bytes(report.disk_bytes);
+        output.text(format_args!(
+            "Deleting {} removes {}, and frees {size}.",
+            names.join(", "),
+            report.loss.records()
+        ));
+        output.text(&report.loss);
+
+        let mut failures = Failures::default();
+        if self.consent.confirm(&format!("Delete {}?", count(topics.len(), "topic"))).await? {
+            report.deleted = failures.keep("topic", delete(admin, &topics).await).into_keys().collect();
+        }
+        if !report.deleted.is_empty() {
+            let are_gone = async |peer: &Peer| {
+                Ok(admin.describe_topics(peer, &report.deleted).await?.values().all(Result::is_err))
+            };
+            admin.until_applied(are_gone).await;
+        }
+        let text: String = report.deleted.iter().map(|topic| format!("Deleted topic {topic}.\n")).collect();
+        output.result(&report, text)?;
+        failures.finish()
+    }
+
+    /// One wrong name stops the whole command, before anything is deleted.
+    async fn find(&self, admin: &Admin) -> anyhow::Result<Vec<Topic>> {
+        let mut topics = Vec::new();
+        for (name, described) in admin.topics(self.topics.clone()).await {
+            match described {
+                Err(error)
+                    if self.if_exists && error.code() == Some(ResponseError::UnknownTopicOrPartition) => {}
+                described => topics.push(described.with_context(|| format!("topic {name}"))?),
+            }
+        }
+        topics.iter().try_for_each(super::refuse_internal)?;
+        Ok(topics)
+    }
+}
+
+/// Deletes by id, so that a topic that was created again since the preview stays.
+async fn delete(admin: &Admin, topics: &[Topic]) -> Results<String, ()> {
+    let names: BTreeMap<_, _> = topics.iter().map(|topic| (topic.id, topic.name.to_string())).collect();
+    let attempts = Cell::new(0);
+    let send = async |peer: &Peer, ids: &[TopicId]| {
+        let is_retry = attempts.replace(attempts.get() + 1) > 0;
+        let states = ids.iter().map(|id| DeleteTopicState::default().with_name(None).with_topic_id(id.0));
+        let request = DeleteTopicsRequest::default()
+            .with_topics(states.collect())
+            .with_timeout_ms(admin.broker_timeout_ms());
+        let results = peer.call(request).await?.responses.into_iter().map(|result| {
+            // An attempt whose response was lost may have deleted it.
+            let is_gone = is_retry && result.error_code == ResponseError::UnknownTopicId.code();
+            let checked =
+                if is_gone { Ok(()) } else { check(result.error_code, result.error_message.as_deref()) };
+            (TopicId(result.topic_id), checked)
+        });
+        Ok(results.collect())
+    };
+    let results = admin.call_each(names.keys().copied(), |_| Route::Any, send).await;
+    names.into_values().zip(results.into_values()).collect()
+}

@@ -1,0 +1,73 @@
+//! Compares the transactions that are open in partitions with those that the coordinators know.
+
+use wire::ids::TopicPartition;
+
+use crate::client::{Admin, Error, OpenTransaction, Transaction};
+use crate::terminal::Failures;
+
+pub(super) struct Survey {
+    pub(super) known: Vec<Transaction>,
+    /// Whether every coordinator has listed its transactions.
+    pub(super) is_complete: bool,
+    /// Those that were open both before and after the coordinators responded. So a coordinator had to know each.
+    pub(super) open: Vec<OpenTransaction>,
+}
+
+impl Survey {
+    pub(super) async fn take(
+        admin: &Admin,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+        is_all: bool,
+        failures: &mut Failures,
+    ) -> Result<Self, Error> {
+        let mut before = failures.keep("", admin.open_transactions(partitions).await);
+        before.retain(|_, open| !open.is_empty());
+        let listing = admin.all_transactions(is_all).await?;
+        let after = failures.keep("", admin.open_transactions(before.keys().cloned()).await);
+
+        let was_open = |now: &OpenTransaction| {
+            let mut earlier = before.get(&now.partition).into_iter().flatten();
+            earlier.any(|then| then.producer_id == now.producer_id && then.start_offset == now.start_offset)
+        };
+        let open = after.into_values().flatten().filter(was_open).collect();
+        let is_complete = listing.gaps.is_empty();
+        failures.extend(listing.gaps);
+        Ok(Self { known: listing.found, is_complete, open })
+    }
+
+    /// The transaction whose coordinator will write the marker.
+    pub(super) fn owner(&self, open: &OpenTransaction) -> Option<&Transaction> {
+        self.known.iter().find(|known| {
+            known.producer_id == open.producer_id
+                && known.is_unfinished()
+                && known.partitions.contains(&open.partition)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unfinished_transaction_with_the_partition_will_end_it() {
+        let open = OpenTransaction {
+            partition: TopicPartition::new("t", 0),
+            producer_id: 7,
+            producer_epoch: 0,
+            coordinator_epoch: 0,
+            start_offset: 3,
+            last_time_ms: None,
+        };
+        let has_owner = |producer_id, state: &str, partition| {
+            let partitions = vec![TopicPartition::new("t", partition)];
+            let known =
+                Transaction { producer_id, state: state.to_owned(), partitions, ..Transaction::default() };
+            Survey { known: vec![known], is_complete: true, open: Vec::new() }.owner(&open).is_some()
+        };
+        assert!(has_owner(7, "Ongoing", 0) && has_owner(7, "PrepareCommit", 0));
+        assert!(
+            !has_owner(8, "Ongoing", 0) && !has_owner(7, "CompleteCommit", 0) && !has_owner(7, "Ongoing", 1)
+        );
+    }
+}
