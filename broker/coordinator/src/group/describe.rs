@@ -7,6 +7,7 @@ use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::share_group_describe_response::DescribedGroup as DescribedShareGroup;
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::streams::DescribedGroup as DescribedStreamsGroup;
+use wire::records::group::GroupMetadataValue;
 
 use super::Groups;
 use super::classic::ClassicGroup;
@@ -93,7 +94,13 @@ impl Group {
             (Stored::Consumer(_) | Stored::Share(_) | Stored::Streams(_), _) => None,
             (_, Kind::Classic(group)) if !self.is_deleted() => Some(read(group)),
             // The group's deletion or change of type is not committed yet.
-            (Stored::Classic(value), _) => Some(read(&ClassicGroup::from_record(id, value.clone(), 0))),
+            (Stored::Classic(value), _) => {
+                let mut value = GroupMetadataValue::clone(value);
+                if self.is_deleted() {
+                    value.members.clear();
+                }
+                Some(read(&ClassicGroup::from_record(id, value.into(), 0)))
+            }
             (Stored::Nothing, _) => Some(read(&ClassicGroup::new(id, 0))),
         }
     }
