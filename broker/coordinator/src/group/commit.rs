@@ -133,10 +133,13 @@ impl Groups {
         }
     }
 
-    /// Responds once the writes of the group's offsets that are in flight now have succeeded or failed. A fetch of
-    /// stable offsets waits for this.
+    /// Responds once the writes of the group's offsets that are in flight now, or else that of its state, have
+    /// succeeded or failed. A fetch of stable offsets waits for this.
     pub fn after_offset_writes(&mut self, group_id: &StrBytes, reply: Reply<()>) {
         match self.groups.get_mut(group_id) {
+            Some(group) if !group.offsets.is_writing() && group.runtime.is_writing() => {
+                group.after_write(|_| reply.send(()))
+            }
             Some(group) => group.offsets.after_writes(reply),
             None => reply.send(()),
         }
@@ -256,7 +259,8 @@ impl Groups {
         reply: Option<Answer>,
     ) {
         let Some(group) = self.groups.get_mut(group_id).filter(|_| !partitions.is_empty()) else {
-            return reply.into_iter().for_each(|reply| reply.send(Ok(())));
+            // The partitions may have been refused because of a subscription that is not committed yet.
+            return reply.into_iter().for_each(|reply| self.after_changes(group_id, reply));
         };
         let records = offsets::tombstones(group_id, &partitions);
         group.offsets.begin_write(OffsetWrite::Delete(partitions));

@@ -5,7 +5,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::kind::Kind;
 use super::offsets::{OffsetWrite, Offsets, tombstones};
-use super::runtime::{Runtime, Sessions, Stored};
+use super::runtime::{Runtime, Sessions, Stored, Written};
 use super::{Context, Groups, Step, classic, entry};
 use crate::journal::{Appended, Millis, Record, Reply, owned_text};
 
@@ -33,6 +33,12 @@ impl Group {
     /// Whether any write of the group is in flight.
     pub(super) fn is_writing(&self) -> bool {
         self.runtime.is_writing() || self.offsets.is_writing()
+    }
+
+    /// Calls `send` once the latest state is committed. A write of it must be in flight.
+    pub(super) fn after_write(&mut self, send: impl FnOnce(Written) + Send + Sync + 'static) {
+        self.runtime.respond(None, send);
+        self.runtime.join_write(&self.kind.stored());
     }
 
     /// Whether the log has nothing of it, and nothing is on its way there.
@@ -168,7 +174,8 @@ impl Groups {
         if matches!(group.kind, Kind::Share(_)) {
             self.step_share(group_id, now, |group, context| group.delete(reply, context));
         } else if !group.kind.has_no_members() {
-            reply.send(Err(ResponseError::NonEmptyGroup));
+            group.runtime.respond(None, |written| reply.send(non_empty(written)));
+            self.flush(group_id, Vec::new(), now);
         } else if group.runtime.is_writing() {
             group.deletions.push(reply);
         } else {
@@ -196,15 +203,18 @@ impl Groups {
         self.flush(group_id, records, now);
     }
 
-    /// Responds once the changes that the group's members have made so far are committed, as [`Self::leave`] needs.
-    pub fn after_changes(
-        &mut self,
-        group_id: &StrBytes,
-        reply: Reply<Result<(), ResponseError>>,
-        now: Millis,
-    ) {
-        let Some(group) = self.groups.get_mut(group_id) else { return reply.send(Ok(())) };
-        group.runtime.respond(None, |written| reply.send(written.map_err(Into::into)));
-        self.flush(group_id, Vec::new(), now);
+    /// Responds once the changes that the group's members have made so far are committed, as [`Self::leave`] and
+    /// [`Self::heartbeat`] need.
+    pub fn after_changes(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>) {
+        match self.groups.get_mut(group_id).filter(|group| group.runtime.is_writing()) {
+            Some(group) => group.after_write(|written| reply.send(written.map_err(Into::into))),
+            None => reply.send(Ok(())),
+        }
     }
+}
+
+/// The response to a request that needs an empty group, once the log has the group's members.
+pub(super) fn non_empty(written: Written) -> Result<(), ResponseError> {
+    written?;
+    Err(ResponseError::NonEmptyGroup)
 }

@@ -186,7 +186,7 @@ impl Groups {
         });
     }
 
-    /// Heartbeat.
+    /// Heartbeat. The response is to wait for [`Self::after_changes`].
     ///
     /// # Errors
     /// The error that tells the member to continue the rebalance or to rejoin.

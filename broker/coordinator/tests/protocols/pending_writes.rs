@@ -105,12 +105,14 @@ fn a_pending_join_is_not_described_but_protects_the_group_and_its_offsets() {
     assert!(joined.try_recv().is_err());
     assert_eq!(harness.group_types(), ["classic"]);
     assert!(harness.groups.topics_in_use(&GROUP.into()).unwrap().contains("t"));
-    assert_eq!(harness.start_delete().try_recv().unwrap(), Err(NonEmptyGroup));
+    let mut deleted = harness.start_delete();
+    assert!(deleted.try_recv().is_err());
     assert_eq!(harness.start_commit(MANUAL, ("t", 0), PLAIN).try_recv().unwrap(), Err(UnknownMemberId));
 
     // The member's session begins with its response, and the offset's retention ends before that.
     harness.wait(GroupConfig::default().offsets_retention_ms);
     assert_eq!(harness.finish(joined).error_code, 0);
+    assert_eq!(harness.finish(deleted), Err(NonEmptyGroup));
     assert_eq!(harness.consumer_members(), ["a"]);
     assert!(harness.has_offset());
 }
@@ -270,7 +272,7 @@ fn leave_group_waits_for_the_record_of_the_empty_group() {
     harness.groups.leave(&GROUP.into(), &member, harness.now).unwrap();
 
     let (reply, mut left) = Reply::channel();
-    harness.groups.after_changes(&GROUP.into(), reply, harness.now);
+    harness.groups.after_changes(&GROUP.into(), reply);
     assert!(left.try_recv().is_err());
     assert_eq!(harness.finish(left), Ok(()));
 }

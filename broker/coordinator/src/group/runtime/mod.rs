@@ -112,11 +112,9 @@ impl Runtime {
         topics: &dyn Topics,
         now: Millis,
     ) -> Option<Vec<Record>> {
-        if let Some(write) = &mut self.writing {
+        if self.is_writing() {
             debug_assert!(tombstones.is_empty(), "a deletion waits for the write in flight");
-            if !self.is_replaced && write.state.is_same(&latest) {
-                write.responses.append(&mut self.waiting);
-            }
+            self.join_write(&latest);
             return None;
         }
 
@@ -131,6 +129,16 @@ impl Runtime {
 
         self.writing = Some(Write { state: latest, is_replacement, responses });
         Some(tombstones)
+    }
+
+    /// Lets the waiting responses follow the write in flight, if that has the `latest` state.
+    pub(crate) fn join_write(&mut self, latest: &Stored) {
+        debug_assert!(self.is_writing(), "otherwise nothing would send them");
+        if let Some(write) =
+            self.writing.as_mut().filter(|write| !self.is_replaced && write.state.is_same(latest))
+        {
+            write.responses.append(&mut self.waiting);
+        }
     }
 
     /// Handles the outcome of the write in flight.

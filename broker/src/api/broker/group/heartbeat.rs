@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use coordinator::group::Groups;
+use coordinator::journal::Reply;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
-use super::{error_code, require_group_id};
+use super::{await_write, error_code, require_group_id};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -14,12 +16,25 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
-    let heard = require_group_id(&request.group_id).and_then(|()| {
-        broker.coordinators.with_groups(&request.group_id, |groups, now| groups.heartbeat(&request, now))
-    });
-    match heard {
+    match heartbeat(broker, &request).await {
         // Sessions start when loading ends, so the member has nothing to do.
         Err(ResponseError::CoordinatorLoadInProgress) => HeartbeatResponse::default(),
-        heard => HeartbeatResponse::default().with_error_code(error_code(heard.flatten())),
+        outcome => HeartbeatResponse::default().with_error_code(error_code(outcome)),
     }
+}
+
+async fn heartbeat(broker: &Broker, request: &HeartbeatRequest) -> Result<(), ResponseError> {
+    let group_id = &request.group_id;
+    require_group_id(group_id)?;
+
+    let mut outcome = Ok(());
+    let step = |groups: &mut Groups, reply: Reply<_>, now| {
+        outcome = groups.heartbeat(request, now);
+        match outcome {
+            Ok(()) | Err(ResponseError::RebalanceInProgress) => groups.after_changes(group_id, reply),
+            Err(error) => reply.send(Err(error)),
+        }
+    };
+    await_write(broker, broker.coordinators.ask_groups(group_id, step)).await??;
+    outcome
 }

@@ -41,7 +41,7 @@ pub(in crate::api::broker) async fn handle(
                 result.with_member_id(member.member_id).with_group_instance_id(member.group_instance_id),
             );
         }
-        groups.after_changes(group_id, reply, now);
+        groups.after_changes(group_id, reply);
     };
     let written = await_write(broker, broker.coordinators.ask_groups(group_id, step)).await.flatten();
 
