@@ -21,7 +21,7 @@ groups:
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollnodenotready
 
       - alert: PlimsollNoActiveController
-        expr: sum without (instance) (plimsoll_controller_active) == 0
+        expr: sum without (instance, pod, kubernetes_pod_name) (plimsoll_controller_active) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -100,7 +100,7 @@ groups:
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsolllogdirectoryslow
 
       - alert: PlimsollOfflinePartitions
-        expr: max without (instance) (plimsoll_offline_partitions or plimsoll_controller_offline_partitions) > 0
+        expr: max without (instance, pod, kubernetes_pod_name) (plimsoll_offline_partitions or plimsoll_controller_offline_partitions) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -162,8 +162,8 @@ groups:
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollrequesterrors
 
       - alert: PlimsollConsumerLagGrowing
-        expr: max without (instance) (plimsoll_consumer_lag_offsets) > 10000
-          and max without (instance) (deriv(plimsoll_consumer_lag_offsets[10m])) > 0
+        expr: max without (instance, pod, kubernetes_pod_name) (plimsoll_consumer_lag_offsets) > 10000
+          and max without (instance, pod, kubernetes_pod_name) (deriv(plimsoll_consumer_lag_offsets[10m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
