@@ -49,6 +49,7 @@ mod quota_dir;
 mod script_path;
 mod size;
 pub mod sweep;
+mod sync_calls;
 pub mod trace;
 pub mod volume;
 mod watchdog;

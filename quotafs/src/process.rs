@@ -4,19 +4,14 @@ use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
-
-/// The longest wait for a process to finish execve(2).
-const EXEC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A process that has not exited.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Process {
     pub(crate) id: u32,
     pub(crate) parent: u32,
-    pub(crate) group: u32,
     /// In clock ticks since boot. It tells processes apart that had the same id.
     pub(crate) started: u64,
 }
@@ -30,8 +25,7 @@ impl Process {
         if matches!(field(3)?, "Z" | "X") && matches!(field(20)?, "0" | "1") {
             return None;
         }
-        let (parent, group) = (field(4)?.parse().ok()?, field(5)?.parse().ok()?);
-        Some(Self { id, parent, group, started: field(22)?.parse().ok()? })
+        Some(Self { id, parent: field(4)?.parse().ok()?, started: field(22)?.parse().ok()? })
     }
 
     /// This process, its parent, and so on, up to but not including the calling process.
@@ -50,27 +44,6 @@ impl Process {
             std::fs::read_link(link.path()).is_ok_and(is_below)
                 && link.metadata().is_ok_and(|link| link.permissions().mode() & libc::S_IWUSR != 0)
         })
-    }
-
-    /// Whether it was started with this `NAME=value` in its environment.
-    pub(crate) fn has_variable(self, variable: &[u8]) -> bool {
-        let read = || std::fs::read(format!("/proc/{}/environ", self.id)).unwrap_or_default();
-        let mut environment = read();
-        // It is empty while execve(2) loads a program.
-        if environment.is_empty() {
-            let began = Instant::now();
-            while self.is_loading() && began.elapsed() < EXEC_TIMEOUT {
-                std::thread::sleep(Duration::from_micros(300));
-            }
-            environment = read();
-        }
-        environment.split(|byte| *byte == 0).any(|found| found == variable)
-    }
-
-    /// Whether it has an address space (`vsize`) without a program in it (`startcode`).
-    fn is_loading(self) -> bool {
-        let stat = stat_fields(self.id).unwrap_or_default();
-        field(&stat, 23).is_some_and(|size| size != "0") && field(&stat, 26) == Some("0")
     }
 }
 
@@ -91,19 +64,13 @@ pub(crate) fn ids() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
-/// The ids that may have been given out after `first`, up to `span` ids later. A few are cheaper to try than
-/// to list.
-pub(crate) fn ids_after(first: u32, span: u32) -> Vec<u32> {
-    const TRIED_MAX: u32 = 64;
-    match span {
-        0..=TRIED_MAX => (first + 1..=first + span).collect(),
-        _ => ids().filter(|id| id.wrapping_sub(first) <= span).collect(),
+/// The children of a process that has one thread.
+pub(crate) fn children(id: u32) -> Vec<u32> {
+    match std::fs::read_to_string(format!("/proc/{id}/task/{id}/children")) {
+        Ok(listed) => listed.split_whitespace().filter_map(|child| child.parse().ok()).collect(),
+        // The kernel was built without CONFIG_PROC_CHILDREN.
+        Err(_) => ids().filter(|child| Process::with_id(*child).is_some_and(|it| it.parent == id)).collect(),
     }
-}
-
-/// The id that was last given to a process or thread.
-pub(crate) fn last_id() -> Option<u32> {
-    std::fs::read_to_string("/proc/loadavg").ok()?.split_whitespace().last()?.parse().ok()
 }
 
 /// The id of a thread's process.

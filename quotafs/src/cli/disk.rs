@@ -29,7 +29,7 @@ pub(super) struct DiskOptions {
     /// The seed for probabilistic faults
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Track durability for `quotafs crash`. sync(2) and syncfs(2) make nothing durable: use `quotafs sync`
+    /// Track durability for `quotafs crash`. Except under `run`, sync(2) and syncfs(2) make nothing durable: use `quotafs sync`
     #[arg(long)]
     power_loss: bool,
     /// The durability model; implies --power-loss [default: posix]
@@ -64,8 +64,11 @@ impl DiskOptions {
 
 impl Disk {
     /// `roots` are the paths at which the files will be reached.
-    pub(super) fn warn_of_paths_outside(&self, roots: &[&Path]) {
-        self.faults.list().iter().for_each(|status| rule_path::warn_if_outside(&status.rule, roots));
+    pub(super) fn warn_of_idle_rules(&self, roots: &[&Path]) {
+        for status in self.faults.list() {
+            rule_path::warn_if_outside(&status.rule, roots);
+            super::fault::warn_if_turned_off(&status.rule);
+        }
     }
 
     pub(super) fn open(&self, backing: &Path, progress: &mut dyn FnMut(u64)) -> Result<Volume, Failure> {

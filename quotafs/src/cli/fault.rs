@@ -99,6 +99,7 @@ impl Fault {
             Command::Add(add) => {
                 let mut rule = add.rule()?;
                 rule_path::locate(&mut rule, &target.found.mountpoint, true)?;
+                warn_if_turned_off(&rule);
                 faults.clear();
                 Request::AddFault { rule: Box::new(rule) }
             }
@@ -107,6 +108,7 @@ impl Fault {
                 rules
                     .iter_mut()
                     .try_for_each(|rule| rule_path::locate(rule, &target.found.mountpoint, false))?;
+                rules.iter().for_each(warn_if_turned_off);
                 faults.retain(|status| !rules.contains(&status.rule));
                 Request::ReplaceFaults { rules }
             }
@@ -123,6 +125,12 @@ impl Fault {
 }
 
 /// A test whose rule has never fired has not tested it.
+pub(super) fn warn_if_turned_off(rule: &crate::fault::Rule) {
+    if rule.is_turned_off() {
+        warn(format!("rule `{}` can never fire: `probability` is 0", rule.name));
+    }
+}
+
 pub(super) fn warn_of_unfired(faults: &[RuleStatus]) {
     for RuleStatus { rule, .. } in faults.iter().filter(|status| status.hits == 0) {
         warn(format!("rule `{}` never fired (path `{}`)", rule.name, rule.path));

@@ -54,7 +54,7 @@ impl Mount {
         check(&backing, &mountpoint)?;
         let disk = self.disk.check(false)?;
         if !self.detached {
-            disk.warn_of_paths_outside(&[&mountpoint, &backing]);
+            disk.warn_of_idle_rules(&[&mountpoint, &backing]);
         }
         if self.stay_off {
             disk.faults.stay_off();

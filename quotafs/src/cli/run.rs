@@ -19,6 +19,7 @@ use super::{Failure, fault, mount, namespace, warn};
 use crate::control::socket_of;
 use crate::fault::Faults;
 use crate::script_path;
+use crate::sync_calls::SyncCalls;
 use crate::watched::Watched;
 
 /// The exit codes of `env` and `timeout`.
@@ -65,7 +66,7 @@ impl Run {
         let over = self.options.over.as_deref().map(|over| mount::directory(over, "--over")).transpose()?;
         namespace::prepare_to_mount();
         let disk = self.options.disk.check(true)?;
-        disk.warn_of_paths_outside(over.as_deref().as_slice());
+        disk.warn_of_idle_rules(over.as_deref().as_slice());
         let mut signals = Signals::new([SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP])?;
         let work = tempfile::Builder::new()
             .prefix("quotafs-run-")
@@ -94,15 +95,36 @@ impl Run {
             Some(over) => namespace::cover(&mut command, &mountpoint, over)?,
             None => drop(command.current_dir(&mountpoint).env("PWD", &mountpoint)),
         }
+        let sync_calls = watch_sync_calls(&mut command, &watched)?;
         let trace = printer.map(|printer| (watched.mount.trace(), printer));
         let mut run = || wait(&mut start(&mut command)?, &mut signals, &disk.faults);
         let code = match trace {
             Some((trace, printer)) => printer.print_during(|timeout: Duration| trace.read(timeout), run)?,
             None => run()?,
         };
+        if sync_calls.is_some_and(|calls| calls.is_unseen()) {
+            warn(crate::sync_calls::UNSEEN.to_owned());
+        }
         fault::warn_of_unfired(&disk.faults.list());
         Ok(code)
     }
+}
+
+/// They matter only to a disk that tracks durability.
+fn watch_sync_calls(command: &mut Command, disk: &Watched) -> io::Result<Option<SyncCalls>> {
+    if !disk.mount.volume().has_record() {
+        return Ok(None);
+    }
+    let volume = std::sync::Arc::downgrade(disk.mount.volume());
+    let faults = disk.mount.faults().clone();
+    let sync = move |_| {
+        if let Some(Err(error)) =
+            volume.upgrade().filter(|_| !faults.has_outage()).map(|volume| volume.sync_all())
+        {
+            tracing::warn!(%error, "cannot sync the backing filesystem");
+        }
+    };
+    SyncCalls::watch(command, disk.mount.path(), sync).map(Some)
 }
 
 fn start(command: &mut Command) -> Result<Child, Failure> {

@@ -32,9 +32,9 @@ pub(super) fn answer<T: Serialize + ?Sized>(
 fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let width =
         |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
+    let widths: [usize; N] = std::array::from_fn(|column| width(column).unwrap_or(0));
     rows.iter().fold(String::new(), |mut text, row| {
-        for (column, cell) in row.iter().enumerate() {
-            let width = width(column).unwrap_or(0);
+        for (column, (cell, width)) in row.iter().zip(widths).enumerate() {
             // Writing to a string cannot fail.
             let _ =
                 if column == 0 { write!(text, "{cell:<width$}") } else { write!(text, "  {cell:>width$}") };

@@ -22,9 +22,8 @@ const AFTER_HELP: &str = "\
 All three commands run in the disk, $QUOTAFS_DIR. The check gets the workload's standard output on its standard
 input and in the file $QUOTAFS_OUTPUT; after a power loss, only what was printed before it.
 
-sync(2) and syncfs(2) make nothing durable here. Use fsync(2), or run `quotafs sync \"$QUOTAFS_DIR\"`.
-
-Exit codes: 0 if every point passed, 1 if one failed, 2 if the sweep could not be run, 130 if interrupted.";
+Exit codes: 0 if every point passed, 1 if one failed, 2 if the sweep could not be run, 3 if no call got its fault,
+130 if interrupted.";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
@@ -35,7 +34,7 @@ pub(super) struct Sweep {
     /// A shell command that exits with 0 if the disk is as the workload promised
     #[arg(long, value_name = "COMMAND")]
     check: String,
-    /// The kinds of fault [default: all]
+    /// The kinds of fault [default: all but close]
     #[arg(long, value_delimiter = ',', ignore_case = true, value_name = "KINDS")]
     faults: Vec<Fault>,
     /// The durability model
@@ -59,6 +58,12 @@ pub(super) struct Sweep {
     /// The seed for the sample and for partial power losses
     #[arg(long, default_value_t = 0)]
     seed: u64,
+    /// The most crash states to check for one power loss [default: 200]
+    #[arg(long, value_name = "NUMBER")]
+    states: Option<NonZeroUsize>,
+    /// After each power loss, lose the power again at every change that the check makes, and check once more
+    #[arg(long)]
+    interrupt_recovery: bool,
     /// Run only this point, such as 12:eio
     #[arg(long, value_name = "POINT")]
     replay: Option<Point>,
@@ -104,6 +109,7 @@ impl Sweep {
         show::answer(json, &report, ToString::to_string)?;
         match (report.interrupted, report.passed()) {
             (true, _) => Err(Failure::Exit(130)),
+            (false, false) if report.is_inconclusive() => Err(Failure::Exit(3)),
             (false, false) => Err(Failure::Found),
             (false, true) => Ok(()),
         }
@@ -130,6 +136,8 @@ impl Sweep {
         sweep = with(sweep, self.jobs.map(usize::from), sweep::Sweep::jobs);
         sweep = with(sweep, self.timeout, sweep::Sweep::timeout);
         sweep = with(sweep, self.sample.map(usize::from), sweep::Sweep::sample);
+        sweep = with(sweep, self.states.map(usize::from), sweep::Sweep::states);
+        sweep = if self.interrupt_recovery { sweep.interrupt_recovery() } else { sweep };
         sweep = with(sweep, self.replay, sweep::Sweep::replay);
         with(sweep, self.save, sweep::Sweep::save_to).model(self.model).seed(self.seed)
     }

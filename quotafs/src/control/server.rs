@@ -193,10 +193,10 @@ impl Shared {
             }
             Request::SetLimits { path, limits } => json(self.volume.set_directory_limits(&path, limits)),
             Request::Verify => json(self.volume.verify()),
-            Request::AddFault { rule } => json(rule.check_can_fire().and_then(|()| self.faults.add(*rule))),
-            Request::ReplaceFaults { rules } => json(
-                rules.iter().try_for_each(Rule::check_can_fire).and_then(|()| self.faults.replace(rules)),
-            ),
+            Request::AddFault { rule } => json(rule.check_to_load().and_then(|()| self.faults.add(*rule))),
+            Request::ReplaceFaults { rules } => {
+                json(rules.iter().try_for_each(Rule::check_to_load).and_then(|()| self.faults.replace(rules)))
+            }
             Request::RemoveFault { name } if self.faults.remove(&name) => Ok(Value::Null),
             Request::RemoveFault { name } => Err(format!("there is no fault `{name}`")),
             Request::ClearFaults => {

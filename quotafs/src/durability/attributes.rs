@@ -1,8 +1,9 @@
 //! Owners, permissions, times and extended attributes as they were when they were last synced.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 use std::ffi::{OsStr, OsString};
+use std::hash::{Hash as _, Hasher};
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
@@ -67,6 +68,11 @@ impl Attributes {
         }
     }
 
+    /// Each inode with its durable attributes.
+    pub(super) fn take_all(&self) -> Vec<(Pin, Known)> {
+        self.unsynced.lock().drain().map(|(_, unsynced)| (unsynced.inode, unsynced.durable)).collect()
+    }
+
     /// Forget the inodes that are not left.
     pub(crate) fn retain(&self, is_left: impl Fn(InodeId) -> bool) {
         self.unsynced.lock().retain(|id, _| is_left(*id));
@@ -115,7 +121,12 @@ impl Known {
         Ok(Self { stat: fstat(inode)?, extended: extended(inode)? })
     }
 
-    fn is_like(&self, other: &Self) -> bool {
+    pub(super) fn hash_without_times(&self, hasher: &mut impl Hasher) {
+        (self.stat.st_uid, self.stat.st_gid, self.stat.st_mode, BTreeMap::from_iter(&self.extended))
+            .hash(hasher);
+    }
+
+    pub(super) fn is_like(&self, other: &Self) -> bool {
         let whose = |stat: &Stat| (stat.st_uid, stat.st_gid, stat.st_mode);
         whose(&self.stat) == whose(&other.stat) && self.extended == other.extended
     }

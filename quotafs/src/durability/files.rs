@@ -1,7 +1,7 @@
 //! The durable content of files that have changed since.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashMap, hash_map};
+use std::collections::{BTreeMap, BTreeSet, HashMap, hash_map};
 use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -29,11 +29,14 @@ pub(crate) struct Files {
 /// A file as of its last sync.
 #[derive(Debug)]
 pub(crate) struct Unsynced {
-    file: Pin,
+    pub(super) file: Pin,
     pub(super) size: u64,
     pub(super) allocated: Extents,
     /// The allocated blocks that have changed. Each continues with zeros.
     pub(super) blocks: BTreeMap<u64, Vec<u8>>,
+    /// The blocks that have changed, and the blocks at which a change began or ended.
+    written: Extents,
+    boundaries: BTreeSet<u64>,
     /// The least length since the sync.
     pub(super) shortest: u64,
     was_emptied: bool,
@@ -56,6 +59,7 @@ impl Files {
             hash_map::Entry::Vacant(unknown) => unknown.insert(Unsynced::new(open()?, extents)?),
         };
         unsynced.is_flushed = false;
+        unsynced.note_write(&bytes);
         let end = bytes.end.min(unsynced.size.next_multiple_of(BLOCK_BYTES));
         if end <= bytes.start {
             return Ok(());
@@ -130,6 +134,10 @@ impl Files {
         }
     }
 
+    pub(super) fn take_all(&self) -> Vec<Unsynced> {
+        self.unsynced.lock().drain().map(|(_, unsynced)| unsynced).collect()
+    }
+
     /// A file is being synced.
     pub(super) fn take(&self, id: InodeId) -> Option<Unsynced> {
         self.unsynced.lock().remove(&id)
@@ -141,6 +149,10 @@ impl Files {
         let mut all = self.unsynced.lock();
         if let Some(newer) = all.remove(&id) {
             older.shortest = older.shortest.min(newer.shortest);
+            older.boundaries.extend(newer.boundaries);
+            for run in newer.written.runs() {
+                older.written.insert(run.clone());
+            }
             for (block, data) in newer.blocks {
                 older.blocks.entry(block).or_insert(data);
             }
@@ -191,7 +203,7 @@ impl Files {
     /// Visit every changed file with the undo for its fate.
     pub(super) fn undo(
         &self,
-        fate: impl Fn(&OwnedFd) -> Fate,
+        fate: impl Fn(&OwnedFd) -> Fate<'static>,
         mut each: impl FnMut(InodeId, &OwnedFd, &Undo<'_>) -> Result<(), Errno>,
     ) -> Result<(), Errno> {
         let (unsynced, written_off) = (self.unsynced.lock(), self.written_off.lock());
@@ -219,10 +231,28 @@ impl Unsynced {
             size,
             allocated: extents.clone(),
             blocks: BTreeMap::new(),
+            written: Extents::default(),
+            boundaries: BTreeSet::new(),
             shortest: size,
             was_emptied: false,
             is_flushed: false,
         })
+    }
+
+    fn note_write(&mut self, bytes: &Range<u64>) {
+        // A truncation changes the durable bytes behind it.
+        let end = if bytes.end == u64::MAX { self.size } else { bytes.end };
+        if bytes.start < end {
+            let blocks = blocks_of(bytes.start, end - bytes.start);
+            self.boundaries.extend([blocks.start, blocks.end]);
+            self.written.insert(blocks);
+        }
+    }
+
+    /// The changed blocks in ascending order, divided wherever a write began or ended.
+    pub(super) fn writes(&self) -> impl Iterator<Item = Range<u64>> {
+        let ranges = self.boundaries.iter().zip(self.boundaries.iter().skip(1));
+        ranges.map(|(start, end)| *start..*end).filter(|blocks| self.written.contains(blocks.start))
     }
 
     /// Whether the length has changed since the sync.

@@ -4,16 +4,19 @@
 //! durable: of files the length and the blocks that are overwritten (`files`), of directories what a name
 //! stood for (`names`), of both their owners, permissions, times and extended attributes (`attributes`).
 //! A sync makes the present state the durable one, as far as the [`Model`] says. A
-//! [crash](crate::volume::Volume::crash) puts back what was taken down (`undo`, `reboot`).
+//! [crash](crate::volume::Volume::crash) puts back what was taken down (`undo`, `reboot`). A sweep instead takes a
+//! `snapshot`, and makes a copy of it for each subset of the `changes` that it tries.
 //!
 //! It costs one more read for each durable block that is overwritten, and the memory for these blocks.
 
 mod attributes;
+mod changes;
 mod files;
 mod model;
 mod names;
 mod pin;
 mod reboot;
+mod snapshot;
 mod undo;
 
 use std::os::fd::OwnedFd;
@@ -27,12 +30,14 @@ use serde::{Deserialize, Serialize};
 use crate::volume::InodeId;
 use attributes::Attributes;
 pub(crate) use attributes::Known;
+pub(crate) use changes::Subject;
 pub(crate) use files::Files;
 pub(crate) use model::Survivors;
 pub use model::{Model, Survives};
 use names::Names;
 pub(crate) use names::{Before, PreviousInode};
 pub(crate) use pin::Pin;
+pub(crate) use snapshot::Snapshot;
 
 /// Files that are not worth looking for those that are gone.
 const FILES_MIN: usize = 64;

@@ -1,5 +1,6 @@
 //! Decides which unsynced changes survive a power loss.
 
+use std::ops::Range;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -62,7 +63,7 @@ impl Model {
     }
 
     /// The outcome for the file at a path.
-    pub(super) fn fate(self, survivors: Survivors, path: &Path) -> Fate {
+    pub(super) fn fate(self, survivors: Survivors, path: &Path) -> Fate<'static> {
         let data = match survivors.data {
             Survives::SomeBlocks(seed) => {
                 Survives::SomeBlocks(random::seed_of(seed, &path.to_string_lossy()))
@@ -74,19 +75,30 @@ impl Model {
             Self::Ext4 if self.names(survivors) == Survives::Everything => Journal::Committed,
             Self::Ext4 => Journal::Lost,
         };
-        Fate { data, journal }
+        Fate { data: Data::Survives(data), journal }
     }
 }
 
 /// The outcome for one file's unsynced changes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Fate {
-    pub(super) data: Survives,
+pub(super) struct Fate<'a> {
+    pub(super) data: Data<'a>,
     pub(super) journal: Journal,
 }
 
+/// The part of a file's unsynced data that survives.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Data<'a> {
+    Survives(Survives),
+    /// All but these blocks, which are in ascending order.
+    Except {
+        blocks: &'a [Range<u64>],
+        is_inode_lost: bool,
+    },
+}
+
 /// The outcome for the running transaction, which holds lengths, allocations and attributes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Journal {
     /// The model has no journal.
     None,
@@ -94,22 +106,31 @@ pub(super) enum Journal {
     Lost,
 }
 
-impl Fate {
-    pub(super) const LOST: Self = Self { data: Survives::Nothing, journal: Journal::None };
+impl Fate<'_> {
+    pub(super) const LOST: Self = Self { data: Data::Survives(Survives::Nothing), journal: Journal::None };
 
     pub(super) fn keeps(self, block: u64) -> bool {
         match self.data {
-            Survives::Nothing => false,
-            Survives::SomeBlocks(seed) => random::share(seed, block) < 0.5,
-            Survives::Everything => true,
+            Data::Survives(Survives::Nothing) => false,
+            Data::Survives(Survives::SomeBlocks(seed)) => random::share(seed, block) < 0.5,
+            Data::Survives(Survives::Everything) => true,
+            Data::Except { blocks, .. } => {
+                let next = blocks.get(blocks.partition_point(|lost| lost.end <= block));
+                next.is_none_or(|lost| block < lost.start)
+            }
         }
+    }
+
+    pub(super) fn keeps_all_blocks(self) -> bool {
+        matches!(self.data, Data::Survives(Survives::Everything) | Data::Except { blocks: [], .. })
     }
 
     /// Without a journal, the inode is in a block of its own.
     pub(super) fn keeps_inode(self) -> bool {
-        match self.journal {
-            Journal::None => self.keeps(u64::MAX),
-            journal => journal == Journal::Committed,
+        match (self.journal, self.data) {
+            (Journal::None, Data::Except { is_inode_lost, .. }) => !is_inode_lost,
+            (Journal::None, Data::Survives(_)) => self.keeps(u64::MAX),
+            (journal, _) => journal == Journal::Committed,
         }
     }
 }

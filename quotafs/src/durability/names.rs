@@ -29,6 +29,14 @@ pub(crate) struct Before {
     pub(crate) previous: Option<PreviousInode>,
 }
 
+/// A name that is not durable, and the inode that it durably stands for.
+#[derive(Debug)]
+pub(super) struct UnsyncedName {
+    pub(super) directory: Pin,
+    pub(super) name: OsString,
+    pub(super) previous: Option<Pin>,
+}
+
 #[derive(Debug)]
 struct Changed {
     before: Before,
@@ -105,6 +113,21 @@ impl Names {
 
     pub(super) fn clear(&self) {
         *self.all.lock() = All::default();
+    }
+
+    /// Takes the changed names in the groups that are durable together, in the order of their last changes.
+    pub(super) fn take_groups(&self) -> Vec<Vec<UnsyncedName>> {
+        let mut all = std::mem::take(&mut *self.all.lock());
+        let mut groups = all.groups(all.changed.keys().cloned());
+        groups.sort_by_cached_key(|group| {
+            group.iter().filter_map(|name| Some(all.changed.get(name)?.last)).max()
+        });
+
+        let mut take = |name: Name| {
+            let Before { directory, previous } = all.changed.remove(&name)?.before;
+            Some(UnsyncedName { directory, name: name.1, previous: previous.map(|previous| previous.inode) })
+        };
+        groups.into_iter().map(|group| group.into_iter().filter_map(&mut take).collect()).collect()
     }
 
     /// Whether an inode has a name that is not durable.

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use rustix::fs::{FallocateFlags, fallocate, fstat, ftruncate};
 use rustix::io::{Errno, pread, pwrite};
 
-use super::Survives;
 use super::files::Unsynced;
 use super::model::{Fate, Journal};
 use crate::quota::{BLOCK_BYTES, Extents};
@@ -45,9 +44,9 @@ impl<'a> Undo<'a> {
     }
 
     /// Add the unsynced changes that `fate` does not keep.
-    pub(super) fn lose(&mut self, unsynced: &'a Unsynced, fate: Fate) -> Result<(), Errno> {
+    pub(super) fn lose(&mut self, unsynced: &'a Unsynced, fate: Fate<'_>) -> Result<(), Errno> {
         let is_committed = fate.journal == Journal::Committed;
-        if fate.keeps_inode() && (fate.data == Survives::Everything || is_committed && unsynced.is_flushed) {
+        if fate.keeps_inode() && (fate.keeps_all_blocks() || is_committed && unsynced.is_flushed) {
             return Ok(());
         }
         let is_truncated = unsynced.shortest < unsynced.size;

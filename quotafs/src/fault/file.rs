@@ -78,7 +78,7 @@ pub fn read(path: &Path) -> Result<Vec<Rule>, FileError> {
     for rule in file.fault {
         let is_twice = rules.iter().any(|other| other.name == rule.get_ref().name);
         let twice = || Err(RuleError::Twice(rule.get_ref().name.clone()));
-        if let Err(reason) = if is_twice { twice() } else { rule.get_ref().check_can_fire() } {
+        if let Err(reason) = if is_twice { twice() } else { rule.get_ref().check_to_load() } {
             let before = text.get(..rule.span().start).unwrap_or_default();
             return Err(FileError::Rule { path: path.to_owned(), line: before.lines().count() + 1, reason });
         }

@@ -262,6 +262,11 @@ impl Faults {
         self.shared.has_outage.store(true, Ordering::Release);
     }
 
+    /// Whether a rule's power loss is in force for any process.
+    pub(crate) fn has_outage(&self) -> bool {
+        self.shared.has_outage.load(Ordering::Acquire)
+    }
+
     /// Whether a call would change or sync the disk for a process that has lost its power.
     pub(crate) fn has_no_power(&self, call: &Call) -> bool {
         let covers =

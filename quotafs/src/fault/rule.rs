@@ -136,8 +136,17 @@ impl Rule {
         self
     }
 
+    /// The check of fault files and the control socket. They accept `probability = 0`, which turns a rule off.
+    pub(crate) fn check_to_load(&self) -> Result<(), RuleError> {
+        if self.is_turned_off() { self.check() } else { self.check_can_fire() }
+    }
+
+    pub(crate) fn is_turned_off(&self) -> bool {
+        self.only.probability == Some(0.0)
+    }
+
     /// Check that it is valid, and that some call can meet all of its conditions. Fault files and the control
-    /// socket refuse other rules; [`Faults::add`](super::Faults::add) only warns of those that cannot fire.
+    /// socket refuse other rules, unless their probability is 0. [`Faults::add`](super::Faults::add) only warns.
     pub fn check_can_fire(&self) -> Result<(), RuleError> {
         self.check()?;
         impossible::reason(self)

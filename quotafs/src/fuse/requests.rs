@@ -345,8 +345,12 @@ impl Filesystem for Server {
 
     fn flush(&self, request: &Request, number: INodeNo, fh: FileHandle, _: LockOwner, reply: ReplyEmpty) {
         let open = handle(fh);
-        self.serve(call(Operation::Flush, request), (inode(number), None), reply, move |volume| {
-            volume.flush(open)
+        self.fill(call(Operation::Flush, request), (inode(number), None), reply, move |volume, _, plan| {
+            // Only a sweep fails the writeback of a close.
+            match plan.and_then(Plan::failed_sync) {
+                Some(aftermath) => volume.fail_sync(open, aftermath),
+                None => volume.flush(open),
+            }
         });
     }
 

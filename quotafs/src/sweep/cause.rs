@@ -6,7 +6,6 @@ use super::child::Exit;
 use super::job::Trial;
 use super::point::Observed;
 use super::{Fault, Point};
-use crate::durability::{Survives, Survivors};
 use crate::fault::Operation;
 use crate::trace::Traced;
 
@@ -21,11 +20,11 @@ fn cause(path: impl Into<String>, text: impl Into<String>) -> Cause {
     Cause { path: path.into(), text: text.into() }
 }
 
-/// The cause of a failed trial. Power losses are tried from the mildest on, so `survivors` tells which kind
-/// of change must not be lost.
-pub(super) fn of(point: Point, survivors: Survivors, trial: &Trial) -> Cause {
-    let calls = &trial.history.calls;
-    let (before, after) = calls.split_at(trial.history.hit.unwrap_or(calls.len()).min(calls.len()));
+/// The cause of a failed trial. After a power loss, the trial has lost as few changes as the failure needs.
+pub(super) fn of(point: Point, trial: &Trial) -> Cause {
+    let history = trial.recovery.as_ref().unwrap_or(&trial.history);
+    let calls = &history.calls;
+    let (before, after) = calls.split_at(history.hit.unwrap_or(calls.len()).min(calls.len()));
     let hit = after.first().map(|call| &call.traced);
     if let Exit::TimedOut(_) = trial.workload {
         let (path, operation) =
@@ -33,8 +32,13 @@ pub(super) fn of(point: Point, survivors: Survivors, trial: &Trial) -> Cause {
         return cause(path, format!("the workload hangs after the fault `{}`{operation}", point.fault()));
     }
     match (point.fault(), hit) {
-        (Fault::PowerLoss, _) => power_loss(survivors, trial, before, after.first()),
-        (Fault::Full, Some(hit)) => {
+        (Fault::PowerLoss, _) if trial.recovery.is_some() => {
+            // A check acknowledges nothing.
+            let Cause { path, text } = power_loss(trial, before, None);
+            cause(path, format!("in the recovery, {text}"))
+        }
+        (Fault::PowerLoss, _) => power_loss(trial, before, after.first()),
+        (Fault::Full | Fault::ShortWrite, Some(hit)) => {
             let is_refused = |call: &&Traced| {
                 call.error.as_deref() == Some("ENOSPC")
                     || call.operation == Operation::Write && call.bytes < Some(call.length)
@@ -42,7 +46,7 @@ pub(super) fn of(point: Point, survivors: Survivors, trial: &Trial) -> Cause {
             let refused = after.iter().map(|call| &call.traced).find(is_refused).unwrap_or(hit);
             error(if refused.error.is_some() { "ENOSPC" } else { "a short count" }, refused, trial)
         }
-        (Fault::Eio, Some(hit)) => error("EIO", hit, trial),
+        (Fault::Eio | Fault::Close, Some(hit)) => error("EIO", hit, trial),
         (Fault::Fsync, Some(hit)) => {
             let is_retry = |call: &Observed| call.traced.operation.is_sync() && call.traced.path == hit.path;
             let text = match (after.iter().skip(1).any(is_retry), trial.workload) {
@@ -62,10 +66,12 @@ fn error(name: &str, call: &Traced, trial: &Trial) -> Cause {
         Exit::SUCCESS => "went unreported: the workload exited with 0",
         _ => "left a state that fails the check",
     };
-    cause(&call.path, format!("{name} from {} {outcome}", call.operation))
+    let operation =
+        if call.operation == Operation::Flush { "close".to_owned() } else { call.operation.to_string() };
+    cause(&call.path, format!("{name} from {operation} {outcome}"))
 }
 
-fn power_loss(survivors: Survivors, trial: &Trial, before: &[Observed], next: Option<&Observed>) -> Cause {
+fn power_loss(trial: &Trial, before: &[Observed], next: Option<&Observed>) -> Cause {
     let done: Vec<_> = before.iter().map(|call| &call.traced).filter(|call| call.error.is_none()).collect();
     let data = || unsynced_data(&done, trial.lost.files.iter().map(|(path, _)| path));
     let names = || unsynced_name(&done, &trial.lost.names);
@@ -73,17 +79,11 @@ fn power_loss(survivors: Survivors, trial: &Trial, before: &[Observed], next: Op
         let path = trial.lost.attributes.first()?;
         Some(cause(path.to_string_lossy(), "its owner, permissions or extended attributes were not synced"))
     };
-    let found = match (survivors.names, survivors.data) {
-        (Survives::Everything, Survives::Everything) => None,
-        (_, Survives::Everything) => names().or_else(data),
-        (_, Survives::SomeBlocks(_)) => data().or_else(names).map(|found| {
-            cause(
-                found.path,
-                "unsynced changes reached the disk out of order: a sync between them is missing",
-            )
-        }),
-        (_, Survives::Nothing) => data().or_else(attributes).or_else(names),
-    };
+    let mut found = data().or_else(attributes).or_else(names);
+    if let Some(found) = found.as_mut().filter(|_| trial.is_reordered) {
+        found.text =
+            "unsynced changes reached the disk out of order: a sync between them is missing".to_owned();
+    }
     found.unwrap_or_else(|| not_atomic(before, next))
 }
 

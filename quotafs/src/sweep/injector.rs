@@ -1,5 +1,6 @@
 //! Numbers a workload's calls, and injects the fault of one point.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use parking_lot::Mutex;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::point::{Fault, Observed, Point};
+use super::point::{Fault, Observed, Point, adds_name};
 use crate::durability::Model;
 use crate::fault::{Aftermath, Call, Effect, ErrorNumber, Operation, Subject, When};
 use crate::trace::{Observer, Traced};
@@ -30,6 +31,8 @@ struct State {
     is_off: bool,
     /// The workload's process group, while its leader is not reaped.
     group: Option<Pid>,
+    /// The files that each process has written since their last sync or close.
+    unflushed: HashSet<(String, u32)>,
 }
 
 /// The calls of one run.
@@ -62,14 +65,64 @@ impl Injector {
         std::mem::take(&mut self.state.lock().history)
     }
 
+    /// Handles `sync(2)` and `syncfs(2)`. The power can be lost before them.
+    pub(super) fn sync_all(&self, process: u32) {
+        let mut traced = Traced {
+            number: 0,
+            time_us: 0,
+            process,
+            program: String::from_utf8_lossy(&crate::process::name(process).unwrap_or_default()).into_owned(),
+            operation: Operation::Fsyncdir,
+            path: "*".to_owned(),
+            other_path: None,
+            offset: 0,
+            length: 0,
+            bytes: None,
+            error: None,
+        };
+        let mut state = self.state.lock();
+        let is_refused = state.is_off || self.observe(&mut traced, 0, true, &mut state).is_some();
+        state.unflushed.clear();
+        drop(state);
+        if !is_refused && let Err(error) = self.volume.sync_all() {
+            tracing::warn!(%error, "cannot sync the disk");
+        }
+    }
+
+    /// Numbers a call, and returns its fault.
+    fn observe(
+        &self,
+        traced: &mut Traced,
+        file_bytes: u64,
+        is_sync_of_all: bool,
+        state: &mut State,
+    ) -> Option<Effect> {
+        let index = state.history.calls.len();
+        traced.number = index as u64 + 1;
+        let output_bytes = self.output.metadata().map_or(0, |output| output.len());
+        let call = Observed { traced: traced.clone(), file_bytes, output_bytes, is_sync_of_all };
+
+        // A run that differs from the recording gets the fault at the next call that can have it.
+        let is_due = |point: &Point| traced.number >= point.call && point.fault.suits(&call, self.model);
+        let due = self.point.filter(|point| state.history.hit.is_none() && is_due(point));
+        let effect = due.and_then(|point| {
+            state.history.hit = Some(index);
+            self.inject(point.fault, &call, state)
+        });
+        state.history.calls.push(call);
+        effect
+    }
+
     fn inject(&self, fault: Fault, call: &Observed, state: &mut State) -> Option<Effect> {
         state.is_off = matches!(fault, Fault::PowerLoss | Fault::TornWrite);
         state.kill_if_off();
         match fault {
             Fault::Full => {
                 self.volume.leave_no_space();
-                None
+                adds_name(call.traced.operation).then_some(Effect::Errno(ErrorNumber(Errno::NOSPC)))
             }
+            Fault::ShortWrite => call.short_length().map(Effect::ShortBytes),
+            Fault::Close => Some(Effect::FailedSync(Aftermath::Dropped)),
             Fault::Fsync if call.traced.operation != Operation::Fsyncdir => {
                 Some(Effect::FailedSync(Aftermath::Clean))
             }
@@ -80,6 +133,18 @@ impl Injector {
 }
 
 impl State {
+    /// Follows the writes that a close could fail to write back. Returns whether the call counts: a close does only
+    /// if it has such writes.
+    fn follow_writes(&mut self, Traced { operation, path, process, .. }: &Traced) -> bool {
+        match operation {
+            Operation::Flush => return self.unflushed.remove(&(path.clone(), *process)),
+            Operation::Write => drop(self.unflushed.insert((path.clone(), *process))),
+            Operation::Fsync | Operation::Fdatasync => self.unflushed.retain(|(written, _)| written != path),
+            _ => {}
+        }
+        true
+    }
+
     fn kill_if_off(&self) {
         if let Some(group) = self.group.filter(|_| self.is_off) {
             // It may have exited by itself.
@@ -93,35 +158,33 @@ impl Observer for Injector {
         call.changes
             || call.operation.is_sync()
             || matches!(call.operation, Operation::Open | Operation::Read)
+            // A local filesystem writes nothing back at a close.
+            || (call.operation == Operation::Flush && self.model == Model::Posix)
     }
 
     fn before(&self, operation: &mut Traced, subject: &dyn Subject) -> Vec<(Effect, When)> {
         let file = (operation.operation == Operation::Write).then(|| subject.file()).flatten();
         let mut state = self.state.lock();
+        if !state.follow_writes(operation) {
+            return Vec::new();
+        }
         if state.is_off {
             return vec![(EIO, When::Before)];
         }
-        let index = state.history.calls.len();
-        operation.number = index as u64 + 1;
-        let call = Observed {
-            traced: operation.clone(),
-            file_bytes: file.map_or(0, |(_, bytes)| bytes),
-            output_bytes: self.output.metadata().map_or(0, |output| output.len()),
-        };
-        // A run that differs from the recording gets the fault at the next call that can have it.
-        let is_due = |point: &Point| operation.number >= point.call && point.fault.suits(&call, self.model);
-        let due = self.point.filter(|point| state.history.hit.is_none() && is_due(point));
-        let effect = due.and_then(|point| {
-            state.history.hit = Some(index);
-            self.inject(point.fault, &call, &mut state)
-        });
-        state.history.calls.push(call);
+
+        let effect = self.observe(operation, file.map_or(0, |(_, bytes)| bytes), false, &mut state);
         effect.map(|effect| (effect, When::Before)).into_iter().collect()
     }
 
     fn after(&self, operation: Traced) {
         let index = operation.number.checked_sub(1).and_then(|index| usize::try_from(index).ok());
         let mut state = self.state.lock();
+        if index.is_some()
+            && index == state.history.hit
+            && self.point.is_some_and(|it| it.fault == Fault::ShortWrite)
+        {
+            self.volume.leave_no_space();
+        }
         if let Some(call) = index.and_then(|index| state.history.calls.get_mut(index)) {
             call.traced = operation;
         }

@@ -3,9 +3,10 @@
 //! The mount stays and its content is replaced, which is faster than mounting. Each job runs the setup on its
 //! own disk, so absolute paths in the data stay valid.
 
+use std::cell::Cell;
 use std::fs::{self, File};
+use std::hash::BuildHasher as _;
 use std::io::{self, Write};
-use std::os::unix::ffi::OsStrExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -17,10 +18,11 @@ use super::injector::{History, Injector};
 use super::step::{Action, Context};
 use super::{Error, Fault, Point, Step, Sweep, tree};
 use crate::control::socket_of;
-use crate::durability::{Loss, Survives, Survivors};
+use crate::durability::{Loss, Snapshot, Survives, Survivors};
 use crate::fault::{Faults, Operation};
+use crate::sync_calls::SyncCalls;
 use crate::volume::Volume;
-use crate::watched::{DIRECTORY_VARIABLE, Watched};
+use crate::watched::Watched;
 
 /// A run restarts the volume up to twice, and inode numbers repeat after 256 restarts.
 const RUNS_PER_MOUNT: usize = 100;
@@ -43,6 +45,21 @@ pub(super) struct Job<'a> {
     disk: Option<Watched>,
     runs: usize,
     pub(super) timeout: Duration,
+    /// Whether the check consumes something that the workload leaves outside the disk. The workload then runs again
+    /// before each check.
+    pub(super) repeats_workload: bool,
+    has_checked_since_workload: bool,
+    /// Whether a command's `sync(2)` could not be watched.
+    pub(super) misses_sync_calls: Cell<bool>,
+}
+
+/// The disk at a power loss.
+#[derive(Debug)]
+pub(super) struct Crash {
+    pub(super) snapshot: Snapshot,
+    /// Whether it is the second power loss, which has cut the check short.
+    pub(super) is_in_recovery: bool,
+    _directory: tempfile::TempDir,
 }
 
 /// The result of one run.
@@ -50,14 +67,21 @@ pub(super) struct Job<'a> {
 pub(super) struct Trial {
     pub(super) history: History,
     pub(super) workload: Exit,
-    /// The changes that were not durable when the power was lost, and those of them that were lost.
-    pub(super) unsynced: Loss,
+    output: Vec<u8>,
+    /// The changes that a failing power loss has lost, and whether they are only some of one file's.
     pub(super) lost: Loss,
+    pub(super) is_reordered: bool,
+    /// The calls of the check, if the failure followed a second power loss during it.
+    pub(super) recovery: Option<History>,
     /// `None` if the workload timed out.
     pub(super) check: Option<Exit>,
 }
 
 impl Trial {
+    pub(super) fn output_hash(&self) -> u64 {
+        foldhash::quality::FixedState::default().hash_one(&self.output)
+    }
+
     pub(super) fn has_passed(&self) -> bool {
         self.check == Some(Exit::SUCCESS)
     }
@@ -76,7 +100,17 @@ impl<'a> Job<'a> {
         for name in ["backing", "mount", "initial", "run/disk"] {
             fs::create_dir_all(home.join(name))?;
         }
-        let mut job = Self { sweep, number, home, disk: None, runs: 0, timeout };
+        let mut job = Self {
+            sweep,
+            number,
+            home,
+            disk: None,
+            runs: 0,
+            timeout,
+            repeats_workload: false,
+            has_checked_since_workload: false,
+            misses_sync_calls: Cell::new(false),
+        };
         job.mount()?;
         if let Some(setup) = &sweep.setup {
             let output = job.create(OUTPUT)?;
@@ -124,17 +158,12 @@ impl<'a> Job<'a> {
         String::from_utf8_lossy(tail).trim_end().to_owned()
     }
 
-    /// Run the workload on the initial state with a fault, and then the check. `survivors` applies to the
-    /// power loss of [`Fault::PowerLoss`].
-    pub(super) fn run(&mut self, point: Option<Point>, survivors: Survivors) -> Result<Trial, Error> {
-        self.reset()?;
-        let (history, workload) = self.run_workload(point)?;
-        let mut trial =
-            Trial { history, workload, unsynced: Loss::default(), lost: Loss::default(), check: None };
+    /// Run the workload on the initial state with a fault that leaves one state, and then the check.
+    pub(super) fn run(&mut self, point: Option<Point>) -> Result<Trial, Error> {
+        let mut trial = self.run_workload(point)?;
         let mount = &self.disk()?.mount;
         let hit = trial.history.hit().map(|call| call.traced.operation);
         let survivors = match (point.map(Point::fault), hit) {
-            (Some(Fault::PowerLoss), _) => Some(survivors),
             // Only the changes that the failed sync was for are lost, so that it alone is the cause.
             (Some(Fault::Fsync), Some(Operation::Fsyncdir)) => {
                 Some(Survivors { names: Survives::Nothing, data: Survives::Everything })
@@ -143,58 +172,140 @@ impl<'a> Job<'a> {
             _ => None,
         };
         if let Some(survivors) = survivors {
-            trial.unsynced = mount.volume().unsynced().map_err(io::Error::other)?;
-            trial.lost = mount.kernel().crash(survivors).map_err(io::Error::other)?;
+            mount.kernel().crash(survivors).map_err(io::Error::other)?;
         }
         mount.faults().clear();
         mount.volume().set_limits(self.sweep.limits)?;
+
         // The check may repair the disk.
-        tree::empty(&self.path(DISK))?;
-        tree::copy(&self.home.join("backing"), &self.path(DISK))?;
-        let output = self.create(CHECK_OUTPUT)?;
-        if !matches!(workload, Exit::TimedOut(_)) {
-            let describe = |command: &mut Command| self.describe_run(command, point, workload);
-            trial.check = Some(self.execute(&self.sweep.check, point, (&output, &output), describe, None)?);
+        self.keep_disk()?;
+        if !matches!(trial.workload, Exit::TimedOut(_)) {
+            trial.check = Some(self.check(point, trial.workload, None)?);
         }
         Ok(trial)
     }
 
-    fn reset(&mut self) -> Result<(), Error> {
+    /// Whether the check of a run without a fault passes once more on the same disk.
+    pub(super) fn is_check_repeatable(&mut self) -> Result<bool, Error> {
+        let kept = self.path(DISK);
+        self.load(|backing| tree::copy(&kept, backing))?;
+        Ok(self.check(None, Exit::SUCCESS, None)? == Exit::SUCCESS)
+    }
+
+    /// Run the workload on the initial state until the power is lost.
+    pub(super) fn run_until_power_loss(&mut self, point: Point) -> Result<(Trial, Crash), Error> {
+        let trial = self.run_workload(Some(point))?;
+        if matches!(trial.workload, Exit::TimedOut(_)) {
+            self.keep_disk()?;
+        }
+        Ok((trial, self.take_crash(false)?))
+    }
+
+    pub(super) fn take_crash(&self, is_in_recovery: bool) -> io::Result<Crash> {
+        let directory = tempfile::Builder::new().prefix("crash-").tempdir_in(&self.home)?;
+        let snapshot = self.disk()?.mount.volume().take_snapshot(directory.path())?;
+        Ok(Crash { snapshot, is_in_recovery, _directory: directory })
+    }
+
+    /// Run the check on a crash state. `cut` is a second power loss. The history is empty unless the sweep has those.
+    pub(super) fn check_state(
+        &mut self,
+        point: Point,
+        trial: &Trial,
+        crash: &Crash,
+        lost: &[bool],
+        cut: Option<Point>,
+    ) -> Result<(Exit, History), Error> {
+        if std::mem::replace(&mut self.has_checked_since_workload, true) && self.repeats_workload {
+            self.run_workload(Some(point))?;
+            self.has_checked_since_workload = true;
+            for name in [OUTPUT, OUTPUT_BEFORE_FAULT] {
+                self.create(name)?.write_all(&trial.output)?;
+            }
+        }
+        self.load(|backing| crash.snapshot.make(lost, backing))?;
+
+        let is_observed = self.sweep.interrupts_recovery && !crash.is_in_recovery;
+        let injector = is_observed.then(|| self.injector(cut, CHECK_OUTPUT)).transpose()?;
+        let exit = self.check(Some(point), trial.workload, injector.as_ref())?;
+        Ok((exit, injector.map(|injector| injector.take_history()).unwrap_or_default()))
+    }
+
+    /// Keep a crash state as the disk that the check found.
+    pub(super) fn keep_state(&self, crash: &Crash, lost: &[bool]) -> io::Result<()> {
+        tree::empty(&self.path(DISK))?;
+        crash.snapshot.make(lost, &self.path(DISK))
+    }
+
+    fn keep_disk(&self) -> io::Result<()> {
+        tree::empty(&self.path(DISK))?;
+        tree::copy(&self.home.join("backing"), &self.path(DISK))
+    }
+
+    /// Replace the disk's content with what `fill` puts into the empty backing directory.
+    fn load(&mut self, fill: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), Error> {
         self.runs += 1;
         if self.runs.is_multiple_of(RUNS_PER_MOUNT) {
             self.mount()?;
         }
-        let (mount, backing) = (&self.disk()?.mount, self.home.join("backing"));
+        let mount = &self.disk()?.mount;
+        let backing = self.home.join("backing");
         mount.faults().clear();
         mount.volume().set_limits(self.sweep.limits)?;
-        let replace =
-            || tree::empty(&backing).and_then(|()| tree::copy(&self.home.join("initial"), &backing));
-        Ok(mount.kernel().reload(replace)?)
+        Ok(mount.kernel().reload(|| tree::empty(&backing).and_then(|()| fill(&backing)))?)
     }
 
-    fn run_workload(&self, point: Option<Point>) -> io::Result<(History, Exit)> {
-        let mount = &self.disk()?.mount;
-        let (output, errors) = (self.create(OUTPUT)?, self.create(ERRORS)?);
-        let injector =
-            Arc::new(Injector::new(point, self.sweep.model, mount.volume().clone(), output.try_clone()?));
-        let subscription = mount.kernel().observers.add(injector.clone());
+    fn injector(&self, point: Option<Point>, output: &str) -> io::Result<Arc<Injector>> {
+        let volume = self.disk()?.mount.volume().clone();
+        Ok(Arc::new(Injector::new(point, self.sweep.model, volume, self.create(output)?)))
+    }
+
+    fn run_workload(&mut self, point: Option<Point>) -> Result<Trial, Error> {
+        let initial = self.home.join("initial");
+        self.load(|backing| tree::copy(&initial, backing))?;
+        self.has_checked_since_workload = false;
+        self.create(CHECK_OUTPUT)?;
+
+        let output = self.create(OUTPUT)?;
+        let errors = self.create(ERRORS)?;
+        let injector = self.injector(point, OUTPUT)?;
         let input = |command: &mut Command| {
             if let Some(input) = &self.sweep.input {
                 command.stdin(File::open(input)?);
             }
             Ok(())
         };
-        let exit = self.execute(&self.sweep.workload, None, (&output, &errors), input, Some(&injector))?;
-        drop(subscription);
+        let workload =
+            self.execute(&self.sweep.workload, None, (&output, &errors), input, Some(&injector))?;
 
         let history = injector.take_history();
         let before_fault = history.hit().map_or(u64::MAX, |call| call.output_bytes);
-        let mut before = io::Read::take(File::open(self.path(OUTPUT))?, before_fault);
-        let length = io::copy(&mut before, &mut self.create(OUTPUT_BEFORE_FAULT)?)?;
+        let mut before = Vec::new();
+        io::copy(&mut io::Read::take(File::open(self.path(OUTPUT))?, before_fault), &mut before)?;
+        self.create(OUTPUT_BEFORE_FAULT)?.write_all(&before)?;
         if point.is_some_and(|point| matches!(point.fault(), Fault::PowerLoss | Fault::TornWrite)) {
-            output.set_len(length)?;
+            output.set_len(before.len() as u64)?;
         }
-        Ok((history, exit))
+        Ok(Trial {
+            history,
+            workload,
+            output: before,
+            lost: Loss::default(),
+            is_reordered: false,
+            recovery: None,
+            check: None,
+        })
+    }
+
+    fn check(
+        &self,
+        point: Option<Point>,
+        workload: Exit,
+        injector: Option<&Arc<Injector>>,
+    ) -> io::Result<Exit> {
+        let output = self.create(CHECK_OUTPUT)?;
+        let describe = |command: &mut Command| self.describe_run(command, point, workload);
+        self.execute(&self.sweep.check, point, (&output, &output), describe, injector)
     }
 
     /// Tell a check about the run that it checks.
@@ -216,10 +327,11 @@ impl<'a> Job<'a> {
         point: Option<Point>,
         (output, mut errors): (&File, &File),
         prepare: impl FnOnce(&mut Command) -> io::Result<()>,
-        injector: Option<&Injector>,
+        injector: Option<&Arc<Injector>>,
     ) -> io::Result<Exit> {
         let disk = self.disk()?;
         let directory = disk.mount.path();
+        let _subscription = injector.map(|injector| disk.mount.kernel().observers.add(injector.clone()));
         if let Action::Function(function) = &step.0 {
             let context = Context { directory, printed: output, workload_output: &self.path(OUTPUT), point };
             let error = match catch_unwind(AssertUnwindSafe(|| function(&context))) {
@@ -242,17 +354,30 @@ impl<'a> Job<'a> {
         command.env("QUOTAFS_JOB", self.number.to_string()).env("PYTHONUNBUFFERED", "1");
         disk.export(directory, &mut command);
         prepare(&mut command)?;
-        let marker = [DIRECTORY_VARIABLE.as_bytes(), b"=", directory.as_os_str().as_bytes()].concat();
+
+        let sync_calls = injector.map(Arc::downgrade).map(|injector| {
+            let sync_all = move |process| injector.upgrade().into_iter().for_each(|it| it.sync_all(process));
+            SyncCalls::watch(&mut command, directory, sync_all)
+        });
+        let sync_calls = sync_calls.transpose()?;
         let watch = |group| injector.into_iter().for_each(|injector| injector.watch(group));
-        child::run(&mut command, &marker, (self.timeout, &self.sweep.stop), &watch)
+        let exit = child::run(&mut command, (self.timeout, &self.sweep.stop), &watch)?;
+        if sync_calls.is_some_and(|calls| calls.is_unseen()) {
+            self.misses_sync_calls.set(true);
+        }
+        Ok(exit)
     }
 
     /// Move the description of the last run to a new directory on the same filesystem.
     pub(super) fn save(&self, trial: &Trial, to: &Path) -> io::Result<()> {
         let mut trace = io::BufWriter::new(self.create(TRACE)?);
-        for (index, call) in trial.history.calls.iter().enumerate() {
-            let mark = if trial.history.hit == Some(index) { "  <- fault" } else { "" };
-            writeln!(trace, "{}{mark}", call.traced)?;
+        for (heading, history) in [("", Some(&trial.history)), ("the check:\n", trial.recovery.as_ref())] {
+            let Some(history) = history else { continue };
+            write!(trace, "{heading}")?;
+            for (index, call) in history.calls.iter().enumerate() {
+                let mark = if history.hit == Some(index) { "  <- fault" } else { "" };
+                writeln!(trace, "{}{mark}", call.traced)?;
+            }
         }
         trace.flush()?;
         fs::rename(self.home.join("run"), to)?;

@@ -28,11 +28,15 @@ impl Report {
             format!("<testcase classname=\"quotafs.{}\" name=\"{name}\">{body}</testcase>\n", point.fault())
         };
         let mut cases: String = self.points.iter().map(case).collect();
-        if self.interrupted {
-            cases += "<testcase classname=\"quotafs\" name=\"sweep\"><error message=\"interrupted\"/></testcase>\n";
+        let has_error = self.interrupted || self.is_inconclusive();
+        if has_error {
+            let message = if self.interrupted { "interrupted" } else { "no call got its fault" };
+            cases += &format!(
+                "<testcase classname=\"quotafs\" name=\"sweep\"><error message=\"{message}\"/></testcase>\n"
+            );
         }
         let (errors, failed, skipped) =
-            (usize::from(self.interrupted), self.count(Outcome::Failed), self.count(Outcome::NotReached));
+            (usize::from(has_error), self.count(Outcome::Failed), self.count(Outcome::NotReached));
         format!(
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"quotafs sweep\" \
              tests=\"{}\" failures=\"{failed}\" errors=\"{errors}\" skipped=\"{skipped}\" time=\"{:.3}\">\n\

@@ -20,14 +20,17 @@
 
 mod cause;
 mod child;
+mod explore;
 mod injector;
 mod job;
 mod junit;
 mod point;
+mod reaper;
 mod recording;
 mod report;
 mod runner;
 mod save;
+mod states;
 mod step;
 mod tree;
 
@@ -43,6 +46,9 @@ pub use step::{Context, Step, StepResult};
 
 use crate::durability::Model;
 use crate::quota::{Limits, LimitsError};
+
+/// The most crash states of one power loss, unless [`Sweep::states`] sets another limit.
+const DEFAULT_STATES: usize = 200;
 
 /// The reason why a sweep has no result.
 #[derive(Debug, thiserror::Error)]
@@ -125,6 +131,8 @@ pub struct Sweep {
     timeout: Option<Duration>,
     sample: Option<usize>,
     seed: u64,
+    states: usize,
+    interrupts_recovery: bool,
     replay: Option<Point>,
     save_to: Option<PathBuf>,
     stop: Arc<AtomicBool>,
@@ -134,7 +142,7 @@ pub struct Sweep {
 }
 
 impl Sweep {
-    /// A sweep with every kind of fault. `check` runs after each run of `workload`, and fails if the disk is
+    /// A sweep with every kind of fault but [`Fault::Close`]. `check` runs after each run of `workload`, and fails if the disk is
     /// not as the workload promised.
     pub fn new(workload: Step, check: Step) -> Self {
         Self {
@@ -142,13 +150,15 @@ impl Sweep {
             workload,
             check,
             input: None,
-            faults: Fault::ALL.to_vec(),
+            faults: Fault::ALL.iter().copied().filter(|fault| *fault != Fault::Close).collect(),
             model: Model::default(),
             limits: Limits::default(),
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             timeout: None,
             sample: None,
             seed: 0,
+            states: DEFAULT_STATES,
+            interrupts_recovery: false,
             replay: None,
             save_to: None,
             stop: Arc::default(),
@@ -200,6 +210,16 @@ impl Sweep {
     /// The seed of the sample and of partial power losses.
     pub fn seed(self, seed: u64) -> Self {
         Self { seed, ..self }
+    }
+
+    /// The most crash states that are checked for one power loss; by default, 200.
+    pub fn states(self, states: usize) -> Self {
+        Self { states, ..self }
+    }
+
+    /// After each power loss, lose the power again at every change that the check makes, and run the check once more.
+    pub fn interrupt_recovery(self) -> Self {
+        Self { interrupts_recovery: true, ..self }
     }
 
     /// Run only this point.

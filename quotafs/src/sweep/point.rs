@@ -8,6 +8,7 @@ use serde::{Serialize, Serializer};
 
 use crate::durability::Model;
 use crate::fault::{Operation, random};
+use crate::quota::BLOCK_BYTES;
 use crate::trace::Traced;
 
 const SECTOR_BYTES: u64 = 512;
@@ -31,24 +32,47 @@ pub enum Fault {
     /// The power is lost in the middle of this write
     #[value(alias = "torn", alias = "torn_write")]
     TornWrite,
+    /// The disk fills in the middle of this write, which returns a short count
+    #[value(alias = "short", alias = "short_write")]
+    ShortWrite,
+    /// This close fails with EIO and the file's unsynced data is lost, as on NFS
+    Close,
 }
 
 impl Fault {
     /// All kinds.
-    pub const ALL: &[Self] = &[Self::Full, Self::Eio, Self::Fsync, Self::PowerLoss, Self::TornWrite];
+    pub const ALL: &[Self] = &[
+        Self::Full,
+        Self::Eio,
+        Self::Fsync,
+        Self::PowerLoss,
+        Self::TornWrite,
+        Self::ShortWrite,
+        Self::Close,
+    ];
 
     pub(super) fn suits(self, call: &Observed, model: Model) -> bool {
-        use Operation::{CopyFileRange, Fallocate, Write};
+        use Operation::{CopyFileRange, Fallocate, Flush, Write};
         let operation = call.traced.operation;
         match self {
-            Self::Full => matches!(operation, Write | CopyFileRange | Fallocate),
-            Self::Eio => true,
-            Self::Fsync => operation.is_sync(),
+            _ if operation == Flush => self == Self::Close,
             // Before any other call, the disk is as it is before the next change.
             Self::PowerLoss => operation.changes() || operation.is_sync(),
+            _ if call.is_sync_of_all => false,
+            Self::Full => matches!(operation, Write | CopyFileRange | Fallocate) || adds_name(operation),
+            Self::Eio => true,
+            Self::Fsync => operation.is_sync(),
             Self::TornWrite => call.torn_length(model).is_some(),
+            Self::ShortWrite => call.short_length().is_some(),
+            Self::Close => false,
         }
     }
+}
+
+/// Whether the operation adds a directory entry, which can need a block.
+pub(super) fn adds_name(operation: Operation) -> bool {
+    use Operation::{Create, Link, Mkdir, Mknod, Rename, Symlink};
+    matches!(operation, Create | Link | Mkdir | Mknod | Rename | Symlink)
 }
 
 impl fmt::Display for Fault {
@@ -65,9 +89,19 @@ pub(super) struct Observed {
     pub(super) file_bytes: u64,
     /// The length of the workload's output before the call.
     pub(super) output_bytes: u64,
+    /// Whether it is `sync(2)` or `syncfs(2)`, which is traced as a sync of the directory `*`.
+    pub(super) is_sync_of_all: bool,
 }
 
 impl Observed {
+    /// The part of a write that fits if the disk fills during it: about half of its new blocks, and at least one.
+    pub(super) fn short_length(&self) -> Option<u64> {
+        let Traced { operation: Operation::Write, offset, length, .. } = self.traced else { return None };
+        let first_new = self.file_bytes.div_ceil(BLOCK_BYTES).max(offset / BLOCK_BYTES);
+        let new_blocks = (offset + length).div_ceil(BLOCK_BYTES).saturating_sub(first_new);
+        (new_blocks > 1).then(|| (first_new + new_blocks / 2) * BLOCK_BYTES - offset)
+    }
+
     /// The part of a write that reaches the disk when it is torn. A sector is overwritten as a whole, but
     /// POSIX lets an append stop at any byte.
     pub(super) fn torn_length(&self, model: Model) -> Option<u64> {

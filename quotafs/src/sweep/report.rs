@@ -25,8 +25,12 @@ pub struct Report {
     pub calls: usize,
     /// The points that the workload has, including those that were not run.
     pub total_points: usize,
-    /// The runs of the workload with a fault. A power loss takes several.
+    /// The runs of the check after a fault. A power loss takes one for each state that was not checked before.
     pub runs: usize,
+    /// The crash states that were checked, including those that were identical to an earlier one.
+    pub crash_states: u64,
+    /// The combinations of unsynced changes at the power losses that were run. It saturates.
+    pub total_crash_states: u64,
     /// The time that the sweep took.
     pub seconds: f64,
     /// Whether it was stopped before all chosen points were run.
@@ -85,9 +89,17 @@ pub struct Failure {
 }
 
 impl Report {
-    /// Whether the sweep was completed without a failure.
+    /// Whether the sweep was completed without a failure, and is not [inconclusive](Self::is_inconclusive).
     pub fn passed(&self) -> bool {
-        self.failures.is_empty() && !self.interrupted
+        self.failures.is_empty() && !self.interrupted && !self.is_inconclusive()
+    }
+
+    /// Whether nothing failed because no call got its fault, as with a workload that does its work only once.
+    pub fn is_inconclusive(&self) -> bool {
+        let mut at_calls = self.points.iter().filter(|result| result.point.call().is_some()).peekable();
+        self.failures.is_empty()
+            && at_calls.peek().is_some()
+            && at_calls.all(|result| result.outcome == Outcome::NotReached)
     }
 
     pub(super) fn count(&self, outcome: Outcome) -> usize {
@@ -125,16 +137,22 @@ impl fmt::Display for Report {
             if points().next().is_some() {
                 writeln!(
                     formatter,
-                    "{:<10} {:>6} points {failed:>6} failed",
+                    "{:<11} {:>6} points {failed:>6} failed",
                     fault.to_string(),
                     points().count()
                 )?;
             }
         }
+        match self.total_crash_states {
+            0 => {}
+            u64::MAX => writeln!(formatter, "{} of over 2^64 crash states checked", self.crash_states)?,
+            total => writeln!(formatter, "{} of {total} crash states checked", self.crash_states)?,
+        }
         self.notes.iter().try_for_each(|note| writeln!(formatter, "note: {note}"))?;
         self.warnings.iter().try_for_each(|warning| writeln!(formatter, "warning: {warning}"))?;
         let verdict = match (self.interrupted, self.count(Outcome::Failed)) {
             (true, failed) => format!("INTERRUPTED, {failed} failed"),
+            (false, 0) if self.is_inconclusive() => "INCONCLUSIVE, no call got its fault".to_owned(),
             (false, 0) => "passed".to_owned(),
             (false, failed) => format!("FAILED at {failed}"),
         };

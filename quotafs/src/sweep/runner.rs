@@ -9,21 +9,19 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::child::Exit;
+use super::explore::{Counts, Explorer, Verdicts};
+use super::injector::History;
 use super::job::{CHECK_OUTPUT, ERRORS, Job, OUTPUT, Trial};
 use super::recording::Recording;
 use super::{Error, Failure, Fault, Outcome, Point, PointResult, Progress, Report, Sweep, cause, save, tree};
-use crate::durability::Survives::{Everything, Nothing, SomeBlocks};
-use crate::durability::{Loss, Survivors};
-use crate::fault::random;
+use crate::durability::Loss;
+use crate::sync_calls;
 
 /// Without a timeout of the user's: the limit for the setup and the recording, and the factor and the minimum
 /// by which the limit for the other runs follows from the recording.
 const RECORDING_TIMEOUT: Duration = Duration::from_secs(600);
 const TIMEOUT_FACTOR: u32 = 20;
 const TIMEOUT_MIN: Duration = Duration::from_secs(30);
-
-const SYNC_NOTE: &str = "Linux does not pass sync(2) and syncfs(2) on to this filesystem, so they make nothing \
-                         durable here. A workload that relies on them must run `quotafs sync \"$QUOTAFS_DIR\"`.";
 
 struct Runner<'a> {
     sweep: &'a Sweep,
@@ -33,6 +31,7 @@ struct Runner<'a> {
     next: AtomicUsize,
     has_error: AtomicBool,
     results: Mutex<Results>,
+    verdicts: Verdicts,
 }
 
 #[derive(Default)]
@@ -41,7 +40,7 @@ struct Results {
     failed: usize,
     /// By the pattern of the cause's path, and its text.
     failures: BTreeMap<(String, String), Failure>,
-    runs: usize,
+    counts: Counts,
     /// The points whose run differed from the recording before the fault.
     diverged: usize,
 }
@@ -64,14 +63,15 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
     if points.is_empty() {
         return Err(Error::NoPoints);
     }
-    let (next, has_error, results) = Default::default();
-    let runner = Runner { sweep, work: &work, recording, points, next, has_error, results };
+    let misses_sync_calls = job.misses_sync_calls.get() || sweep.workload.words().is_none();
+    let (next, has_error, results, verdicts) = Default::default();
+    let runner = Runner { sweep, work: &work, recording, points, next, has_error, results, verdicts };
     let interrupted = match runner.run_jobs(job, setup_timeout) {
         Err(Error::Interrupted) => true,
         finished => finished.map(|()| false)?,
     };
 
-    let Results { mut points, failures, runs, diverged, .. } = runner.results.into_inner();
+    let Results { mut points, failures, counts, diverged, .. } = runner.results.into_inner();
     points.sort_by_key(|result| result.point);
     let mut failures: Vec<_> = failures.into_values().collect();
     failures.iter_mut().for_each(|failure| failure.points.sort());
@@ -88,19 +88,26 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
              before the fault, and {not_reached} points were not reached"
         ));
     }
-    let loses_power = points.iter().any(|result| !matches!(result.point.fault(), Fault::Full | Fault::Eio));
+    let loses_power = points
+        .iter()
+        .any(|result| matches!(result.point.fault(), Fault::Fsync | Fault::PowerLoss | Fault::TornWrite));
     Ok(Report {
         model: sweep.model,
         seed: sweep.seed,
         calls: runner.recording.calls.len(),
         total_points,
-        runs,
+        runs: counts.checks,
+        crash_states: counts.tried,
+        total_crash_states: counts.possible,
         seconds: start.elapsed().as_secs_f64(),
         interrupted,
         points,
         failures,
         warnings,
-        notes: loses_power.then(|| SYNC_NOTE.to_owned()).into_iter().collect(),
+        notes: (loses_power && misses_sync_calls)
+            .then(|| sync_calls::UNSEEN.to_owned())
+            .into_iter()
+            .collect(),
     })
 }
 
@@ -119,6 +126,7 @@ fn record(sweep: &Sweep, job: &mut Job<'_>) -> Result<(Recording, Vec<String>), 
         warnings.push(warning.to_owned());
     }
     let again = run_without_fault(job)?.history.calls;
+    job.repeats_workload = !job.is_check_repeatable()?;
     let shorter = (again.len() < recording.calls.len()).then_some(again.len());
     if let Some(index) = recording.first_difference(&again).or(shorter) {
         let [first, second] = [&recording.calls, &again]
@@ -133,7 +141,7 @@ fn record(sweep: &Sweep, job: &mut Job<'_>) -> Result<(Recording, Vec<String>), 
 }
 
 fn run_without_fault(job: &mut Job<'_>) -> Result<Trial, Error> {
-    let trial = job.run(None, Everything.into())?;
+    let trial = job.run(None)?;
     match trial.check {
         Some(Exit::SUCCESS) if trial.workload == Exit::SUCCESS => Ok(trial),
         Some(exit) if trial.workload == Exit::SUCCESS => {
@@ -143,26 +151,24 @@ fn run_without_fault(job: &mut Job<'_>) -> Result<Trial, Error> {
     }
 }
 
-/// The further outcomes of a power loss, from the mildest on, without those that equal an earlier one.
-fn outcomes(unsynced: &Loss, seed: u64) -> Vec<Survivors> {
-    let (has_data, has_names) =
-        (!unsynced.files.is_empty() || !unsynced.attributes.is_empty(), !unsynced.names.is_empty());
-    let outcomes = [
-        (has_data, Survivors { names: Everything, data: Nothing }),
-        (has_names, Survivors { names: Nothing, data: Everything }),
-        (has_data && has_names, Nothing.into()),
-        (has_data || unsynced.names.len() > 1, SomeBlocks(seed).into()),
-    ];
-    outcomes.into_iter().filter_map(|(differs, survivors)| differs.then_some(survivors)).collect()
-}
-
-fn describe(survivors: Survivors) -> &'static str {
-    match (survivors.names, survivors.data) {
-        (Everything, Everything) => "that kept every change",
-        (Everything, _) => "that lost the unsynced data",
-        (_, Everything) => "that lost the unsynced names",
-        (Nothing, _) => "that lost all unsynced changes",
-        (SomeBlocks(_), _) => "that lost some unsynced changes",
+fn describe(Loss { files, names, attributes }: &Loss, is_reordered: bool) -> String {
+    const PATHS_SHOWN: usize = 3;
+    let data = if is_reordered { "some writes to" } else { "the data of" };
+    let files: Vec<_> = files.iter().map(|(path, _)| path.clone()).collect();
+    let parts =
+        [(data, &files), ("the names", names), ("the attributes of", attributes)].map(|(what, paths)| {
+            let shown = paths
+                .iter()
+                .take(PATHS_SHOWN)
+                .map(|path| format!("/{}", path.to_string_lossy().escape_debug()));
+            let more = if paths.len() > PATHS_SHOWN { " and others" } else { "" };
+            (!paths.is_empty()).then(|| format!("{what} {}{more}", Vec::from_iter(shown).join(", ")))
+        });
+    let parts = Vec::from_iter(parts.into_iter().flatten());
+    if parts.is_empty() {
+        "that kept every change".to_owned()
+    } else {
+        format!("that lost {}", parts.join(" and "))
     }
 }
 
@@ -170,9 +176,11 @@ impl Runner<'_> {
     fn run_jobs(&self, first: Job<'_>, setup_timeout: Duration) -> Result<(), Error> {
         self.show_progress(&self.results.lock());
         let timeout = first.timeout;
+        let repeats_workload = first.repeats_workload;
         let work = |job: Result<Job<'_>, Error>| {
             let result = job.and_then(|mut job| {
                 job.timeout = timeout;
+                job.repeats_workload = repeats_workload;
                 self.run_points(&mut job)
             });
             self.has_error.fetch_or(result.is_err(), Ordering::Relaxed);
@@ -198,27 +206,24 @@ impl Runner<'_> {
             if self.has_error.load(Ordering::Relaxed) {
                 break;
             }
-            let (mut survivors, mut runs) = (Everything.into(), 1);
-            let mut trial = job.run(Some(point), survivors)?;
-            if point.fault() == Fault::PowerLoss {
-                for outcome in outcomes(&trial.unsynced, random::draw(self.sweep.seed, point.call)) {
-                    if trial.has_passed() {
-                        (trial, survivors, runs) = (job.run(Some(point), outcome)?, outcome, runs + 1);
-                    }
-                }
-            }
-            self.add(job, (point, survivors), &trial, runs)?;
+            let (trial, counts) = if point.fault() == Fault::PowerLoss {
+                let mut explorer = Explorer {
+                    sweep: self.sweep,
+                    job,
+                    verdicts: &self.verdicts,
+                    point,
+                    counts: Counts::default(),
+                };
+                (explorer.run()?, explorer.counts)
+            } else {
+                (job.run(Some(point))?, Counts { checks: 1, ..Counts::default() })
+            };
+            self.add(job, point, &trial, counts)?;
         }
         Ok(())
     }
 
-    fn add(
-        &self,
-        job: &Job<'_>,
-        (point, survivors): (Point, Survivors),
-        trial: &Trial,
-        runs: usize,
-    ) -> io::Result<()> {
+    fn add(&self, job: &Job<'_>, point: Point, trial: &Trial, counts: Counts) -> io::Result<()> {
         let call = trial.history.hit().map(|call| call.traced.call());
         let outcome = match trial.has_passed() {
             false => Outcome::Failed,
@@ -229,11 +234,11 @@ impl Runner<'_> {
         let before_fault = trial.history.hit.and_then(|hit| calls.get(..=hit)).unwrap_or(calls);
         let has_diverged = self.recording.first_difference(before_fault).is_some();
         let mut results = self.results.lock();
-        results.runs += runs;
+        results.counts.add(counts);
         results.diverged += usize::from(has_diverged);
         if outcome == Outcome::Failed {
             results.failed += 1;
-            self.add_failure(&mut results, job, (point, survivors), trial)?;
+            self.add_failure(&mut results, job, point, trial)?;
         }
         results.points.push(PointResult { point, call, outcome });
         self.show_progress(&results);
@@ -245,10 +250,10 @@ impl Runner<'_> {
         &self,
         results: &mut Results,
         job: &Job<'_>,
-        (point, survivors): (Point, Survivors),
+        point: Point,
         trial: &Trial,
     ) -> io::Result<()> {
-        let cause::Cause { path, text } = cause::of(point, survivors, trial);
+        let cause::Cause { path, text } = cause::of(point, trial);
         let key = (self.recording.pattern(&path), text.clone());
         let mut points = vec![point];
         if let Some(known) = results.failures.get_mut(&key) {
@@ -259,14 +264,19 @@ impl Runner<'_> {
             points.append(&mut known.points);
             tree::remove(&known.saved)?;
         }
-        let call = trial
-            .history
-            .hit()
-            .map_or_else(|| "the exit".to_owned(), |call| format!("`{}`", call.traced.call()));
+        let call_of = |history: &History| {
+            history.hit().map_or_else(|| "the exit".to_owned(), |call| format!("`{}`", call.traced.call()))
+        };
+        let mut call = call_of(&trial.history);
+        if let Some(recovery) = &trial.recovery {
+            call = format!("{call}, and another in the check at {}", call_of(recovery));
+        }
         let check = trial.check.map(|exit| format!("the check {exit}"));
         let check = check.unwrap_or_else(|| format!("the workload {}", trial.workload));
         let detail = match point.fault() {
-            Fault::PowerLoss => format!("a power loss at {call} {}; {check}", describe(survivors)),
+            Fault::PowerLoss => {
+                format!("a power loss at {call} {}; {check}", describe(&trial.lost, trial.is_reordered))
+            }
             fault => format!("{fault} at {call}; {check}"),
         };
         let failure = Failure {

@@ -65,6 +65,7 @@ fn command(sweep: &Sweep, point: Point) -> Option<String> {
             Some(sweep.model).filter(|model| *model != Default::default()).map(|model| model.to_string()),
         ),
         ("--seed", (sweep.seed != 0).then(|| sweep.seed.to_string())),
+        ("--states", (sweep.states != super::DEFAULT_STATES).then(|| sweep.states.to_string())),
         ("--quota", sweep.limits.bytes.map(|bytes| bytes.to_string())),
         ("--timeout", sweep.timeout.map(|timeout| format!("{}ms", timeout.as_millis()))),
         ("--input", input.map(|input| input.to_string_lossy().into_owned())),
@@ -75,6 +76,7 @@ fn command(sweep: &Sweep, point: Point) -> Option<String> {
     words.extend(
         options.into_iter().filter_map(|(option, value)| Some(format!("{option} {}", quote(&value?)))),
     );
+    words.extend(sweep.interrupts_recovery.then(|| "--interrupt-recovery".to_owned()));
     words.push("--".to_owned());
     words.extend(sweep.workload.words()?.iter().map(|word| quote(&word.to_string_lossy())));
     Some(words.join(" "))

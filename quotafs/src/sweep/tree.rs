@@ -7,10 +7,10 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, FileType, Mode, OFlags, XattrFlags, getxattr, mknodat, open, setxattr};
+use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
 
 use crate::durability::Known;
-use crate::volume::{LIMITS_ATTRIBUTE, copy_sparse, reopen_as_owner};
+use crate::volume::{copy_limits, copy_sparse, read_limits, reopen_as_owner};
 
 /// Copy a directory's content and attributes into an empty one, with links, holes and directory quotas.
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
@@ -19,10 +19,7 @@ pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn copy_directory(from: &Path, to: &Path, linked: &mut HashMap<u64, PathBuf>) -> io::Result<()> {
-    let mut limits = [0; 1024];
-    if let Ok(length) = getxattr(from, LIMITS_ATTRIBUTE, &mut limits[..]) {
-        setxattr(to, LIMITS_ATTRIBUTE, limits.get(..length).unwrap_or_default(), XattrFlags::empty())?;
-    }
+    copy_limits(read_limits(from).as_deref(), to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         copy_entry(&entry.path(), &entry.metadata()?, &to.join(entry.file_name()), linked)?;

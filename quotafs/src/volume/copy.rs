@@ -1,12 +1,13 @@
-//! Copies files on the backing filesystem with their holes and preallocated space.
+//! Copies files on the backing filesystem with their holes and preallocated space, and the quotas of directories.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
 
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{FallocateFlags, XattrFlags, fallocate, getxattr, setxattr};
 use rustix::io::Errno;
 
-use super::measure;
+use super::{LIMITS_ATTRIBUTE, measure};
 use crate::quota::BLOCK_BYTES;
 
 /// Copy a file into an empty one, which then takes the same space.
@@ -27,4 +28,16 @@ pub(crate) fn copy_sparse(mut from: &File, mut to: &File) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// A directory's own quota as it is stored, if it has one.
+pub(crate) fn read_limits(directory: &Path) -> Option<Vec<u8>> {
+    let mut limits = [0; 1024];
+    let length = getxattr(directory, LIMITS_ATTRIBUTE, &mut limits[..]).ok()?;
+    limits.get(..length).map(<[u8]>::to_vec)
+}
+
+/// Give a directory the quota from [`read_limits`].
+pub(crate) fn copy_limits(limits: Option<&[u8]>, to: &Path) -> io::Result<()> {
+    limits.map_or(Ok(()), |limits| Ok(setxattr(to, LIMITS_ATTRIBUTE, limits, XattrFlags::empty())?))
 }

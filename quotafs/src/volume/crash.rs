@@ -6,7 +6,7 @@ use rustix::fs::{OFlags, syncfs};
 use rustix::io::Errno;
 
 use super::{HandleId, Inode, InodeId, OpenError, Result, Volume, data, measure, scan};
-use crate::durability::{Loss, Survives, Survivors};
+use crate::durability::{Loss, Snapshot, Survives, Survivors};
 use crate::fault::Aftermath;
 use crate::quota::Extents;
 
@@ -54,6 +54,14 @@ impl Volume {
         record.restore(&*root.descriptor(&self.backing)?, survivors, &path)?;
         self.restart()?;
         Ok(loss)
+    }
+
+    /// Take the disk with its unsynced changes into the empty `directory`. A [reload](Self::reload) must follow.
+    pub(crate) fn take_snapshot(&self, directory: &std::path::Path) -> std::io::Result<Snapshot> {
+        let _still = self.running.write();
+        let record = self.record.as_ref().ok_or_else(|| std::io::Error::other(CrashError::NoRecord))?;
+        let root = self.inode(InodeId::ROOT)?.descriptor(&self.backing)?;
+        record.take_snapshot(&root, directory, &|inode| self.path_inside(inode).unwrap_or_default())
     }
 
     /// Let `replace` change the backing directory, whose content then is durable. Open files are dead.

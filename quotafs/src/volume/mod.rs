@@ -40,7 +40,7 @@ use crate::quota::{Extents, Limits, QuotaId, Tree};
 use account::{Account, Accounts};
 pub(crate) use attributes::system_time;
 pub use attributes::{Attributes, Change, Time};
-pub(crate) use copy::copy_sparse;
+pub(crate) use copy::{copy_limits, copy_sparse, read_limits};
 pub use crash::CrashError;
 pub use create::{New, Owner};
 pub(crate) use data::reopen_as_owner;
@@ -139,6 +139,10 @@ impl Volume {
             is_disposable: false,
             copies_on_write: false,
         })
+    }
+
+    pub(crate) fn has_record(&self) -> bool {
+        self.record.is_some()
     }
 
     /// Keep a record of what is durable, for a later [crash](Self::crash).

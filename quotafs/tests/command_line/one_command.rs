@@ -39,6 +39,13 @@ fn run_passes_on_the_exit_code_and_cleans_up() {
 }
 
 #[test]
+fn run_makes_the_disk_durable_at_a_sync() {
+    let script = "quotafs run --power-loss -- sh -ec 'echo > kept; sync; echo > lost; quotafs crash . >&2; ls \"$PWD\"'";
+    let (code, output, errors) = run(&Place::new(), script);
+    assert_eq!((code, &*output), (0, "kept\n"), "{errors}");
+}
+
+#[test]
 fn run_ends_a_hanging_command_at_a_signal() {
     let place = Place::new();
     let script = "quotafs run -- sh -c 'quotafs fault . add h --hang --on mkdir
@@ -132,7 +139,7 @@ fn sweep_saves_each_failure_with_a_replay_and_reports_as_json_and_junit() {
     let (code, output, errors) = run(&place, script);
     assert_eq!(code, 1, "{errors}");
     let report: Value = serde_json::from_str(&output).unwrap();
-    assert!(report["notes"][0].as_str().unwrap().contains("syncfs"));
+    assert_eq!(report["notes"], serde_json::json!([]), "sync(2) is seen");
     let [failure] = &report["failures"].as_array().unwrap()[..] else { panic!("{report}") };
     assert_eq!(failure["cause"], "/conf: renamed before its data was synced");
     assert_eq!(std::fs::read(Path::new(failure["saved"].as_str().unwrap()).join("disk/conf")).unwrap(), b"");

@@ -55,6 +55,8 @@ fn rules_that_cannot_fire_or_never_did_are_reported() {
         let errors = errors(&place, &format!("quotafs fault mount add r --errno EIO {options}"));
         assert!(errors.contains(message), "{options}: {errors}");
     }
+    let turned_off = "quotafs fault mount add r --errno EIO --only probability=0 && echo accepted >&2";
+    assert!(errors(&place, turned_off).ends_with("`probability` is 0\naccepted\n"));
     assert!(place.ask("fault", &["list"]).ends_with("never fired: r\n"));
     assert!(errors(&place, "quotafs unmount mount").contains("rule `r` never fired"));
 }

@@ -1,5 +1,6 @@
 //! A sweep catches programs with classic bugs, names the cause, and passes their fixed twins.
 
+mod crash_states;
 mod planted;
 mod runs;
 mod sqlite;

@@ -4,14 +4,14 @@ use std::fs::File;
 use std::io::Write;
 
 use quotafs::durability::Model;
-use quotafs::sweep::{Step, Sweep};
+use quotafs::sweep::{Fault, Step, Sweep};
 
 use super::{assert_caught, assert_passes};
 
 /// `sync FILE` calls `fsync`.
 const REPLACE: &str = "echo new > tmp; sync tmp; mv tmp conf; sync .; echo saved";
 
-fn shell(script: &str) -> Step {
+pub(super) fn shell(script: &str) -> Step {
     Step::shell(format!("set -e; {script}"))
 }
 
@@ -137,7 +137,8 @@ fn a_commit_marker_without_a_barrier_is_caught() {
 
 #[test]
 fn an_ignored_short_write_is_caught() {
-    let append = |is_fixed: bool| {
+    // With a header, the first block has room. Without one, only `short-write` lets a part of the record fit.
+    let append = |is_fixed: bool, setup: &str| {
         let workload = Step::function(move |disk| {
             let mut log = File::options().append(true).open(disk.path().join("log"))?;
             if is_fixed {
@@ -156,11 +157,36 @@ fn an_ignored_short_write_is_caught() {
                 Err("the record is incomplete".into())
             }
         });
-        Sweep::new(workload, check).setup(shell("echo header > log"))
+        Sweep::new(workload, check).setup(shell(setup))
     };
+    for setup in ["echo header > log", ": > log"] {
+        let cause = "/log: a short count from write went unreported: the workload exited with 0";
+        assert_caught(append(false, setup), cause);
+        assert_passes(append(true, setup));
+    }
+}
+
+#[test]
+fn an_ignored_enospc_from_a_change_of_names_is_caught() {
+    let sweep = replace(&REPLACE.replace("mv tmp conf", "mv tmp conf || true")).faults([Fault::Full]);
+    assert_caught(sweep, "/tmp: ENOSPC from rename went unreported: the workload exited with 0");
+}
+
+#[test]
+fn an_ignored_error_from_close_is_caught() {
+    let replace = |write: &str| replace(&format!("{write}; mv tmp conf")).faults([Fault::Close]);
     assert_caught(
-        append(false),
-        "/log: a short count from write went unreported: the workload exited with 0",
+        replace("echo new > tmp"),
+        "/tmp: EIO from close went unreported: the workload exited with 0",
     );
-    assert_passes(append(true));
+    assert_passes(replace("echo new | dd of=tmp status=none"));
+}
+
+#[test]
+fn sync_and_syncfs_make_the_disk_durable() {
+    for sync in ["sync", "sync --file-system ."] {
+        assert_passes(replace(&format!("echo new > tmp; {sync}; mv tmp conf; {sync}; echo saved")));
+    }
+    let elsewhere = replace("echo new > tmp; sync --file-system /proc; mv tmp conf; sync; echo saved");
+    assert_caught(elsewhere, "/conf: renamed before its data was synced");
 }

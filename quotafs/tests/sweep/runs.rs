@@ -27,7 +27,7 @@ fn the_seed_chooses_the_sample() {
 
 #[test]
 fn a_workload_that_hangs_after_a_fault_fails() {
-    let hanging = sweep("echo x > file || sleep 1000", "true").faults([Fault::Full]);
+    let hanging = sweep("exec > file; echo x || sleep 1000", "true").faults([Fault::Full]);
     let report = run(hanging.timeout(Duration::from_secs(5)));
     assert_eq!(report.failures[0].cause, "/file: the workload hangs after the fault `full` in write");
 }
@@ -76,12 +76,12 @@ fn every_run_starts_from_the_setup_with_its_links_holes_and_absolute_paths() {
 #[test]
 fn a_job_outlasts_many_power_losses() {
     let workload = Step::function(|disk| {
-        (0..70).try_for_each(|number| std::fs::create_dir(disk.path().join(number.to_string())))?;
+        (0..25).try_for_each(|number| std::fs::create_dir(disk.path().join(number.to_string())))?;
         Ok(())
     });
     let check = Step::function(|disk| Ok(std::fs::write(disk.path().join("checked"), "x")?));
     let report = run(Sweep::new(workload, check).faults([Fault::PowerLoss]).jobs(1));
-    assert!(report.passed() && report.runs > 200, "{report}");
+    assert!(report.passed() && report.runs > 300, "{report}");
 }
 
 #[test]
@@ -91,6 +91,33 @@ fn a_daemon_of_the_workload_is_gone_before_the_check() {
     let check =
         "read -r id < \"$QUOTAFS_DIR.pid\" && rm \"$QUOTAFS_DIR.pid\" && ! grep -qs sleep /proc/$id/cmdline";
     assert_passes(sweep(workload, check).faults([Fault::PowerLoss]));
+}
+
+#[test]
+fn a_daemon_without_its_environment_and_its_parent_is_ended() {
+    let ids = tempfile::NamedTempFile::new().unwrap();
+    let workload = format!("(env -i setsid sleep 1000 & echo $! >> {}); : > file", ids.path().display());
+    assert_passes(sweep(&workload, "true").faults([Fault::PowerLoss]));
+
+    let ids = std::fs::read_to_string(ids.path()).unwrap();
+    assert!(ids.lines().count() >= 4);
+    assert!(ids.lines().all(|id| !std::fs::exists(format!("/proc/{id}")).unwrap()), "{ids}");
+}
+
+#[test]
+fn a_sweep_in_which_no_call_gets_its_fault_is_inconclusive() {
+    let cache = tempfile::tempdir().unwrap();
+    let workload = format!("if mkdir {}/done; then echo x > file; fi", cache.path().display());
+    let report = run(sweep(&workload, "true"));
+    assert!(report.is_inconclusive() && !report.passed(), "{report}");
+    assert!(report.junit().contains("errors=\"1\""));
+}
+
+#[test]
+fn an_identical_state_is_checked_once() {
+    let report = run(sweep("mkdir a b", "true").faults([Fault::PowerLoss]).jobs(1));
+    // The disk is empty or has `a` when the workload is killed, and has any of both when it has exited.
+    assert_eq!((report.crash_states, report.total_crash_states, report.runs), (7, 7, 6), "{report}");
 }
 
 #[test]

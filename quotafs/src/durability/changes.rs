@@ -1,0 +1,278 @@
+//! The unsynced changes of a snapshot, each of which a power loss keeps or loses.
+//!
+//! A crash state is a slice that says for each change whether it is lost.
+
+use std::collections::{HashMap, HashSet};
+use std::ffi::OsString;
+use std::io;
+use std::ops::Range;
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+
+use rustix::fs::{FileType, fstat};
+
+use super::files::Unsynced;
+use super::model::{Data, Fate, Journal};
+use super::names::UnsyncedName;
+use super::snapshot::number;
+use super::{Loss, Model};
+
+/// An inode number of the backing filesystem.
+pub(super) type Number = u64;
+
+/// A directory entry, and the inode that it has if its change is lost.
+#[derive(Debug)]
+struct Name {
+    directory: Number,
+    name: OsString,
+    path: PathBuf,
+    previous: Option<Number>,
+    now: Option<Number>,
+}
+
+#[derive(Debug)]
+enum Change {
+    /// Names that are durable together, as those of a rename are. Under ext4 that is the whole transaction, which
+    /// also has all lengths and attributes.
+    Names { names: Vec<Name>, moves_directory: bool },
+    /// The blocks of one write, or the part of them that other writes cover in the same way.
+    Blocks { file: usize, blocks: Range<u64> },
+    /// A file's length and attributes.
+    Inode { file: usize },
+}
+
+#[derive(Debug)]
+struct ChangedFile {
+    path: PathBuf,
+    number: Number,
+    has_data: bool,
+    has_new_attributes: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Changes {
+    model: Model,
+    all: Vec<Change>,
+    files: Vec<ChangedFile>,
+}
+
+/// What a crash state has lost of one file.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct FileOutcome {
+    /// In ascending order.
+    blocks: Vec<Range<u64>>,
+    is_inode_lost: bool,
+    journal: Journal,
+}
+
+impl FileOutcome {
+    pub(super) fn fate(&self) -> Fate<'_> {
+        Fate {
+            data: Data::Except { blocks: &self.blocks, is_inode_lost: self.is_inode_lost },
+            journal: self.journal,
+        }
+    }
+}
+
+/// The effect of a crash state.
+#[derive(Debug, Default)]
+pub(super) struct State<'a> {
+    /// By directory, the entries that are as they were.
+    pub(super) names: HashMap<Number, Vec<(&'a OsString, Option<Number>)>>,
+    /// The files that lose anything.
+    pub(super) files: HashMap<Number, FileOutcome>,
+}
+
+/// Changes that belong together: those of one file, or one change of names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Subject {
+    pub(crate) changes: Range<usize>,
+    pub(crate) is_names: bool,
+    /// The change of the file's length, without which appended data is not visible.
+    pub(crate) inode: Option<usize>,
+}
+
+impl Changes {
+    pub(super) fn new(model: Model) -> Self {
+        Self { model, all: Vec::new(), files: Vec::new() }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    /// Adds a change of names. They come in the order in which they were made, and before all files.
+    pub(super) fn add_names(
+        &mut self,
+        group: &[UnsyncedName],
+        path: &dyn Fn(&OwnedFd) -> PathBuf,
+    ) -> io::Result<()> {
+        let mut names = Vec::new();
+        let mut moves_directory = false;
+        for UnsyncedName { directory, name, previous } in group {
+            let directory = directory.get()?;
+            let previous = previous.as_ref().map(|previous| fstat(previous.get()?)).transpose()?;
+            let now = rustix::fs::statat(&directory, name, rustix::fs::AtFlags::SYMLINK_NOFOLLOW).ok();
+            moves_directory |= previous.is_some_and(|it| {
+                FileType::from_raw_mode(it.st_mode) == FileType::Directory && it.st_nlink > 0
+            });
+            names.push(Name {
+                directory: number(&directory)?,
+                name: name.clone(),
+                path: path(&directory).join(name),
+                previous: previous.map(|stat| stat.st_ino),
+                now: now.map(|stat| stat.st_ino),
+            });
+        }
+
+        names.retain(|name| name.previous != name.now);
+        match self.all.first_mut() {
+            _ if names.is_empty() => {}
+            Some(Change::Names { names: transaction, .. }) if self.model == Model::Ext4 => {
+                transaction.extend(names)
+            }
+            _ => self.all.push(Change::Names { names, moves_directory }),
+        }
+        Ok(())
+    }
+
+    pub(super) fn add_file(
+        &mut self,
+        path: PathBuf,
+        number: Number,
+        data: Option<&Unsynced>,
+        has_new_attributes: bool,
+    ) {
+        if data.is_none() && !has_new_attributes {
+            return;
+        }
+        if self.model == Model::Ext4 && self.all.is_empty() {
+            self.all.push(Change::Names { names: Vec::new(), moves_directory: false });
+        }
+
+        let file = self.files.len();
+        self.files.push(ChangedFile { path, number, has_data: data.is_some(), has_new_attributes });
+        self.all.extend(
+            data.into_iter().flat_map(Unsynced::writes).map(|blocks| Change::Blocks { file, blocks }),
+        );
+        if self.model == Model::Posix && (has_new_attributes || data.is_some_and(Unsynced::is_resized)) {
+            self.all.push(Change::Inode { file });
+        }
+    }
+
+    pub(crate) fn subjects(&self) -> Vec<Subject> {
+        let mut start = 0;
+        let subject = |changes: &[Change]| {
+            let range = start..start + changes.len();
+            start = range.end;
+            let inode = matches!(changes.last(), Some(Change::Inode { .. })).then(|| range.end - 1);
+            Subject { changes: range, is_names: matches!(changes, [Change::Names { .. }]), inode }
+        };
+        self.all
+            .chunk_by(|one, other| one.file().is_some() && one.file() == other.file())
+            .map(subject)
+            .collect()
+    }
+
+    /// Also loses the changes of names that no filesystem keeps without the lost ones:
+    /// - a move into a directory whose creation is lost;
+    /// - the removal of a directory that gets an entry back;
+    /// - the move of a directory after a lost one, which could make a cycle.
+    pub(crate) fn close(&self, lost: &mut [bool]) {
+        let mut uncreated = HashSet::new();
+        let mut refilled = HashSet::new();
+        let mut has_lost_more = true;
+        while std::mem::take(&mut has_lost_more) {
+            let mut has_lost_move = false;
+            for (change, is_lost) in self.all.iter().zip(lost.iter_mut()) {
+                let Change::Names { names, moves_directory } = change else { break };
+                let is_previous = |number: &Number| names.iter().any(|name| name.previous == Some(*number));
+                let is_now = |number: &Number| names.iter().any(|name| name.now == Some(*number));
+                let needs_lost = |name: &Name| {
+                    (uncreated.contains(&name.directory) && name.now.as_ref().is_some_and(is_previous))
+                        || name
+                            .previous
+                            .is_some_and(|previous| refilled.contains(&previous) && !is_now(&previous))
+                };
+                if !*is_lost && ((*moves_directory && has_lost_move) || names.iter().any(needs_lost)) {
+                    *is_lost = true;
+                }
+                if *is_lost {
+                    has_lost_move |= moves_directory;
+                    for name in names {
+                        has_lost_more |=
+                            name.now.is_some_and(|now| !is_previous(&now) && uncreated.insert(now));
+                        has_lost_more |=
+                            name.previous.is_some_and(|it| is_now(&it) || refilled.contains(&it))
+                                && refilled.insert(name.directory);
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn state(&self, lost: &[bool]) -> State<'_> {
+        debug_assert_eq!(lost.len(), self.len(), "a crash state decides every change");
+        let journal = match self.model {
+            Model::Posix => Journal::None,
+            Model::Ext4 if lost.first() == Some(&true) => Journal::Lost,
+            Model::Ext4 => Journal::Committed,
+        };
+        let intact = FileOutcome { blocks: Vec::new(), is_inode_lost: false, journal };
+        let mut state = State::default();
+        if journal == Journal::Lost {
+            state.files.extend(self.files.iter().map(|file| (file.number, intact.clone())));
+        }
+
+        for change in self.lost(lost) {
+            let file = change.file().and_then(|file| self.files.get(file));
+            let outcome = file.map(|file| state.files.entry(file.number).or_insert_with(|| intact.clone()));
+            match (change, outcome) {
+                (Change::Names { names, .. }, _) => {
+                    for name in names {
+                        state.names.entry(name.directory).or_default().push((&name.name, name.previous));
+                    }
+                }
+                (Change::Blocks { blocks, .. }, Some(outcome)) => outcome.blocks.push(blocks.clone()),
+                (Change::Inode { .. }, Some(outcome)) => outcome.is_inode_lost = true,
+                (_, None) => {}
+            }
+        }
+        state
+    }
+
+    /// The paths that a crash state affects. The sizes are not measured.
+    pub(crate) fn loss(&self, lost: &[bool]) -> Loss {
+        let mut loss = Loss::default();
+        let state = self.state(lost);
+        for change in self.lost(lost) {
+            if let Change::Names { names, .. } = change {
+                loss.names.extend(names.iter().map(|name| name.path.clone()));
+            }
+        }
+        for file in &self.files {
+            let Some(outcome) = state.files.get(&file.number) else { continue };
+            if file.has_data && (outcome.is_inode_lost || !outcome.blocks.is_empty() || loss.names.is_empty())
+            {
+                loss.files.push((file.path.clone(), 0));
+            }
+            if file.has_new_attributes && !outcome.fate().keeps_inode() {
+                loss.attributes.push(file.path.clone());
+            }
+        }
+        loss
+    }
+
+    fn lost<'a>(&'a self, lost: &[bool]) -> impl Iterator<Item = &'a Change> {
+        self.all.iter().zip(lost).filter_map(|(change, is_lost)| is_lost.then_some(change))
+    }
+}
+
+impl Change {
+    fn file(&self) -> Option<usize> {
+        match self {
+            Self::Names { .. } => None,
+            Self::Blocks { file, .. } | Self::Inode { file } => Some(*file),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Checks the crash states of one power loss, and finds the fewest lost changes with which the check fails.
+
+use std::collections::HashMap;
+use std::sync::atomic::Ordering;
+
+use parking_lot::Mutex;
+
+use super::child::Exit;
+use super::job::{Crash, Job, Trial};
+use super::{Error, Fault, Point, Sweep, states};
+use crate::fault::random;
+
+/// Whether the check has passed, by all that it gets: the disk, the workload's output and exit status, and whether
+/// an earlier check was cut short on that disk.
+pub(super) type Verdicts = Mutex<HashMap<(u64, u64, i32, bool), bool>>;
+
+/// The work on the crash states of some points.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Counts {
+    pub(super) checks: usize,
+    pub(super) tried: u64,
+    /// It saturates.
+    pub(super) possible: u64,
+}
+
+impl Counts {
+    pub(super) fn add(&mut self, other: Self) {
+        self.checks += other.checks;
+        self.tried += other.tried;
+        self.possible = self.possible.saturating_add(other.possible);
+    }
+}
+
+pub(super) struct Explorer<'a, 'b> {
+    pub(super) sweep: &'a Sweep,
+    pub(super) job: &'a mut Job<'b>,
+    pub(super) verdicts: &'a Verdicts,
+    pub(super) point: Point,
+    pub(super) counts: Counts,
+}
+
+impl Explorer<'_, '_> {
+    /// Runs the point. If it fails, the job's files describe the failing state.
+    pub(super) fn run(&mut self) -> Result<Trial, Error> {
+        let (mut trial, crash) = self.job.run_until_power_loss(self.point)?;
+        if !matches!(trial.workload, Exit::TimedOut(_)) {
+            self.explore(&mut trial, crash)?;
+        }
+        Ok(trial)
+    }
+
+    /// Returns whether every state passes. `trial` gets the result.
+    fn explore(&mut self, trial: &mut Trial, mut crash: Crash) -> Result<bool, Error> {
+        let subjects = crash.snapshot.changes.subjects();
+        let seed = random::draw(self.sweep.seed, self.point.call);
+        let chosen = states::choose(&subjects, seed, self.sweep.states);
+        let changes = u32::try_from(crash.snapshot.changes.len()).unwrap_or(u32::MAX);
+        self.counts.possible = self.counts.possible.saturating_add(2u64.saturating_pow(changes));
+
+        for mut lost in chosen {
+            self.counts.tried += 1;
+            crash.snapshot.changes.close(&mut lost);
+            if self.passes(trial, &mut crash, &lost)? {
+                continue;
+            }
+            // The job's files describe a failure after a second power loss already.
+            if trial.recovery.is_some() && !crash.is_in_recovery {
+                return Ok(false);
+            }
+
+            let minimal = self.minimize(trial, &mut crash, lost)?;
+            self.counts.checks += 1;
+            let (exit, _) = self.job.check_state(self.point, trial, &crash, &minimal, None)?;
+            self.job.keep_state(&crash, &minimal)?;
+            // A check that is not deterministic has failed all the same.
+            trial.check = Some(if exit == Exit::SUCCESS { Exit::Unrepeatable } else { exit });
+            trial.lost = crash.snapshot.changes.loss(&minimal);
+            trial.is_reordered = subjects.iter().any(|subject| {
+                let own = minimal.get(subject.changes.clone()).unwrap_or_default();
+                own.contains(&true) && own.contains(&false)
+            });
+            return Ok(false);
+        }
+        trial.check = Some(Exit::SUCCESS);
+        Ok(true)
+    }
+
+    /// Keeps the changes of one file or name after the other, for as long as the check still fails. Then it loses
+    /// whole files if that fails too, because the order of their writes is then not the cause.
+    fn minimize(
+        &mut self,
+        trial: &mut Trial,
+        crash: &mut Crash,
+        mut lost: Vec<bool>,
+    ) -> Result<Vec<bool>, Error> {
+        for is_lost in [false, true] {
+            for subject in crash.snapshot.changes.subjects() {
+                let mut varied = lost.clone();
+                let own = varied.get_mut(subject.changes).unwrap_or_default();
+                if own.contains(&true) {
+                    own.fill(is_lost);
+                    crash.snapshot.changes.close(&mut varied);
+                }
+                if varied != lost && !self.check_once(trial, crash, &varied, false)? {
+                    lost = varied;
+                }
+            }
+        }
+        Ok(lost)
+    }
+
+    fn passes(&mut self, trial: &mut Trial, crash: &mut Crash, lost: &[bool]) -> Result<bool, Error> {
+        self.check_once(trial, crash, lost, self.sweep.interrupts_recovery && !crash.is_in_recovery)
+    }
+
+    /// Runs the check, unless it has seen an identical state.
+    fn check_once(
+        &mut self,
+        trial: &mut Trial,
+        crash: &mut Crash,
+        lost: &[bool],
+        interrupts: bool,
+    ) -> Result<bool, Error> {
+        if self.sweep.stop.load(Ordering::Relaxed) {
+            return Err(Error::Interrupted);
+        }
+        let key =
+            (crash.snapshot.fingerprint(lost)?, trial.output_hash(), trial.workload.status(), interrupts);
+        let known = self.verdicts.lock().get(&key).copied();
+        // A failure in the recovery is found again, because the report needs its call.
+        if let Some(has_passed) = known.filter(|has_passed| *has_passed || !interrupts) {
+            return Ok(has_passed);
+        }
+
+        self.counts.checks += 1;
+        let (exit, history) = self.job.check_state(self.point, trial, crash, lost, None)?;
+        let mut has_passed = exit == Exit::SUCCESS;
+        if has_passed && interrupts {
+            for cut in Point::all(&history.calls, &[Fault::PowerLoss], self.sweep.model) {
+                self.counts.checks += 1;
+                let (_, history) = self.job.check_state(self.point, trial, crash, lost, Some(cut))?;
+                let second = self.job.take_crash(true)?;
+                if !self.explore(trial, second)? {
+                    trial.recovery = Some(history);
+                    has_passed = false;
+                    break;
+                }
+            }
+        }
+        self.verdicts.lock().insert(key, has_passed);
+        Ok(has_passed)
+    }
+}

@@ -1,0 +1,97 @@
+//! Chooses the crash states of a power loss. A state says for each unsynced change whether it is lost.
+
+use std::ops::Range;
+
+use crate::durability::Subject;
+use crate::fault::random;
+
+/// Up to this number of changes, every state is tried.
+const EXHAUSTIVE_MAX: usize = 4;
+/// The number of random states that follow the systematic ones.
+const SAMPLES: u64 = 3;
+
+/// At most `limit` states, from the mildest on. Some may be equal.
+pub(super) fn choose(subjects: &[Subject], seed: u64, limit: usize) -> Vec<Vec<bool>> {
+    let count = subjects.last().map_or(0, |subject| subject.changes.end);
+    let names = subjects.iter().filter(|subject| subject.is_names).count();
+    let losing = |lost: Range<usize>| (0..count).map(|change| lost.contains(&change)).collect::<Vec<_>>();
+    let mut states = vec![losing(0..0), losing(names..count), losing(0..names), losing(0..count)];
+
+    if count <= EXHAUSTIVE_MAX {
+        let mut masks: Vec<u32> = (0..1 << count).collect();
+        masks.sort_by_key(|mask| mask.count_ones());
+        states
+            .extend(masks.into_iter().map(|mask| (0..count).map(|change| mask >> change & 1 == 1).collect()));
+    } else {
+        let mut variations = variations(subjects);
+        let room = limit.saturating_sub(states.len() + SAMPLES as usize);
+        if variations.len() > room {
+            let mut ranks = 0..;
+            variations.sort_by_cached_key(|_| ranks.next().map(|rank| random::draw(seed, rank)));
+            variations.truncate(room);
+        }
+        states.extend(variations.into_iter().map(|variation| match variation {
+            Variation::Lose(changes) => losing(changes),
+            Variation::KeepName(kept) => (0..count).map(|change| change < names && change != kept).collect(),
+            Variation::KeepWrite(kept, inode) => {
+                (0..count).map(|change| change >= names && change != kept && Some(change) != inode).collect()
+            }
+        }));
+        let sample = |seed| (0..count as u64).map(|change| random::share(seed, change) < 0.5).collect();
+        states.extend((0..SAMPLES).map(|number| sample(random::draw(!seed, number))));
+    }
+
+    let mut seen = std::collections::HashSet::new();
+    states.retain(|state| seen.insert(state.clone()));
+    states.truncate(limit.max(1));
+    states
+}
+
+enum Variation {
+    /// Only these changes are lost.
+    Lose(Range<usize>),
+    /// Of the names, only this change survives.
+    KeepName(usize),
+    /// Of the data, only this write survives, with the length of its file.
+    KeepWrite(usize, Option<usize>),
+}
+
+fn variations(subjects: &[Subject]) -> Vec<Variation> {
+    let mut variations: Vec<_> =
+        subjects.iter().map(|subject| Variation::Lose(subject.changes.clone())).collect();
+    for subject in subjects {
+        for change in subject.changes.clone() {
+            if subject.is_names {
+                variations.push(Variation::KeepName(change));
+            } else {
+                variations.extend([
+                    Variation::Lose(change..change + 1),
+                    Variation::KeepWrite(change, subject.inode),
+                ]);
+            }
+        }
+    }
+    variations
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(writes: usize) -> [Subject; 1] {
+        [Subject { changes: 0..writes, is_names: false, inode: None }]
+    }
+
+    #[test]
+    fn few_changes_get_every_state_and_many_get_each_alone() {
+        assert_eq!(choose(&[], 0, 100), [Vec::<bool>::new()]);
+        assert_eq!(choose(&file(4), 0, 100).len(), 16);
+
+        let states = choose(&file(10), 0, 100);
+        for write in 0..10 {
+            assert!(states.contains(&(0..10).map(|change| change == write).collect()));
+            assert!(states.contains(&(0..10).map(|change| change != write).collect()));
+        }
+        assert!((15..=20).contains(&choose(&file(1_000), 0, 20).len()));
+    }
+}

@@ -1,0 +1,79 @@
+//! Bugs that only some combinations of lost changes show.
+
+use quotafs::durability::Model;
+use quotafs::sweep::{Fault, Sweep};
+
+use super::planted::shell;
+use super::{assert_caught, assert_passes, run};
+
+fn power_loss(setup: &str, workload: &str, check: &str) -> Sweep {
+    Sweep::new(shell(workload), shell(check)).setup(shell(setup)).faults([Fault::PowerLoss])
+}
+
+#[test]
+fn a_missing_barrier_is_caught_among_few_writes_and_many() {
+    for pages in [1, 8] {
+        let commit = |barrier: &str| {
+            let write = format!(
+                "for n in $(seq {pages}); do printf D | dd of=db bs=4096 seek=$n conv=notrunc status=none; done"
+            );
+            let workload = format!("{write}; {barrier} printf M | dd of=db conv=notrunc,fsync status=none");
+            // It tolerates the loss of all pages, so only a state with some of them shows the bug.
+            let allowed = if pages == 1 { "1".to_owned() } else { format!("0|{pages}") };
+            let check = format!("[ $(head -c1 db) != M ] || tr -cd D < db | wc -c | grep -Eqx '{allowed}'");
+            power_loss("yes | head -c 40960 > db", &workload, &check)
+        };
+        for model in [Model::Posix, Model::Ext4] {
+            let cause = "/db: unsynced changes reached the disk out of order: a sync between them is missing";
+            assert_caught(commit("").model(model), cause);
+        }
+        assert_passes(commit("sync db;"));
+    }
+}
+
+#[test]
+fn posix_reorders_names_and_ext4_does_not() {
+    let copy_and_remove = |sync: &str| {
+        let workload = format!("cat a/f > b/f; sync b/f; {sync} rm a/f");
+        power_loss("mkdir a b; echo data > a/f", &workload, "grep -qs data a/f b/f")
+    };
+    assert_caught(copy_and_remove(""), "/b/f: created, but its directory was not synced");
+    assert_passes(copy_and_remove("").model(Model::Ext4));
+    assert_passes(copy_and_remove("sync b;"));
+}
+
+#[test]
+fn no_order_of_renames_loses_a_file() {
+    let setup = "mkdir -p a/b; echo data > a/b/f";
+    let check = "[ $(find . -type f | xargs cat) = data ]";
+    for workload in [
+        "mkdir new; mv a/b/f new/f; rmdir a/b a",
+        "mv a/b b; mv a b/a; mv b/f b/a/g",
+        "mkdir n; mv a n/a; mv n m",
+    ] {
+        assert_passes(power_loss(setup, workload, check));
+    }
+}
+
+#[test]
+fn the_cause_is_the_file_whose_loss_fails_the_check() {
+    let workload = "echo starting >> debug.log; : > lock; echo entry >> ledger; echo done";
+    let report =
+        run(power_loss(": > debug.log; : > ledger", workload, "! read -r done || grep -q entry ledger"));
+    let causes: Vec<_> = report.failures.iter().map(|failure| failure.cause.as_str()).collect();
+    assert_eq!(causes, ["/ledger: its data was not synced"]);
+    assert!(report.failures[0].detail.contains("that lost the data of /ledger;"), "{report}");
+}
+
+#[test]
+fn a_recovery_that_is_not_crash_safe_is_caught() {
+    let sweep = |recover: &str| {
+        let check = format!("if [ -e journal ]; then {recover}; fi; grep -Eqx 'old|new' data");
+        let workload = "echo new > tmp; sync tmp; mv tmp journal; sync .; : > data";
+        power_loss("echo old > data", workload, &check)
+    };
+    let unsynced = "cat journal > data; rm journal";
+    assert_passes(sweep(unsynced));
+    assert_caught(sweep(unsynced).interrupt_recovery(), "/data: in the recovery, its data was not synced");
+    assert_passes(sweep("cat journal > data; sync data; rm journal").interrupt_recovery());
+}
