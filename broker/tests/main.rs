@@ -12,6 +12,7 @@ mod admin;
 mod balancing;
 mod cluster;
 mod controllers_found_one_quorum;
+mod coordinator_failover;
 mod coordinators_survive_a_restart;
 mod corruption;
 mod deleted_files;

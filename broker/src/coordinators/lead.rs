@@ -19,6 +19,8 @@ use crate::replica::{Acks, Partition, ReplicaError};
 /// The size of one read during loading.
 const READ_BYTES: usize = 4 << 20;
 
+const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 /// An appended but uncommitted record has neither succeeded nor failed until the leader epoch changes.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
@@ -33,8 +35,7 @@ pub(super) enum LoadError {
     Record(#[from] RecordError),
 }
 
-/// Replays the partition's log. All of it counts, committed or not: what a leader has, its followers will
-/// have.
+/// Replays the partition's log, including its uncommitted end.
 pub(super) async fn load(
     machine: &mut impl CoordinatorShard,
     replica: &Partition,
@@ -56,9 +57,19 @@ pub(super) async fn load(
         }
         tracing::debug!(partition = %replica.name(), %next, %end, "loading a coordinator");
     }
-    machine.loaded(clock.now());
     tracing::debug!(partition = %replica.name(), %end, elapsed = ?began.elapsed(), "coordinator loaded");
     Ok(())
+}
+
+/// Waits until all that was loaded is committed. A response from the rest could be undone by the next election.
+/// Below `min.insync.replicas` nothing is committed, and the coordinator serves reads all the same.
+pub(super) async fn until_committed(replica: &Partition) {
+    let end = replica.log().end_offset();
+    while replica.log().high_watermark() < end
+        && replica.leading(|leader| leader.has_min_isr()) != Some(false)
+    {
+        tokio::time::sleep(COMMIT_POLL_INTERVAL).await;
+    }
 }
 
 /// Lets time pass, and writes for the machine until it wants nothing more written.

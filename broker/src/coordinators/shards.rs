@@ -16,7 +16,7 @@ use uuid::Uuid;
 use wire::ids::LeaderEpoch;
 
 use super::clock::Clock;
-use super::lead::{load, write};
+use super::lead::{load, until_committed, write};
 use super::shard::Shard;
 use crate::lifecycle::Metadata;
 use crate::network::Backoff;
@@ -196,7 +196,7 @@ impl<M: CoordinatorShard> Shards<M> {
     /// Loads the partition, and writes for its coordinator until the epoch is over.
     async fn lead(&self, partition: i32, epoch: LeaderEpoch, led: &mut watch::Receiver<Option<LeaderEpoch>>) {
         let mut backoff = Backoff::default();
-        let (replica, machine) = loop {
+        let (replica, mut machine) = loop {
             match self.load(partition, epoch).await {
                 Some(loaded) => break loaded,
                 None => tokio::select! {
@@ -205,6 +205,13 @@ impl<M: CoordinatorShard> Shards<M> {
                 },
             }
         };
+        tokio::select! {
+            () = until_committed(&replica) => {}
+            _ = led.changed() => return,
+        }
+
+        // Sessions begin when members can renew them.
+        machine.loaded(self.clock.now());
         let shard = Arc::new(Shard::new(machine, self.clock));
         self.stand(partition, Some(ShardState::Serving(Arc::clone(&shard))));
         let office = Led { shard: Arc::clone(&shard), replica: Arc::clone(&replica), epoch };

@@ -10,7 +10,7 @@ use wire::records::group::{GroupRecord, OffsetCommitValue};
 
 use crate::journal::{Appended, Content, Entry, Millis, Producer, Reply};
 
-use super::driver::{Answer, Group};
+use super::driver::{Answer, Group, OffsetDeletion};
 use super::kind::Kind;
 use super::offsets::{self, OffsetWrite, TopicOffset};
 use super::runtime::Stored;
@@ -85,7 +85,11 @@ impl Groups {
         if let Some(producer) = producer {
             self.transactions.entry(producer).or_default().insert(group_id.clone());
         }
-        self.entries.push(entry(commit.producer, records, Step::Offsets { group_id, reply: Some(reply) }));
+        self.entries.push(entry(
+            commit.producer,
+            records,
+            Step::Offsets { group_id, producer, reply: Some(reply) },
+        ));
     }
 
     fn may_commit(&mut self, commit: &Commit, version: i16, now: Millis) -> Result<(), ResponseError> {
@@ -93,8 +97,12 @@ impl Groups {
         let knows_errors =
             version >= if is_transactional { TXN_COMMIT_WITH_EPOCHS } else { COMMIT_WITH_EPOCHS };
         let allowed = match self.groups.get_mut(&commit.group_id).filter(|group| !group.is_deleted()) {
-            // The commit would overtake the deletion in the log, and be deleted by it. The client retries.
-            Some(group) if !group.deletions.is_empty() => Err(ResponseError::CoordinatorNotAvailable),
+            // The client retries.
+            Some(group)
+                if commit.offsets.iter().any(|(partition, _)| group.awaits_deletion_of(partition)) =>
+            {
+                Err(ResponseError::CoordinatorNotAvailable)
+            }
             Some(Group { kind, .. }) => {
                 kind.may_commit(commit, knows_errors || is_transactional, &*self.topics, now)
             }
@@ -195,16 +203,8 @@ impl Groups {
         self.entries.push(Entry { content: Content::Marker { producer, marker, is_of_next_epoch }, then });
     }
 
-    pub(super) fn marker_written(
-        &mut self,
-        producer: ProducerId,
-        group_ids: &[StrBytes],
-        appended: Appended,
-    ) {
-        for group_id in group_ids {
-            self.offsets_written(group_id, appended);
-        }
-
+    /// Drops the groups in which a producer has no offsets from its index.
+    pub(super) fn prune_transaction(&mut self, producer: ProducerId) {
         let Some(indexed) = self.transactions.get_mut(&producer) else { return };
         indexed.retain(|id| self.groups.get(id).is_some_and(|group| group.offsets.has_transaction(producer)));
         if indexed.is_empty() {
@@ -249,7 +249,38 @@ impl Groups {
     ) {
         partitions.sort_unstable();
         partitions.dedup();
-        self.write_tombstones(group_id, partitions, Some(reply));
+        match self
+            .groups
+            .get_mut(group_id)
+            .filter(|group| group.runtime.is_writing() && !partitions.is_empty())
+        {
+            Some(group) => {
+                group.offset_deletions.push(OffsetDeletion { partitions, reply, has_waited: false })
+            }
+            None => self.write_tombstones(group_id, partitions, Some(reply)),
+        }
+    }
+
+    /// Continues the OffsetDelete requests that have waited for a write of the group's state.
+    pub(super) fn resume_offset_deletions(&mut self, group_id: &StrBytes, appended: Appended) {
+        let Some(group) = self.groups.get_mut(group_id) else { return };
+        let is_writing = group.runtime.is_writing();
+        let is_due = |deletion: &mut OffsetDeletion| {
+            std::mem::replace(&mut deletion.has_waited, true) || !is_writing || appended.is_err()
+        };
+        let due: Vec<_> = group.offset_deletions.extract_if(.., is_due).collect();
+        let in_use = if due.is_empty() { None } else { group.kind.subscribed_topics() };
+
+        for OffsetDeletion { partitions, reply, .. } in due {
+            match (appended, &in_use) {
+                (Err(error), _) => reply.send(Err(error.into())),
+                (Ok(_), Some(in_use)) if partitions.iter().all(|it| !in_use.contains(it.topic.as_str())) => {
+                    self.write_tombstones(group_id, partitions, Some(reply));
+                }
+                // A member has subscribed meanwhile. The client's retry gets the error for each partition.
+                (Ok(_), _) => reply.send(Err(ResponseError::CoordinatorNotAvailable)),
+            }
+        }
     }
 
     pub(super) fn write_tombstones(
@@ -264,7 +295,11 @@ impl Groups {
         };
         let records = offsets::tombstones(group_id, &partitions);
         group.offsets.begin_write(OffsetWrite::Delete(partitions));
-        self.entries.push(entry(None, records, Step::Offsets { group_id: group.kind.id().clone(), reply }));
+        self.entries.push(entry(
+            None,
+            records,
+            Step::Offsets { group_id: group.kind.id().clone(), producer: None, reply },
+        ));
     }
 }
 

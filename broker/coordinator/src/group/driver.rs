@@ -2,6 +2,7 @@
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
+use wire::ids::TopicPartition;
 
 use super::kind::Kind;
 use super::offsets::{OffsetWrite, Offsets, tombstones};
@@ -22,12 +23,28 @@ pub(super) struct Group {
     is_deleting: bool,
     /// DeleteGroups requests that wait for the write in flight, which could bring members back by failing.
     pub(super) deletions: Vec<Answer>,
+    /// OffsetDelete requests that wait for the same reason.
+    pub(super) offset_deletions: Vec<OffsetDeletion>,
+}
+
+#[derive(Debug)]
+pub(super) struct OffsetDeletion {
+    pub(super) partitions: Vec<TopicPartition>,
+    pub(super) reply: Answer,
+    /// Whether a write has ended since the request. The next one has every change that came before it.
+    pub(super) has_waited: bool,
 }
 
 impl Group {
     /// Whether a request finds no group, because its deletion is in flight and nothing has used its id since.
     pub(super) fn is_deleted(&self) -> bool {
         self.is_deleting && self.kind.is_unused() && self.offsets.will_be_empty()
+    }
+
+    /// Whether a commit of this partition would overtake a deletion in the log, and be deleted by it.
+    pub(super) fn awaits_deletion_of(&self, partition: &TopicPartition) -> bool {
+        !self.deletions.is_empty()
+            || self.offset_deletions.iter().any(|it| it.partitions.binary_search(partition).is_ok())
     }
 
     /// Whether any write of the group is in flight.
@@ -65,6 +82,7 @@ impl Groups {
             is_visible: false,
             is_deleting: false,
             deletions: Vec::new(),
+            offset_deletions: Vec::new(),
         })
     }
 
@@ -161,6 +179,7 @@ impl Groups {
             }
         }
         self.flush(group_id, Vec::new(), now);
+        self.resume_offset_deletions(group_id, appended);
         if !is_visible {
             self.remove_if_unused(group_id);
         }

@@ -54,7 +54,10 @@ impl Group {
 
     fn left_at(&self) -> Option<Millis> {
         match &self.kind {
-            Kind::Classic(group) => (group.state == State::Empty).then_some(group.state_since),
+            // A group that has only offsets was never left.
+            Kind::Classic(group) => {
+                (group.state == State::Empty && group.protocol_type.is_some()).then_some(group.state_since)
+            }
             Kind::Consumer(_) | Kind::Share(_) | Kind::Streams(_) => None,
         }
     }

@@ -60,7 +60,11 @@ impl Kind {
     /// Puts a group of another type in this one's place. An unused one deletes it.
     pub(crate) fn replace(&mut self, next: Self, context: &mut Context<'_>) {
         self.refuse_waiting(ResponseError::RebalanceInProgress);
-        *self = next;
+        if let Self::Classic(group) = std::mem::replace(self, next)
+            && !context.runtime.is_replacing()
+        {
+            context.runtime.replaced_classic = Some(Box::new(group));
+        }
         context.runtime.mark_replaced();
     }
 
@@ -140,8 +144,15 @@ impl Kind {
 
     /// Returns to the committed state.
     pub(crate) fn roll_back(&mut self, failure: Failure, context: &mut Context<'_>) {
-        let Failure { error, is_replaced } = failure;
+        let Failure { error, mut is_replaced } = failure;
         tracing::warn!(group = %self.id(), %error, "cannot write the group's state; rolling back");
+        if let Some(mut group) = context.runtime.replaced_classic.take() {
+            self.refuse_waiting(error.into());
+            group.members.values_mut().for_each(|member| member.heard_of(context.now));
+            *self = Self::Classic(*group);
+            is_replaced = false;
+        }
+
         let mut is_rebuilt = false;
         match (&mut *self, context.runtime.committed().clone()) {
             (Self::Classic(group), Stored::Nothing) if !is_replaced => group.roll_back(None, error, context),
@@ -150,7 +161,6 @@ impl Kind {
             }
             (Self::Consumer(group), Stored::Consumer(state)) if !is_replaced => group.roll_back(state),
             (Self::Streams(group), Stored::Streams(state)) if !is_replaced => group.roll_back(state, context),
-            (Self::Share(group), Stored::Nothing) => group.roll_back(Default::default(), error, context),
             (Self::Share(group), Stored::Share(state)) => group.roll_back(state, error, context),
             (_, committed) => {
                 self.refuse_waiting(error.into());
@@ -163,7 +173,9 @@ impl Kind {
             let sessions = &mut context.runtime.sessions;
             if !sessions.contains(&renewal.member_id) {
                 // The session has expired, and the member's removal is tried again.
-                let retry = Renewal { session_ms: RETRY_MS, revocation: Revocation::Ends, ..renewal };
+                let is_revoking = matches!(renewal.revocation, Revocation::Begins(_));
+                let revocation = if is_revoking { Revocation::Begins(RETRY_MS) } else { Revocation::Ends };
+                let retry = Renewal { session_ms: RETRY_MS, revocation, ..renewal };
                 sessions.renew(&retry, context.now);
             } else if is_rebuilt {
                 sessions.renew(&renewal, context.now);

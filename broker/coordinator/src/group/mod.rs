@@ -65,7 +65,7 @@ enum Step {
     /// The group's runtime has written its state.
     State { group_id: StrBytes },
     /// The oldest pending write of the group's offsets has ended.
-    Offsets { group_id: StrBytes, reply: Option<Answer> },
+    Offsets { group_id: StrBytes, producer: Option<ProducerId>, reply: Option<Answer> },
     /// A transaction's marker is written. It is the oldest pending write of the offsets of these groups.
     Marker { producer: ProducerId, group_ids: Vec<StrBytes>, reply: Answer },
 }
@@ -288,12 +288,14 @@ impl CoordinatorShard for Groups {
         match then.0 {
             Step::Nothing => {}
             Step::State { group_id } => self.state_written(&group_id, appended, now),
-            Step::Offsets { group_id, reply } => {
+            Step::Offsets { group_id, producer, reply } => {
                 self.offsets_written(&group_id, appended);
+                producer.into_iter().filter(|_| appended.is_err()).for_each(|it| self.prune_transaction(it));
                 reply.into_iter().for_each(|reply| reply.send(appended.map(drop).map_err(Into::into)));
             }
             Step::Marker { producer, group_ids, reply } => {
-                self.marker_written(producer, &group_ids, appended);
+                group_ids.iter().for_each(|group_id| self.offsets_written(group_id, appended));
+                self.prune_transaction(producer);
                 reply.send(appended.map(drop).map_err(Into::into));
             }
         }

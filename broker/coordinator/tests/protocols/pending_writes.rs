@@ -1,6 +1,6 @@
 //! Decisions on a state that is not committed yet, and the return from it after a failed write.
 
-use coordinator::group::{Client, GroupConfig, Groups, Join};
+use coordinator::group::{Client, GroupConfig, Groups, Join, ShareHeartbeat};
 use coordinator::journal::{AppendError, CoordinatorShard, Reply};
 use kafka_protocol::ResponseError::{
     self, CoordinatorNotAvailable, GroupIdNotFound, NonEmptyGroup, StaleMemberEpoch, UnknownMemberId,
@@ -9,7 +9,8 @@ use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
-    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, SyncGroupRequest, SyncGroupResponse,
+    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, ShareGroupHeartbeatRequest, SyncGroupRequest,
+    SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 use rand::rngs::StdRng;
@@ -157,6 +158,85 @@ fn a_failed_removal_of_an_expired_member_is_repeated() {
     assert_eq!(harness.consumer_members(), ["a"]);
     harness.wait(1_000);
     assert!(harness.consumer_members().is_empty());
+}
+
+#[test]
+fn a_member_that_does_not_revoke_is_removed_although_the_first_removal_fails() {
+    let mut harness = Harness::new(&[("t", 2)]);
+    send(&mut harness, join("a"));
+    send(&mut harness, join("b"));
+    send(&mut harness, beat("a", 2));
+
+    harness.now += 30_000;
+    harness.groups.tick(harness.now);
+    harness.fail();
+    assert_eq!(send(&mut harness, beat("a", 2)).error_code, 0);
+    harness.wait(1_000);
+    assert_eq!(harness.consumer_members(), ["b"]);
+}
+
+#[test]
+fn offset_delete_waits_for_the_departure_that_allows_it() {
+    for succeeds in [true, false] {
+        let mut harness = Harness::new(&[("t", 1)]);
+        send(&mut harness, join("a"));
+        harness.commit(("a", 2), ("t", 0), PLAIN).unwrap();
+
+        start(&mut harness, beat("a", -1));
+        let (reply, deleted) = Reply::channel();
+        harness.groups.delete_offsets(&GROUP.into(), vec![TopicPartition::new("t", 0)], reply);
+        let [departure] = <[_; 1]>::try_from(harness.groups.take_entries()).unwrap();
+        let appended =
+            if succeeds { Ok(harness.log.write(departure.content)) } else { Err(AppendError::Unavailable) };
+        harness.groups.appended(departure.then, appended, harness.now);
+        assert_eq!(harness.finish(deleted).is_ok(), succeeds);
+        assert_eq!(harness.has_offset(), !succeeds);
+    }
+}
+
+#[test]
+fn a_failed_deletion_brings_no_classic_member_back() {
+    let (mut harness, joined) = Harness::with_classic_leader();
+    let synced = harness.sync(&joined, b"");
+    harness.finish(synced);
+    let member = MemberIdentity::default().with_member_id(joined.member_id.clone());
+    harness.groups.leave(&GROUP.into(), &member, harness.now).unwrap();
+    harness.fail();
+
+    harness.start_delete();
+    harness.fail();
+    assert_eq!(harness.classic_heartbeat(&joined), Err(UnknownMemberId));
+    let deleted = harness.start_delete();
+    assert_eq!(harness.finish(deleted), Ok(()));
+}
+
+#[test]
+fn offsets_without_members_expire_by_their_commit_time_after_a_failover() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    harness.commit(MANUAL, ("t", 0), PLAIN).unwrap();
+    harness.now += GroupConfig::default().offsets_retention_ms;
+    harness.reload();
+    harness.wait(GroupConfig::default().offsets_retention_check_interval_ms);
+    assert!(!harness.has_offset());
+}
+
+#[test]
+fn a_failed_first_write_of_a_share_group_leaves_its_id_to_others() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    harness.commit(MANUAL, ("t", 0), PLAIN).unwrap();
+    let (reply, deleted) = Reply::channel();
+    harness.groups.delete_offsets(&GROUP.into(), vec![TopicPartition::new("t", 0)], reply);
+    harness.finish(deleted).unwrap();
+
+    let request = ShareGroupHeartbeatRequest::default()
+        .with_group_id(StrBytes::from(GROUP).into())
+        .with_member_id("a".into())
+        .with_subscribed_topic_names(Some(vec![StrBytes::from("missing").into()]));
+    let (reply, joined) = Reply::channel();
+    harness.groups.share_heartbeat(ShareHeartbeat { request, client: Client::default(), reply }, harness.now);
+    harness.fail();
+    assert_eq!(harness.finish(joined).error_code, CoordinatorNotAvailable.code());
+    assert_eq!(harness.commit(MANUAL, ("t", 0), PLAIN), Ok(()));
 }
 
 #[test]

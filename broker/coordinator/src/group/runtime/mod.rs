@@ -19,6 +19,7 @@ pub(crate) use sessions::{Renewal, Revocation, Sessions};
 pub(crate) use stored::Stored;
 
 use super::Topics;
+use super::classic::ClassicGroup;
 use crate::journal::{AppendError, Millis, Record};
 
 /// The backoff before a timer's change is tried again after a failed write.
@@ -63,6 +64,8 @@ pub(crate) struct Runtime {
     waiting: Vec<Response>,
     /// Whether the latest state is that of a new group, and so no change of the state that was written last.
     is_replaced: bool,
+    /// The classic group that an uncommitted deletion or change of type has replaced. It has more than its record.
+    pub(crate) replaced_classic: Option<Box<ClassicGroup>>,
     pub(crate) sessions: Sessions,
 }
 
@@ -82,6 +85,11 @@ impl Runtime {
 
     pub(crate) fn is_committed(&self, latest: &Stored) -> bool {
         !self.is_writing() && !self.is_replaced && self.committed.is_same(latest)
+    }
+
+    /// Whether a deletion or a change of type is not committed yet.
+    pub(crate) fn is_replacing(&self) -> bool {
+        self.is_replaced || self.writing.as_ref().is_some_and(|write| write.is_replacement)
     }
 
     /// Notes that the group was deleted or has changed its type. The next write removes its former records.
@@ -123,6 +131,7 @@ impl Runtime {
         let responses = std::mem::take(&mut self.waiting);
         if tombstones.is_empty() {
             self.committed = latest;
+            self.replaced_classic = None;
             self.send(responses, Ok(()), now);
             return None;
         }
@@ -147,6 +156,7 @@ impl Runtime {
         let Some(Write { state, is_replacement, mut responses }) = self.writing.take() else { return Ok(()) };
         let Err(error) = written else {
             self.committed = state;
+            self.replaced_classic.take_if(|_| is_replacement);
             self.send(responses, written, now);
             return Ok(());
         };

@@ -60,7 +60,7 @@ impl Stored {
                 encode(streams::changes(group_id, former, next))
             }
             // Kafka's loader takes offsets without a group for a classic group.
-            (Self::Nothing, Self::Streams(_)) => {
+            (Self::Nothing, Self::Share(_) | Self::Streams(_)) => {
                 [encode(classic::tombstones(group_id)), next.creation(group_id, topics)].concat()
             }
             _ => [self.tombstones(group_id), next.creation(group_id, topics)].concat(),

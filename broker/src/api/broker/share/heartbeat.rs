@@ -8,7 +8,7 @@ use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatRe
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::broker::Broker;
-use crate::api::broker::group::client;
+use crate::api::broker::group::{await_write, client};
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(
@@ -31,10 +31,14 @@ pub(in crate::api::broker) async fn handle(
         return refused(ResponseError::InvalidRequest, Some(fault));
     }
     let (group_id, client) = (request.group_id.clone(), client(context));
+    let joins = request.member_epoch == 0;
     let step = |groups: &mut Groups, reply, now| {
         groups.share_heartbeat(ShareHeartbeat { request, client, reply }, now);
     };
-    broker.coordinators.ask_groups(&group_id, step).await.unwrap_or_else(|error| refused(error, None))
+    let response = broker.coordinators.ask_groups(&group_id, step);
+    // A join can also wait for the creation of `__share_group_state`.
+    let response = if joins { response.await } else { await_write(broker, response).await };
+    response.unwrap_or_else(|error| refused(error, None))
 }
 
 /// The reason why a request is invalid, if it is.
