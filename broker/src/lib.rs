@@ -12,6 +12,7 @@ mod credentials;
 mod join;
 pub mod lifecycle;
 pub mod log_levels;
+mod memory;
 pub mod metrics;
 mod migration;
 pub mod network;

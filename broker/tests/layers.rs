@@ -22,6 +22,7 @@ const LAYERS: &[&str] = &[
     "config",
     "log_levels",
     "program_files",
+    "memory",
     "join",
 ];
 

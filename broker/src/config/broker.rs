@@ -165,6 +165,8 @@ keys! {
     log_cleaner_enable: bool = "log.cleaner.enable", Boolean, Some("true"), ReadOnly;
     /// Time that the cleaner sleeps when no log needs compaction.
     log_cleaner_backoff_ms: i64 = "log.cleaner.backoff.ms", Long(0), Some("15000"), ClusterWide;
+    /// Memory for the keys of all compactions together; at least 1 MiB, and at most an eighth of the memory budget.
+    log_cleaner_dedupe_buffer_size: i64 = "log.cleaner.dedupe.buffer.size", Long(i64::MIN), Some("134217728"), ClusterWide;
     /// Time for which compaction retains tombstones.
     log_cleaner_delete_retention_ms: i64 = "log.cleaner.delete.retention.ms", Long(0), Some(defaults::DELETE_RETENTION_MS.text), ClusterWide;
     /// Minimum uncompacted fraction of a log before it is compacted.

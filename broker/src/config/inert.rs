@@ -31,7 +31,6 @@ inert! {
     "Plimsoll sizes its own buffers." {
         "group.coordinator.cached.buffer.max.bytes", Int(524_288), "1048588";
         "share.coordinator.cached.buffer.max.bytes", Int(524_288), "1048588";
-        "log.cleaner.dedupe.buffer.size", Long(i64::MIN), "134217728";
         "log.cleaner.io.buffer.load.factor", Text, "0.9";
         "log.cleaner.io.buffer.size", Int(0), "524288";
     }

@@ -19,7 +19,7 @@ pub static IRRELEVANT: &[KeyGroup<&str>] = &[
         "group.consumer.assignor.offload.enable", "group.coordinator.append.linger.ms",
         "group.coordinator.background.threads", "group.coordinator.cached.buffer.max.bytes",
         "group.coordinator.threads", "group.share.assignor.offload.enable",
-        "group.streams.assignor.offload.enable", "log.cleaner.dedupe.buffer.size",
+        "group.streams.assignor.offload.enable",
         "log.cleaner.io.buffer.load.factor", "log.cleaner.io.buffer.size", "log.cleaner.threads",
         "num.network.threads", "num.replica.alter.log.dirs.threads",
         "offsets.load.buffer.size", "producer.purgatory.purge.interval.requests", "queued.max.requests",

@@ -48,6 +48,8 @@ impl Collector for ProcessCollector {
         if let Some(bytes) = resident_bytes() {
             encoder.gauge("resident_memory_bytes", "Resident memory of the process", bytes)?;
         }
+        let help = "The least of the machine's memory, the cgroup's limit and the address-space limit";
+        encoder.gauge("memory_budget_bytes", help, crate::memory::BUDGET.bytes)?;
         if let Some(count) = open_files() {
             encoder.gauge("open_files", "Open file descriptors", count)?;
         }

@@ -7,16 +7,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustix::process::{Resource, getrlimit};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::connection_limits::ConnectionLimits;
 use super::descriptors::Priority;
+use crate::memory::BUDGET;
 
-/// The part of `RLIMIT_AS` that the memory budget may be. Buffers grow by doubling, and a request and a
-/// response may each exceed the budget.
-const ADDRESS_SPACE_DIVISOR: u64 = 8;
 /// Responses may take half of the budget, but at least this much, so that a small budget does not disconnect
 /// slow consumers.
 const RESPONSE_BYTES_MIN: usize = 16 << 20;
@@ -103,10 +100,7 @@ impl Admission {
     }
 
     fn build(mut limits: Limits, overrides: HashMap<IpAddr, usize>, is_controller: bool) -> Arc<Self> {
-        if let Some(bytes) = getrlimit(Resource::As).current {
-            let share = usize::try_from(bytes / ADDRESS_SPACE_DIVISOR).unwrap_or(usize::MAX);
-            limits.queued_bytes_max = limits.queued_bytes_max.min(share);
-        }
+        limits.queued_bytes_max = BUDGET.limit(limits.queued_bytes_max);
         Arc::new(Self {
             limits,
             overrides,

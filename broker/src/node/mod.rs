@@ -29,6 +29,7 @@ use crate::config::{
 };
 use crate::coordinators::{CoordinatorConfig, Coordinators};
 use crate::lifecycle::{AdvertisedListener, BrokerStatus, Lifecycle, LifecycleConfig};
+use crate::memory::BUDGET;
 use crate::metrics::AdmissionCollector;
 use crate::network::{
     Admission, Listener, ListenerError, NodeSecurity, RequestErrors, SecurityCollector, Server, Service as _,
@@ -142,6 +143,7 @@ impl Node {
         }
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let security = NodeSecurity::load(&levels, &config, &node).await?;
+        tracing::info!(bytes = BUDGET.bytes, limited_by = BUDGET.source, "memory budget");
         let admission =
             Admission::with_overrides(settings::limits(&config), listeners::ip_limits(&config).await);
         metrics.add(SecurityCollector(Arc::clone(&security)));
@@ -262,6 +264,7 @@ impl RunningBroker {
         known_directories::record(&directories(&config));
         logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
         logs.set_io_threads(settings::io_threads(&config, &levels));
+        logs.set_compaction_memory(settings::compaction_memory_bytes(&config));
         logs.scale_ballast(settings::ballast_bytes_per_log(&properties));
         let (ready, is_ready) = watch::channel(false);
         let lifecycle = LifecycleConfig {

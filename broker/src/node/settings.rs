@@ -85,6 +85,12 @@ pub(super) fn replica(config: &BrokerConfig, node: &NodeConfig, log_defaults: Lo
     }
 }
 
+pub(super) fn compaction_memory_bytes(config: &BrokerConfig) -> usize {
+    const BYTES_MIN: usize = 1 << 20;
+    let configured = usize::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(0);
+    crate::memory::BUDGET.limit(configured).max(BYTES_MIN)
+}
+
 pub(super) fn limits(config: &BrokerConfig) -> Limits {
     let count = |value: i32| usize::try_from(value).unwrap_or(usize::MAX);
     Limits {

@@ -3,7 +3,7 @@
 //! Segments may overlap, and may come from leaders whose records were truncated later. A remote record is
 //! valid for a log if the same leader epoch wrote that offset in both.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 
 use storage::History;
@@ -14,8 +14,9 @@ use crate::layout::{Segment, UploadId};
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
     segments: BTreeSet<Segment>,
-    /// No segment has more offsets than this, which bounds a search.
-    longest: i64,
+    /// The segments again, by the [power of two](length_class) above their number of offsets. That bounds a search, and
+    /// one long segment does not widen it among the short ones.
+    by_length: BTreeMap<u32, BTreeSet<Segment>>,
     size_bytes: u64,
     /// The epochs from the manifests of segments that may be valid in part.
     epochs: HashMap<UploadId, Vec<(LeaderEpoch, Offset)>>,
@@ -42,16 +43,30 @@ impl Span {
     }
 }
 
+fn length_class(segment: &Segment) -> u32 {
+    u64::BITS - segment.end.0.abs_diff(segment.base.0).leading_zeros()
+}
+
+/// No segment of this length class that begins at `base` or before ends later.
+fn last_end(base: Offset, class: u32) -> Offset {
+    Offset(base.0.saturating_add(2_i64.saturating_pow(class)))
+}
+
+fn ending_from(segments: &BTreeSet<Segment>, end: Offset) -> impl DoubleEndedIterator<Item = &Segment> {
+    segments.range(Segment { end, base: Offset(i64::MIN), ..Segment::default() }..)
+}
+
 impl Catalog {
     pub(crate) fn insert(&mut self, segment: Segment) {
         if self.segments.insert(segment) {
-            self.longest = self.longest.max(segment.end.0 - segment.base.0);
+            self.by_length.entry(length_class(&segment)).or_default().insert(segment);
             self.size_bytes = self.size_bytes.saturating_add(segment.size_bytes);
         }
     }
 
     pub(crate) fn remove(&mut self, segment: &Segment) {
         if self.segments.remove(segment) {
+            self.by_length.entry(length_class(segment)).or_default().remove(segment);
             self.size_bytes = self.size_bytes.saturating_sub(segment.size_bytes);
             self.epochs.remove(&segment.id);
             self.broken.remove(&segment.id);
@@ -76,13 +91,18 @@ impl Catalog {
 
     /// The segments that end at `end` or later, by their ends.
     pub(crate) fn ending_from(&self, end: Offset) -> impl DoubleEndedIterator<Item = &Segment> {
-        self.segments.range(Segment { end, base: Offset(i64::MIN), ..Segment::default() }..)
+        ending_from(&self.segments, end)
     }
 
-    /// The segments that have `offset`, whether or not it is valid.
+    /// The segments that have `offset`, whether or not it is valid, by their ends.
     pub(crate) fn holding(&self, offset: Offset) -> impl Iterator<Item = &Segment> {
-        let near = self.ending_from(offset.plus(1)).take_while(move |it| it.end <= offset.plus(self.longest));
-        near.filter(move |segment| segment.base <= offset)
+        let near = self.by_length.iter().flat_map(|(class, segments)| {
+            let limit = last_end(offset, *class);
+            ending_from(segments, offset.plus(1)).take_while(move |segment| segment.end <= limit)
+        });
+        let mut holding: Vec<_> = near.filter(|segment| segment.base <= offset).collect();
+        holding.sort_unstable();
+        holding.into_iter()
     }
 
     /// The segments whose names do not tell how much of them is valid, and whose epochs are not known yet.
@@ -142,9 +162,13 @@ impl Catalog {
     }
 
     fn next_base(&self, after: Offset) -> Option<Offset> {
-        let mut later = self.ending_from(after.plus(1)).filter(|segment| segment.base > after).peekable();
-        let limit = later.peek()?.end.plus(self.longest);
-        later.take_while(|segment| segment.end <= limit).map(|segment| segment.base).min()
+        let first_base = |(class, segments): (&u32, &BTreeSet<Segment>)| {
+            let mut later =
+                ending_from(segments, after.plus(1)).filter(|segment| segment.base > after).peekable();
+            let limit = last_end(later.peek()?.base, *class);
+            later.take_while(|segment| segment.end <= limit).map(|segment| segment.base).min()
+        };
+        self.by_length.iter().filter_map(first_base).min()
     }
 
     /// The intact copies from `from` on, up to the first offset that has none.

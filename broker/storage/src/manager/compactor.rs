@@ -18,8 +18,8 @@ use crate::directory::{Access, LogDirectory, State};
 use crate::log::Compaction;
 use crate::partition::Partition;
 
-/// For the keys of one compaction: Kafka's `log.cleaner.dedupe.buffer.size`.
-const KEYS_BYTES_MAX: usize = 128 << 20;
+/// The memory for the keys of one compaction, unless [`LogManager::set_compaction_memory`] is called.
+const DEFAULT_KEYS_BYTES: usize = 128 << 20;
 
 /// The interval at which a saturated directory is searched for space to free.
 const RELIEF_INTERVAL: Duration = Duration::from_millis(250);
@@ -41,6 +41,13 @@ impl LogManager {
         self.maintenance_workers
             .iter()
             .for_each(|worker| *worker.mailbox.compaction_backoff.lock() = backoff);
+    }
+
+    /// Sets `log.cleaner.dedupe.buffer.size`. The directories compact at the same time, so they share it.
+    pub fn set_compaction_memory(&self, bytes: usize) {
+        for worker in &self.maintenance_workers {
+            *worker.mailbox.compaction_keys_bytes.lock() = Some(bytes / self.maintenance_workers.len());
+        }
     }
 }
 
@@ -83,6 +90,10 @@ impl Compactor {
         }
     }
 
+    fn keys_bytes(&self) -> usize {
+        self.mailbox.compaction_keys_bytes.lock().unwrap_or(DEFAULT_KEYS_BYTES)
+    }
+
     /// The log with the most to gain, if any is worth the work.
     fn dirtiest(&self, refused: &Refused) -> Option<(PartitionLog, Arc<Partition>, Compaction)> {
         let logs = self.logs.current.within(&self.directory).into_iter().filter(PartitionLog::is_configured);
@@ -107,7 +118,7 @@ impl Compactor {
         if place.flush().is_err() {
             return Outcome::Interrupted;
         }
-        let write = || compaction.run(KEYS_BYTES_MAX, &self.directory.is_impaired);
+        let write = || compaction.run(self.keys_bytes(), &self.directory.is_impaired);
         let mut result = match place.beside_writer(Access::Append, write) {
             Ok(written) => written,
             Err(error) => {

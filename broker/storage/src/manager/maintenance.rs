@@ -55,6 +55,8 @@ pub(super) struct Mailbox {
     arrived: Condvar,
     /// `log.cleaner.backoff.ms`.
     pub(super) compaction_backoff: Mutex<Duration>,
+    /// This directory's part of `log.cleaner.dedupe.buffer.size`.
+    pub(super) compaction_keys_bytes: Mutex<Option<usize>>,
 }
 
 #[derive(Debug, Default)]

@@ -36,6 +36,7 @@ pub(super) fn inflating<T>(
     max_bytes: usize,
     read: impl FnOnce(Inflating<'_>) -> T,
 ) -> Result<T, CompressionError> {
+    let _window = super::zstd_window::reserve(codec, content);
     let kept = (codec == Compression::Zstd).then(|| ZSTD_CONTEXT.take().or_else(DCtx::try_create));
     let Some(mut context) = kept.flatten() else {
         let decoder = decoder(codec, content, max_bytes).map_err(CompressionError::Damaged)?;

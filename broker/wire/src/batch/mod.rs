@@ -19,6 +19,7 @@ mod snappy;
 mod transcode;
 mod varint;
 mod walk;
+mod zstd_window;
 
 pub use builder::BatchBuilder;
 pub use compression::{Compression, CompressionError};

@@ -19,6 +19,7 @@ impl Batch {
     ) -> Result<Option<Self>, CompressionError> {
         let present = self.header.attributes.compression().ok_or(CompressionError::Unknown)?;
         let content = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
+        let _window = super::zstd_window::reserve(present, content);
         let records =
             inflate::decoder(present, content, inflated_bytes).map_err(CompressionError::Damaged)?;
         let mut output = Capped {

@@ -1,6 +1,6 @@
 //! DeleteAcls. Each filter reports all the ACLs that it selects, also those that another filter selects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -44,19 +44,19 @@ pub(in crate::api::controller) fn refused(
 impl Decision for DeleteAclsRequest {
     fn decide(self, draft: &mut Draft<'_>) -> DeleteAclsResponse {
         let (mut removed, mut matches, mut results) = (BTreeSet::new(), 0, Vec::new());
+        let index = Index::new(draft.image().access().rules.values());
         for filter in self.filters.iter().map(filter) {
             if !filter.is_valid() {
                 results.push(failure(&invalid_filter()));
                 continue;
             }
-            let selected: Vec<_> =
-                draft.image().access().rules.values().filter(|acl| filter.matches(acl)).collect();
+            let selected = index.select(&filter);
             removed.extend(selected.iter().map(|acl| acl.id));
             matches += selected.len();
             if removed.len() > CHANGES_MAX || matches > MATCHES_MAX {
                 return refused(&self, &too_many());
             }
-            let selected = selected.into_iter().map(|acl| matching(acl)).collect();
+            let selected = selected.into_iter().map(matching).collect();
             results.push(
                 DeleteAclsFilterResult::default().with_error_message(None).with_matching_acls(selected),
             );
@@ -69,6 +69,42 @@ impl Decision for DeleteAclsRequest {
 
     fn elsewhere(&self) -> DeleteAclsResponse {
         refused(self, &not_controller())
+    }
+}
+
+/// The ACLs by resource name and by principal, so that a request scans all of them once and not for each filter.
+#[derive(Default)]
+struct Index<'a> {
+    all: Vec<&'a AccessControlEntryRecord>,
+    by_name: HashMap<&'a str, Vec<&'a AccessControlEntryRecord>>,
+    by_principal: HashMap<&'a str, Vec<&'a AccessControlEntryRecord>>,
+    name_lengths: BTreeSet<usize>,
+}
+
+impl<'a> Index<'a> {
+    fn new(acls: impl Iterator<Item = &'a Arc<AccessControlEntryRecord>>) -> Self {
+        let mut index = Self::default();
+        for acl in acls {
+            index.all.push(acl);
+            index.name_lengths.insert(acl.resource_name.len());
+            index.by_name.entry(&acl.resource_name).or_default().push(acl);
+            index.by_principal.entry(&acl.principal).or_default().push(acl);
+        }
+        index
+    }
+
+    fn select(&self, filter: &AclFilter<'_>) -> Vec<&'a AccessControlEntryRecord> {
+        let candidates: Vec<_> = match (filter.resource_name, filter.principal) {
+            (Some(name), _) if filter.pattern_type == AclFilter::MATCH => {
+                let prefixes = self.name_lengths.iter().filter_map(|length| name.get(..*length));
+                let names: BTreeSet<_> = prefixes.chain(["*"]).collect();
+                names.into_iter().filter_map(|name| self.by_name.get(name)).collect()
+            }
+            (Some(name), _) => self.by_name.get(name).into_iter().collect(),
+            (None, Some(principal)) => self.by_principal.get(principal).into_iter().collect(),
+            (None, None) => vec![&self.all],
+        };
+        candidates.into_iter().flatten().copied().filter(|acl| filter.matches(acl)).collect()
     }
 }
 

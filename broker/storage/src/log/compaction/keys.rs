@@ -5,51 +5,91 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use wire::ids::Offset;
 
-/// The size of an entry: a 16-byte hash, an offset, and its share of the empty slots.
-const ENTRY_BYTES: usize = 32;
+/// The size of a slot of a hash table: a 16-byte hash, an offset and a control byte, and a little for the table that
+/// is growing.
+const SLOT_BYTES: usize = 26;
+
+/// A table that grows needs its old and its new memory at once. With several tables, only one of them does.
+const TABLES: usize = 16;
 
 /// Keys are kept as two hashes with random secrets: that two of them collide is less likely than a disk's
 /// error.
 #[derive(Debug)]
 pub(in crate::log) struct Keys {
     secrets: [RandomState; 2],
-    latest: HashMap<[u64; 2], Offset>,
+    tables: [HashMap<[u64; 2], Offset>; TABLES],
     entries_max: usize,
 }
 
 impl Keys {
     pub(in crate::log) fn new(memory_bytes: usize) -> Self {
         let secrets = [RandomState::new(), RandomState::new()];
-        Self { secrets, latest: HashMap::new(), entries_max: (memory_bytes / ENTRY_BYTES).max(1) }
+        // A table has a power of two of slots, and doubles when 7/8 are used. The tables fill a little unevenly.
+        let slots = 1 << (memory_bytes / SLOT_BYTES).max(1).ilog2();
+        Self { secrets, tables: Default::default(), entries_max: slots - slots / 6 }
     }
 
     fn hash(&self, key: &[u8]) -> [u64; 2] {
         self.secrets.each_ref().map(|secret| secret.hash_one(key))
     }
 
+    fn get(&self, key: &[u8]) -> Option<Offset> {
+        let hash = self.hash(key);
+        self.tables.get(table_of(hash))?.get(&hash).copied()
+    }
+
     /// Notes a record.
     pub(in crate::log) fn insert(&mut self, key: &[u8], offset: Offset) {
-        self.latest.insert(self.hash(key), offset);
+        let hash = self.hash(key);
+        if let Some(table) = self.tables.get_mut(table_of(hash)) {
+            table.insert(hash, offset);
+        }
     }
 
     /// Notes a record unless a later one has its key.
     pub(in crate::log) fn raise(&mut self, key: &[u8], offset: Offset) {
-        let latest = self.latest.entry(self.hash(key)).or_insert(offset);
-        *latest = offset.max(*latest);
+        if !self.supersedes(key, offset) {
+            self.insert(key, offset);
+        }
     }
 
     pub(in crate::log) fn contains(&self, key: &[u8]) -> bool {
-        self.latest.contains_key(&self.hash(key))
+        self.get(key).is_some()
     }
 
     /// Whether there is no room for `more` keys. For those of one batch there always is, or there would be no
     /// progress.
     pub(in crate::log) fn is_full_with(&self, more: usize) -> bool {
-        !self.latest.is_empty() && self.latest.len().saturating_add(more) > self.entries_max
+        let count: usize = self.tables.iter().map(HashMap::len).sum();
+        count > 0 && count.saturating_add(more) > self.entries_max
     }
 
     /// Whether a younger record has the key.
     pub(in crate::log) fn supersedes(&self, key: &[u8], offset: Offset) -> bool {
-        self.latest.get(&self.hash(key)).is_some_and(|latest| *latest > offset)
+        self.get(key).is_some_and(|latest| latest > offset)
+    }
+}
+
+const fn table_of([first, _]: [u64; 2]) -> usize {
+    (first % TABLES as u64) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_map_fits_its_memory_and_uses_a_third_of_it() {
+        for memory_bytes in [3 << 20, 4 << 20] {
+            let mut keys = Keys::new(memory_bytes);
+            let mut count = 0_i64;
+            while !keys.is_full_with(1) {
+                keys.insert(&count.to_be_bytes(), Offset(count));
+                count += 1;
+            }
+            let slots: usize = keys.tables.iter().map(|table| table.capacity() * 8 / 7).sum();
+            assert!((memory_bytes / 3..memory_bytes * 9 / 8).contains(&(slots * 25)), "{slots} slots");
+            assert!(keys.supersedes(&7_i64.to_be_bytes(), Offset(6)) && !keys.contains(b"other"));
+        }
     }
 }

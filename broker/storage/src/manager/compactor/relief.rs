@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use wire::ids::TopicPartition;
 
-use super::{Compactor, KEYS_BYTES_MAX};
+use super::Compactor;
 use crate::PartitionLog;
 use crate::clock::now_ms;
 use crate::directory::State;
@@ -81,7 +81,7 @@ impl Compactor {
 
     fn compact_in_steps(&self, place: &Partition, compaction: Compaction) -> Option<()> {
         let stop = &self.directory.is_closing;
-        let mut steps = place.prepare_step(|| compaction.into_steps(KEYS_BYTES_MAX, stop))?;
+        let mut steps = place.prepare_step(|| compaction.into_steps(self.keys_bytes(), stop))?;
         let mut is_complete = true;
         loop {
             let bytes_max = self.directory.step_record_bytes();

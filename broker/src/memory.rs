@@ -1,0 +1,88 @@
+//! The memory that the process may use, and the parts of it for what grows with the load.
+
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use rustix::process::{Resource, getrlimit};
+
+/// The part of the budget for each of: a broker's requests and responses, a controller's, and the keys of compactions.
+/// Buffers grow by doubling, and work that has begun is finished, so each can take more for a moment.
+const SHARE_DIVISOR: u64 = 8;
+
+/// The least of the limits on the process's memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Budget {
+    pub(crate) bytes: u64,
+    /// The limit that it comes from.
+    pub(crate) source: &'static str,
+}
+
+/// It is read once.
+pub(crate) static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
+    let read = |path: &Path| std::fs::read_to_string(path).ok();
+    let machine = rustix::system::sysinfo();
+    let limits = [
+        (Some(machine.totalram.saturating_mul(machine.mem_unit.into())), "the machine"),
+        (cgroup_limit(read), "the cgroup"),
+        (getrlimit(Resource::As).current, "ulimit -v"),
+    ];
+    let budgets = limits.into_iter().filter_map(|(bytes, source)| Some(Budget { bytes: bytes?, source }));
+    budgets.min_by_key(|budget| budget.bytes).unwrap_or(Budget { bytes: u64::MAX, source: "no limit" })
+});
+
+impl Budget {
+    /// A configured size, or its part of the budget if that is less.
+    pub(crate) fn limit(self, configured_bytes: usize) -> usize {
+        configured_bytes.min(usize::try_from(self.bytes / SHARE_DIVISOR).unwrap_or(usize::MAX))
+    }
+}
+
+/// The least limit of the process's memory cgroup and its ancestors, in cgroup v1 or v2.
+fn cgroup_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let memberships = read(Path::new("/proc/self/cgroup"))?;
+    let mut files = Vec::<PathBuf>::new();
+    for line in memberships.lines() {
+        let Some((controllers, group)) = line.split_once(':').and_then(|(_, rest)| rest.split_once(':'))
+        else {
+            continue;
+        };
+        let (root, names): (_, &[&str]) = match controllers {
+            "" => ("/sys/fs/cgroup", &["memory.max", "memory.high"]),
+            _ if controllers.split(',').any(|name| name == "memory") => {
+                ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
+            }
+            _ => continue,
+        };
+        // A container can have its own cgroup mounted as the root, although its path is that of the host.
+        for group in Path::new(group.trim_start_matches('/')).ancestors() {
+            files.extend(names.iter().map(|name| Path::new(root).join(group).join(name)));
+        }
+    }
+    files.iter().filter_map(|file| read(file)?.trim().parse().ok()).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit(memberships: &str, files: &[(&str, &str)]) -> Option<u64> {
+        cgroup_limit(|path| match path.strip_prefix("/sys/fs/cgroup") {
+            Ok(path) => {
+                files.iter().find(|(name, _)| path == Path::new(name)).map(|(_, text)| format!("{text}\n"))
+            }
+            Err(_) => Some(memberships.to_owned()),
+        })
+    }
+
+    #[test]
+    fn the_least_limit_of_a_cgroup_and_its_ancestors_applies() {
+        let nested = [("pod/app/memory.max", "max"), ("pod/memory.max", "500"), ("other/memory.max", "1")];
+        assert_eq!(limit("0::/pod/app\n", &nested), Some(500));
+        assert_eq!(limit("0::/\n", &[("memory.max", "900"), ("memory.high", "700")]), Some(700));
+        assert_eq!(
+            limit("4:cpu,memory:/docker/a:b\n0::/\n", &[("memory/memory.limit_in_bytes", "300")]),
+            Some(300)
+        );
+        assert_eq!(limit("0::/\n", &[("memory.max", "max")]), None);
+    }
+}
