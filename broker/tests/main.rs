@@ -11,6 +11,7 @@ mod acls;
 mod admin;
 mod balancing;
 mod cluster;
+mod commands;
 mod controllers_found_one_quorum;
 mod coordinator_failover;
 mod coordinators_survive_a_restart;

@@ -3,7 +3,8 @@
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
-use admin::client::{Admin, Connect, Options};
+use admin::client::{Admin, COMMAND_CONFIG_VARIABLE, Connect, Options};
+use admin::terminal::quote;
 use anyhow::Context as _;
 use clap::Args;
 use futures::future::BoxFuture;
@@ -15,7 +16,7 @@ use crate::network::{Connector, ListenerSecurity};
 #[derive(Debug, Args)]
 pub(super) struct CommandConfig {
     /// File with Kafka's client properties for a secured listener: security.protocol, ssl.* and sasl.*.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, env = COMMAND_CONFIG_VARIABLE, value_name = "FILE")]
     command_config: Option<PathBuf>,
 }
 
@@ -24,28 +25,56 @@ pub(super) struct Connection {
     client: Client,
     connector: Connector,
     client_id: &'static str,
-    /// The address and the options that a suggested command needs to connect in the same way.
-    pub(super) arguments: String,
+    /// The options with which another command connects to the same broker in the same way.
+    pub(super) options: Vec<String>,
+}
+
+impl From<&Options> for CommandConfig {
+    fn from(options: &Options) -> Self {
+        Self { command_config: options.command_config().map(Path::to_owned) }
+    }
 }
 
 impl CommandConfig {
-    pub(super) async fn connect(&self, address: &str, client_id: &'static str) -> anyhow::Result<Connection> {
+    /// Connects to the first of `addresses`, which are separated by commas, that responds.
+    pub(super) async fn connect(
+        &self,
+        addresses: &str,
+        client_id: &'static str,
+    ) -> anyhow::Result<Connection> {
         let connector = connector(self.command_config.as_deref())?;
-        let mut arguments = shlex::try_quote(address)?.into_owned();
-        if let Some(path) = &self.command_config {
-            arguments =
-                format!("{arguments} --command-config {}", shlex::try_quote(&path.to_string_lossy())?);
+        let mut first_error = None;
+        for address in addresses.split(',').map(str::trim) {
+            let connected =
+                connector.connect(address, client_id).await.with_context(|| match connector.protocol() {
+                    SecurityProtocol::Plaintext => format!("connecting to the broker at {address}"),
+                    protocol => format!("connecting to the broker at {address} with {protocol}"),
+                });
+            match connected {
+                Ok(client) => {
+                    return Ok(Connection { client, connector, client_id, options: self.options(address) });
+                }
+                Err(error) => drop(first_error.get_or_insert(error)),
+            }
         }
-        let client =
-            connector.connect(address, client_id).await.with_context(|| match connector.protocol() {
-                SecurityProtocol::Plaintext => format!("connecting to the broker at {address}"),
-                protocol => format!("connecting to the broker at {address} with {protocol}"),
-            })?;
-        Ok(Connection { client, connector, client_id, arguments })
+        Err(first_error.context("--broker names no broker")?)
+    }
+
+    fn options(&self, address: &str) -> Vec<String> {
+        let mut options = vec!["--broker".to_owned(), address.to_owned()];
+        if let Some(path) = &self.command_config {
+            options.extend(["--command-config".to_owned(), path.to_string_lossy().into_owned()]);
+        }
+        options
     }
 }
 
 impl Connection {
+    /// The [`options`](Self::options), quoted for a shell.
+    pub(super) fn arguments(&self) -> String {
+        self.options.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
+    }
+
     /// Connects to another broker of the cluster.
     pub(super) async fn connect_to(&self, host: &str, port: i32) -> anyhow::Result<Client> {
         Ok(self.connector.connect(&wire::address::join(host, u16::try_from(port)?), self.client_id).await?)

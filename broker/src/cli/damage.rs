@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 
 use wire::client::Client;
 
-use super::log_dirs::quote;
 use crate::api::broker::log_dirs::{Damaged, DropDamagedRequest};
 
 pub(super) async fn drop_damaged(
@@ -26,7 +25,7 @@ pub(super) async fn drop_damaged(
     result.error.map_or(Ok(()), |error| Err(anyhow::anyhow!(error)))
 }
 
-pub(super) fn describe(damaged: &[Damaged], broker: &str) -> String {
+pub(super) fn describe(damaged: &[Damaged], connection: &str) -> String {
     // Writing to a String cannot fail.
     let mut text = if damaged.is_empty() { String::new() } else { "\nDamaged replicas:\n".to_owned() };
     for Damaged { partition, state, file, position, offsets, reason } in damaged {
@@ -37,12 +36,11 @@ pub(super) fn describe(damaged: &[Damaged], broker: &str) -> String {
         let _ = writeln!(text, "{reason}");
     }
     if damaged.iter().any(|damage| damage.state == "unrepairable") {
-        let broker = quote(broker);
         let _ = writeln!(
             text,
             "\nNo reachable replica has the unrepairable records. Start any broker that is down: the repair is automatic.\n\
              If no backup has them either, this gives them up for good and lets consumers continue behind them:\n  \
-             plimsoll log-dirs --broker {broker} --drop-damaged TOPIC-PARTITION"
+             plimsoll log-dirs {connection} --drop-damaged TOPIC-PARTITION"
         );
     }
     text

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use admin::client::{ADDRESS_VARIABLE, DEFAULT_ADDRESS};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use kafka_protocol::ResponseError;
@@ -33,8 +34,8 @@ pub(super) struct Hold {
     /// Resume all operations.
     #[arg(long, conflicts_with = "movements")]
     release: bool,
-    /// Any broker of the cluster.
-    #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT")]
+    /// Brokers of the cluster, separated by commas. The first that responds is used.
+    #[arg(short, long, env = ADDRESS_VARIABLE, default_value = DEFAULT_ADDRESS, value_name = "HOST:PORT")]
     broker: String,
     #[command(flatten)]
     config: CommandConfig,

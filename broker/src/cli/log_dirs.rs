@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
+use admin::client::{ADDRESS_VARIABLE, DEFAULT_ADDRESS};
+pub(super) use admin::terminal::{bytes, quote};
 use anyhow::Context as _;
 use clap::Args;
 
@@ -18,8 +20,8 @@ use crate::pressure::report::PressureReport;
 /// Shows a running broker's log directories and how fast they fill, and handles deleted files.
 #[derive(Debug, Args)]
 pub(super) struct LogDirs {
-    /// The broker to query.
-    #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT")]
+    /// The broker to query. Of several, separated by commas, the first that responds is shown, and none is changed.
+    #[arg(short, long, env = ADDRESS_VARIABLE, default_value = DEFAULT_ADDRESS, value_name = "HOST:PORT")]
     broker: String,
     #[command(flatten)]
     config: CommandConfig,
@@ -79,6 +81,16 @@ impl<'a> JsonReport<'a> {
 impl LogDirs {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let place = || format!("sending a request to the broker at {}", self.broker);
+        let is_change = self.strays.is_requested()
+            || self.restore
+            || !self.confirm_removal.is_empty()
+            || self.drop_damaged.is_some();
+        anyhow::ensure!(
+            !is_change || !self.broker.contains(','),
+            "this changes the files of one broker, so --broker must name only that one, not {}",
+            self.broker
+        );
+
         let client = self.config.connect(&self.broker, "plimsoll-log-dirs").await?;
         if self.strays.is_requested() {
             return self.strays.run(&client).await;
@@ -101,7 +113,7 @@ impl LogDirs {
             return damage::drop_damaged(&client, partition, self.force, self.json).await;
         }
         if self.advise {
-            print!("{}", advice::advise(&client, &client.arguments, self.json).await.with_context(place)?);
+            print!("{}", advice::advise(&client, self.json).await.with_context(place)?);
             return Ok(());
         }
         let answer = client.call(LogDirsReportRequest::default()).await.with_context(place)?;
@@ -111,8 +123,8 @@ impl LogDirs {
         if self.json {
             println!("{}", serde_json::to_string_pretty(&JsonReport::new(&report, &pressure, &strays))?);
         } else {
-            print!("{}{}", described(&report, &pressure), strays::describe(&strays, &client.arguments));
-            print!("{}", damage::describe(&report.damaged, &self.broker));
+            print!("{}{}", described(&report, &pressure), strays::describe(&strays, &client.arguments()));
+            print!("{}", damage::describe(&report.damaged, &client.arguments()));
         }
         Ok(())
     }
@@ -194,21 +206,4 @@ fn restored(restoration: &Restoration) -> String {
         }
     }
     text
-}
-
-/// Quotes a word for a shell. Only a NUL, which no path or address has, cannot be quoted.
-pub(super) fn quote(word: &str) -> String {
-    shlex::try_quote(word).unwrap_or_default().into_owned()
-}
-
-/// A size as people read it.
-pub(super) fn bytes(bytes: u64) -> String {
-    let mut size = bytes as f64;
-    for unit in ["B", "KiB", "MiB", "GiB"] {
-        if size < 1024.0 {
-            return if unit == "B" { format!("{size} B") } else { format!("{size:.1} {unit}") };
-        }
-        size /= 1024.0;
-    }
-    format!("{size:.1} TiB")
 }

@@ -4,6 +4,7 @@ mod advice;
 mod balance;
 mod brokers;
 mod check;
+mod completions;
 mod connection;
 mod container;
 mod damage;
@@ -11,6 +12,7 @@ mod dev;
 mod dump_log;
 mod forecast;
 mod format;
+mod free;
 mod hang_up;
 mod hold;
 mod log_dirs;
@@ -25,6 +27,9 @@ mod strays;
 
 use std::process::ExitCode;
 
+use admin::commands::{
+    AclCommand, ConfigCommand, GroupCommand, PartitionCommand, TopicCommand, TransactionCommand, UserCommand,
+};
 use clap::{CommandFactory as _, Parser, Subcommand};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
@@ -65,6 +70,26 @@ enum Command {
     Format(format::Format),
     /// Show a cluster on one screen: quorum, brokers, disks, partitions at risk and pauses.
     Status(status::Status),
+    /// Free space on the full disks of a cluster, and wait until writes resume.
+    ///
+    /// It lists the ways to free space, from harmless to destructive, and carries out those that you pick. With
+    /// --lossless or --up-to it picks them itself, the least harmful first, until no directory is full. If none is
+    /// full to begin with, it works on those that are past their high watermark.
+    Free(free::Free),
+    /// List, create, trim and delete topics, and write and read their records.
+    Topic(Noun<TopicCommand>),
+    /// Show and change the configs of topics, brokers, groups and the cluster.
+    Config(Noun<ConfigCommand>),
+    /// Show groups with their lag, reset their offsets, and delete them.
+    Group(Noun<GroupCommand>),
+    /// List open and hanging transactions, and abort them.
+    Transaction(Noun<TransactionCommand>),
+    /// Move partitions between brokers and disks, and elect leaders.
+    Partition(Noun<PartitionCommand>),
+    /// List, add and remove ACLs.
+    Acl(Noun<AclCommand>),
+    /// List, add and remove SCRAM users.
+    User(Noun<UserCommand>),
     /// List, drain and remove brokers, and change the controllers that vote.
     Broker(Noun<brokers::BrokerVerbs>),
     /// Show a running broker's log directories, and handle deleted files, damaged records and stray logs.
@@ -85,6 +110,8 @@ enum Command {
     DumpLog(dump_log::DumpLog),
     /// Print an id for a new cluster.
     RandomUuid,
+    /// Print the completions for a shell, as in `source <(plimsoll completions bash)`.
+    Completions(completions::Completions),
 }
 
 /// The command line, for its man pages and completions.
@@ -107,6 +134,14 @@ pub fn run() -> ExitCode {
         Command::Server(server) => block_on(server.run()),
         Command::Container(container) => block_on(container.run()),
         Command::Status(status) => block_on(status.run()),
+        Command::Free(free) => block_on(free.run()),
+        Command::Topic(noun) => block_on(noun.run()),
+        Command::Config(noun) => block_on(noun.run()),
+        Command::Group(noun) => block_on(noun.run()),
+        Command::Transaction(noun) => block_on(noun.run()),
+        Command::Partition(noun) => block_on(noun.run()),
+        Command::Acl(noun) => block_on(noun.run()),
+        Command::User(noun) => block_on(noun.run()),
         Command::Broker(noun) => block_on(noun.run()),
         Command::Format(format) => format.run(),
         Command::Check(check) => check.run(),
@@ -116,6 +151,7 @@ pub fn run() -> ExitCode {
         Command::Hold(hold) => block_on(hold.run()),
         Command::LogDirs(log_dirs) => block_on(log_dirs.run()),
         Command::RebuildTopics(rebuild) => block_on(rebuild.run()),
+        Command::Completions(completions) => completions.run(),
         Command::RandomUuid => {
             println!("{}", wire::ids::uuid_to_string(wire::ids::random_uuid()));
             Ok(())

@@ -59,8 +59,8 @@ pub(super) async fn list(client: &Client) -> anyhow::Result<Vec<StrayLog>> {
     }
 }
 
-/// Lists strays, with the commands that adopt or delete them. `address` is quoted, and may have options after it.
-pub(super) fn describe(strays: &[StrayLog], address: &str) -> String {
+/// Lists strays, with the commands that adopt or delete them. `connection` has their quoted options.
+pub(super) fn describe(strays: &[StrayLog], connection: &str) -> String {
     if strays.is_empty() {
         return String::new();
     }
@@ -71,12 +71,12 @@ pub(super) fn describe(strays: &[StrayLog], address: &str) -> String {
     for stray in strays {
         let (size, path) = (bytes(stray.size_bytes), quote(&stray.path.to_string_lossy()));
         let _ = writeln!(text, "  {}-{}, {size}. To adopt its topic:", stray.topic, stray.partition);
-        let _ = writeln!(text, "    plimsoll log-dirs --broker {address} --adopt-stray {path}");
+        let _ = writeln!(text, "    plimsoll log-dirs {connection} --adopt-stray {path}");
     }
-    let _ = writeln!(text, "To adopt all:\n    plimsoll rebuild-topics --broker {address}");
+    let _ = writeln!(text, "To adopt all:\n    plimsoll rebuild-topics {connection}");
     let _ = writeln!(
         text,
-        "To delete one and lose its records:\n    plimsoll log-dirs --broker {address} --delete-stray DIRECTORY"
+        "To delete one and lose its records:\n    plimsoll log-dirs {connection} --delete-stray DIRECTORY"
     );
     text
 }

@@ -137,7 +137,7 @@ pub static UNSUPPORTED: &[KeyGroup<(&str, &str)>] = &[
         ("offsets.topic.compression.codec", "0"),
         ("share.coordinator.state.topic.compression.codec", "0"),
     ] },
-    KeyGroup { reason: "Add a controller with kafka-metadata-quorum add-controller.", keys: &[
+    KeyGroup { reason: "Add a controller with plimsoll broker add-voter.", keys: &[
         ("controller.quorum.auto.join.enable", "false"),
     ] },
     KeyGroup { reason: "Only controller listeners serve before the ACLs are loaded.", keys: &[

@@ -106,6 +106,10 @@ impl History {
         let are_bytes_full_soon = is_soon(forecast.seconds_to_full);
         let exit_bytes = if level >= Level::High { watermarks.exit_bytes(Level::High) } else { 0 };
         let wanted_bytes = if is_saturated { exit_bytes + logs.return_bytes(id) } else { exit_bytes };
+        // A directory that is returning has written its ballast again.
+        let has_room_to_return = is_saturated
+            && usable_bytes.saturating_add(ballast_bytes) >= logs.return_bytes(id)
+            && logs.inodes(id).is_none_or(|it| it.free.saturating_add(it.ballast) >= it.needed_to_return);
         let directory = DirectoryPressure {
             path: status.path,
             id,
@@ -118,6 +122,7 @@ impl History {
             level: inodes.map_or(level, |inodes| level.max(inodes.watermark_level)),
             watermarks,
             excess_bytes: wanted_bytes.saturating_sub(usable_bytes),
+            has_room_to_return,
             forecast,
             is_full_soon: are_bytes_full_soon || is_soon(inodes.and_then(|inodes| inodes.seconds_to_full)),
             ..DirectoryPressure::default()

@@ -67,6 +67,9 @@ pub(crate) struct DirectoryPressure {
     pub(crate) watermarks: Watermarks,
     /// The bytes to free until it is online and below the high watermark; 0 if it is both.
     pub(crate) excess_bytes: u64,
+    /// Whether it is saturated, but has the bytes and the inodes to come back online.
+    #[serde(default)]
+    pub(crate) has_room_to_return: bool,
     pub(crate) forecast: Forecast,
     /// Whether its time to full, in bytes or in inodes, is below `log.dir.fill.warning.ms`.
     pub(crate) is_full_soon: bool,

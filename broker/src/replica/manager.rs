@@ -247,8 +247,7 @@ impl ReplicaManager {
         {
             tracing::warn!(
                 "min.insync.replicas={configured} in this broker's properties is overridden by the cluster-wide value \
-                 {cluster}; to raise that, run kafka-configs with --alter --entity-type brokers --entity-default \
-                 --add-config min.insync.replicas={configured}"
+                 {cluster}; to raise that, run `plimsoll config set cluster min.insync.replicas={configured}`"
             );
         }
     }

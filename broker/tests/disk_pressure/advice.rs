@@ -3,7 +3,7 @@
 use quotafs::QuotaDir;
 use serde_json::{Value, json};
 
-use super::kafka_tools::{alter_reassignment, execute};
+use super::remedies::{alter_reassignment, execute};
 use super::support::*;
 use crate::cluster::{Cluster, until};
 
@@ -49,7 +49,7 @@ async fn follow(cluster: &Cluster, disk: &QuotaDir, risk: &str, topic: &str) -> 
     let mut option = option(cluster, risk, topic).await;
     let (predicted, used) = (option["freed_bytes"].as_u64().unwrap(), used_by_logs(disk));
     assert!(predicted > 900_000, "{option}");
-    execute(cluster, option["command"].as_str().unwrap()).await;
+    execute(option["command"].as_str().unwrap()).await;
     let measure = || used.saturating_sub(used_by_logs(disk));
     let mut freed = 0;
     until(&format!("{option} has freed its bytes"), async || {
@@ -173,7 +173,7 @@ async fn cancelling_the_reassignment_that_filled_a_directory_comes_first() {
     let cancel = option(&cluster, "lossless", "t").await;
     assert_eq!(json(cluster.address(1), &["--advise"]).await["directories"][0]["options"][0], cancel);
     assert!(cancel["description"].as_str().unwrap().starts_with("Cancel"), "{cancel}");
-    execute(&cluster, cancel["command"].as_str().unwrap()).await;
+    execute(cancel["command"].as_str().unwrap()).await;
     until_directory(&cluster, 1, 0, "state", "online").await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..48));
     cluster.stop().await;

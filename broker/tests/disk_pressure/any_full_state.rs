@@ -11,7 +11,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use regex::Regex;
 use serde_json::Value;
 
-use super::kafka_tools::execute;
+use super::remedies::execute;
 use super::support::*;
 use crate::cluster::{Cluster, until};
 
@@ -186,7 +186,7 @@ async fn check(seed: u64) {
     while let Some(option) = next_option(&cluster, &last).await {
         println!("following {option}");
         note_losses(&option, &mut topics);
-        execute(&cluster, option["command"].as_str().unwrap()).await;
+        execute(option["command"].as_str().unwrap()).await;
         last = option;
     }
 

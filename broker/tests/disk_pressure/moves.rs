@@ -3,7 +3,7 @@
 use kafka_protocol::ResponseError;
 use serde_json::json;
 
-use super::kafka_tools::alter_log_dir;
+use super::remedies::alter_log_dir;
 use super::support::*;
 use crate::cluster::{Cluster, until};
 

@@ -1,5 +1,5 @@
 //! One node's responses to single requests, valid and invalid.
 
 mod produce;
-mod support;
+pub(crate) mod support;
 mod transactions;

@@ -1,5 +1,5 @@
 //! SCRAM users and delegation tokens on a running node.
 
-mod server;
+pub(crate) mod server;
 mod tokens;
 mod users;

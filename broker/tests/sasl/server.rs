@@ -52,7 +52,7 @@ impl Server {
         Self(Node::start(wire::properties::parse(text.as_bytes())).await.unwrap())
     }
 
-    fn address(&self, listener: &str) -> SocketAddr {
+    pub(crate) fn address(&self, listener: &str) -> SocketAddr {
         self.0.addresses().iter().find(|(name, _)| name == listener).unwrap().1
     }
 

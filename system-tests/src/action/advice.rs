@@ -82,7 +82,11 @@ impl Injector<'_> {
             Remedy::parse(&option.command).with_context(|| format!("reading `{}`", option.command))?;
         let before = segments::list(self.directory_at(id, path)?, &option.topic, Measure::DiskUsage)?;
         match &remedy {
-            Remedy::Reassign(assignments) => assignments.iter().try_for_each(|it| self.reassign(it))?,
+            Remedy::Reassign(assignment) => self.reassign(assignment)?,
+            // No record may go for this, so the command itself can run.
+            Remedy::CancelMove(partition) => {
+                self.cluster.find(id)?.plimsoll(&["partition", "cancel"], &["--", partition])?;
+            }
             Remedy::Configure { topic, settings } => {
                 self.on_topic(&TopicAction::Configure(settings.clone()), topic, &[])?;
             }
@@ -114,18 +118,13 @@ impl Injector<'_> {
         self.cluster.find(id)?.directory(path).with_context(|| format!("node {id} has no {}", path.display()))
     }
 
-    /// Sends the requests of `kafka-reassign-partitions --execute`, in its order.
+    /// Sends the requests of `plimsoll partition move`, in its order.
     fn reassign(&self, assignment: &Assignment) -> anyhow::Result<()> {
-        let Assignment { topic, partition, replicas, log_dirs } = assignment;
-        let mut placed = replicas.iter().zip(log_dirs).filter(|(_, path)| path.is_absolute());
-        for (id, path) in placed.clone() {
-            // A broker that has no replica yet refuses, but remembers the directory for it.
-            let _ = self.cluster.operator().move_replicas(*id, topic, vec![*partition], path);
-        }
+        let Assignment { topic, partition, replicas, directory: (id, path) } = assignment;
+        // A broker that has no replica yet refuses, but remembers the directory for it.
+        let _ = self.cluster.operator().move_replicas(*id, topic, vec![*partition], path);
         self.retry(|operator| operator.reassign(topic, *partition, replicas))?;
-        placed.try_for_each(|(id, path)| {
-            self.retry(|operator| operator.move_replicas(*id, topic, vec![*partition], path))
-        })
+        self.retry(|operator| operator.move_replicas(*id, topic, vec![*partition], path))
     }
 
     fn ensure_consumed(&self, start: &StartOffset) -> anyhow::Result<()> {

@@ -263,17 +263,28 @@ impl Node {
 
     /// Runs `plimsoll log-dirs --json` with further arguments against this node, and returns its output.
     pub(crate) fn log_dirs(&self, arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
+        self.plimsoll(&["log-dirs"], arguments)
+    }
+
+    /// Runs the command `name` of `plimsoll` against this node, and returns its JSON.
+    pub(crate) fn plimsoll(&self, name: &[&str], arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
         let address = self.command_config.as_ref().map_or(self.address, |(address, _)| *address);
         // Only a target that can restore files has this command.
         let restore = self.target.restore(address).ok_or(Skip("only Plimsoll has `log-dirs`"))?;
         let mut command = Command::new(restore.get_program());
-        command.args(["log-dirs", "--json", "--broker"]).arg(address.to_string()).args(arguments);
+        command.args(name).args(["--json", "--broker"]).arg(address.to_string());
         if let Some((_, file)) = &self.command_config {
             command.arg("--command-config").arg(file);
         }
+        command.args(arguments);
         let output = self.host.run(command)?;
         let error = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "`log-dirs {}` failed: {}", arguments.join(" "), error.trim());
+        ensure!(
+            output.status.success(),
+            "`{}` failed: {}",
+            [name, arguments].concat().join(" "),
+            error.trim()
+        );
         Ok(output.stdout)
     }
 

@@ -24,6 +24,12 @@ impl Consent {
         self.dry_run
     }
 
+    /// Whether `--yes` was given.
+    #[must_use]
+    pub const fn is_agreed(self) -> bool {
+        self.yes
+    }
+
     /// Whether to go on: `false` in a dry run, and `true` with `--yes` or the user's agreement to `question`.
     ///
     /// # Errors

@@ -1,10 +1,68 @@
-//! The description and the bash command of each remedy.
+//! The description and the command of each remedy.
 
-use serde_json::json;
-use wire::ids::BrokerId;
+use admin::terminal::{bytes, list, quote};
+use wire::ids::TopicPartition;
 
-use crate::cli::log_dirs::{bytes, quote};
-use crate::pressure::advice::{Action, Remedy, Risk, Target};
+use crate::pressure::advice::{Action, Remedy, Risk};
+
+/// How commands are written.
+pub(in crate::cli) struct Style<'a> {
+    /// The options that reach the broker which the advice is for.
+    pub(in crate::cli) connection: &'a [String],
+    /// Whether commands that would ask get `--yes`.
+    pub(in crate::cli) is_for_script: bool,
+}
+
+/// A command of `plimsoll`.
+#[derive(Clone, Debug)]
+pub(in crate::cli) struct Invocation {
+    name: &'static str,
+    connection: Vec<String>,
+    arguments: Vec<String>,
+    /// Whether it may show what it deletes and ask.
+    pub(in crate::cli) asks: bool,
+}
+
+impl Invocation {
+    /// The words after `plimsoll`.
+    pub(in crate::cli) fn words(&self, is_agreed: bool) -> impl Iterator<Item = &str> {
+        let connection = self.connection.iter().map(String::as_str);
+        let yes = (self.asks && is_agreed).then_some("--yes");
+        self.name.split(' ').chain(connection).chain(yes).chain(self.arguments.iter().map(String::as_str))
+    }
+
+    /// The command for a shell.
+    pub(in crate::cli) fn line(&self, is_agreed: bool) -> String {
+        self.words(is_agreed).fold("plimsoll".to_owned(), |line, word| format!("{line} {}", quote(word)))
+    }
+
+    /// Whether both do the same. Only `log-dirs` acts on the broker that it connects to.
+    pub(in crate::cli) fn is_like(&self, other: &Self) -> bool {
+        self.name == other.name
+            && self.arguments == other.arguments
+            && (self.name != "log-dirs" || self.connection == other.connection)
+    }
+
+    fn new(name: &'static str, style: &Style<'_>, arguments: impl IntoIterator<Item = String>) -> Self {
+        Self {
+            name,
+            connection: style.connection.to_vec(),
+            arguments: Vec::from_iter(arguments),
+            asks: false,
+        }
+    }
+
+    /// Adds the last argument. A topic's name may begin with a dash.
+    fn on(mut self, subject: String) -> Self {
+        self.arguments.extend(subject.starts_with('-').then(|| "--".to_owned()));
+        self.arguments.push(subject);
+        self
+    }
+
+    fn asking(self) -> Self {
+        Self { asks: true, ..self }
+    }
+}
 
 pub(super) fn description(remedy: &Remedy) -> String {
     let topic = &remedy.topic;
@@ -52,79 +110,53 @@ pub(super) fn description(remedy: &Remedy) -> String {
     }
 }
 
-/// `address` is quoted, and may have options after it.
-pub(super) fn command(remedy: &Remedy, address: &str) -> String {
-    let topic = remedy.topic.as_str();
-    let configure = |configs: &str| {
-        let (topic, configs) = (quote(topic), quote(configs));
-        format!(
-            "kafka-configs --bootstrap-server {address} --alter --entity-type topics --entity-name={topic} --add-config {configs}"
-        )
+pub(super) fn invocation(remedy: &Remedy, style: &Style<'_>) -> Invocation {
+    let topic = &remedy.topic;
+    let log_dirs = |option: String| Invocation::new("log-dirs", style, [option]);
+    let configure = |settings: &[&str]| {
+        let settings = settings.iter().map(|setting| (*setting).to_owned());
+        Invocation::new("config set", style, [format!("topic/{topic}")].into_iter().chain(settings))
     };
     match &remedy.action {
         Action::Move { partition, target, replicas } => {
-            let plan = reassignment(topic, *partition, target, replicas);
-            format!(
-                "kafka-reassign-partitions --bootstrap-server {address} --execute --additional --reassignment-json-file {plan}"
-            )
+            let directory = format!("--directory={}={}", target.broker, target.path.display());
+            Invocation::new("partition move", style, [format!("--replicas={}", list(replicas)), directory])
+                .on(format!("{topic}-{partition}"))
         }
-        Action::CancelMove { partition, target, replicas } => {
-            let plan = reassignment(topic, *partition, target, replicas);
-            format!(
-                "kafka-reassign-partitions --bootstrap-server {address} --cancel --preserve-throttles --reassignment-json-file {plan}"
-            )
+        Action::CancelMove { partition } => {
+            Invocation::new("partition cancel", style, []).on(format!("{topic}-{partition}"))
         }
-        Action::ReleaseHold => format!("plimsoll hold --broker {address} --release"),
-        Action::DropDamaged { partition, .. } => {
-            format!(
-                "plimsoll log-dirs --broker {address} --drop-damaged={}",
-                quote(&format!("{topic}-{partition}"))
-            )
+        Action::ReleaseHold => Invocation::new("hold", style, ["--release".to_owned()]),
+        Action::DropDamaged { partition, .. } => log_dirs(format!("--drop-damaged={topic}-{partition}")),
+        Action::DeleteStray(path) => log_dirs(format!("--delete-stray={}", path.display())),
+        Action::ConfirmRemoval { partition } => log_dirs(format!("--confirm-removal={topic}-{partition}")),
+        Action::Tier => configure(&["remote.storage.enable=true", "local.retention.bytes=0"]),
+        Action::Compact { has_lag: false } => configure(&["min.cleanable.dirty.ratio=0"]),
+        Action::Compact { has_lag: true } => {
+            configure(&["min.cleanable.dirty.ratio=0", "min.compaction.lag.ms=0"])
         }
-        Action::DeleteStray(path) => {
-            format!("plimsoll log-dirs --broker {address} --delete-stray={}", quote(&path.to_string_lossy()))
-        }
-        Action::Tier => configure("remote.storage.enable=true,local.retention.bytes=0"),
-        Action::Compact { has_lag: false } => configure("min.cleanable.dirty.ratio=0"),
-        Action::Compact { has_lag: true } => configure("min.cleanable.dirty.ratio=0,min.compaction.lag.ms=0"),
         Action::DeleteRecords(offsets) => {
-            let entry = |(partition, offset): &(i32, i64)| json!({"topic": topic, "partition": partition, "offset": offset});
-            format!(
-                "kafka-delete-records --bootstrap-server {address} --offset-json-file {}",
-                file(offsets.iter().map(entry))
-            )
+            // The brokers of a partition may list their replicas in different orders.
+            let mut offsets = offsets.clone();
+            offsets.sort_unstable();
+            let offsets = list(offsets.iter().map(|(partition, offset)| format!("{partition}={offset}")));
+            Invocation::new("topic trim", style, [format!("--offsets={offsets}")]).on(topic.clone()).asking()
         }
-        Action::ConfirmRemoval { partition } => {
-            format!(
-                "plimsoll log-dirs --broker {address} --confirm-removal={}",
-                quote(&format!("{topic}-{partition}"))
-            )
+        Action::Retain { bytes, is_only_compacted: false } => {
+            configure(&[&format!("retention.bytes={bytes}")]).asking()
         }
-        Action::Retain { bytes, is_only_compacted: false } => configure(&format!("retention.bytes={bytes}")),
         // The default retention.ms would begin to apply as well.
-        Action::Retain { bytes, is_only_compacted: true } => {
-            configure(&format!("cleanup.policy=[compact,delete],retention.ms=-1,retention.bytes={bytes}"))
-        }
-        // The tool takes a regular expression, in which a dot would match other topics.
-        Action::DeleteTopic => {
-            format!(
-                "kafka-topics --bootstrap-server {address} --delete --topic={}",
-                quote(&topic.replace('.', "[.]"))
-            )
-        }
+        Action::Retain { bytes, is_only_compacted: true } => configure(&[
+            "cleanup.policy=compact,delete",
+            "retention.ms=-1",
+            &format!("retention.bytes={bytes}"),
+        ])
+        .asking(),
+        Action::DeleteTopic => Invocation::new("topic delete", style, []).on(topic.clone()).asking(),
     }
 }
 
-/// The file for `kafka-reassign-partitions` that puts one replica into the `target` directory.
-fn reassignment(topic: &str, partition: i32, target: &Target, replicas: &[BrokerId]) -> String {
-    let directory = |id| if id == target.broker { target.path.to_string_lossy() } else { "any".into() };
-    let log_dirs: Vec<_> = replicas.iter().copied().map(directory).collect();
-    let replicas: Vec<_> = replicas.iter().map(|id| id.0).collect();
-    file([json!({"topic": topic, "partition": partition, "replicas": replicas, "log_dirs": log_dirs})])
-}
-
-/// A process substitution that supplies the JSON file of one of Kafka's tools.
-fn file(partitions: impl IntoIterator<Item = serde_json::Value>) -> String {
-    let content = json!({"version": 1, "partitions": Vec::from_iter(partitions)});
-    format!("<(printf %s {})", quote(&content.to_string()))
+pub(super) fn abort(partition: &TopicPartition, start_offset: i64, style: &Style<'_>) -> Invocation {
+    let arguments = [format!("--partition={partition}"), format!("--start-offset={start_offset}")];
+    Invocation::new("transaction abort", style, arguments).asking()
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 
-use kafka_protocol::messages::{ListPartitionReassignmentsRequest, MetadataResponse};
+use kafka_protocol::messages::ListPartitionReassignmentsRequest;
 use wire::client::Client;
 use wire::ids::{BrokerId, TopicPartition};
 use wire::messages::DescribeLogDirsResult;
@@ -18,11 +18,10 @@ const CONTROLLER_TIMEOUT_MS: i32 = 5_000;
 
 pub(super) async fn gather(
     client: &Client,
-    metadata: &MetadataResponse,
     described: &[DescribeLogDirsResult],
     pressure: &PressureReport,
 ) -> anyhow::Result<Holders> {
-    let mut logs = replicas(metadata, described);
+    let mut logs = replicas(described);
     logs.extend(strays::list(client).await?.into_iter().map(|stray| StoredLog {
         directory: stray.path.parent().map(Path::to_owned).unwrap_or_default(),
         partition: TopicPartition::new(&stray.topic, stray.partition),
@@ -50,25 +49,13 @@ pub(super) async fn gather(
     })
 }
 
-fn replicas(metadata: &MetadataResponse, described: &[DescribeLogDirsResult]) -> Vec<StoredLog> {
-    let brokers_of = |name: &TopicPartition| -> Option<Vec<BrokerId>> {
-        let topic = metadata
-            .topics
-            .iter()
-            .find(|it| it.name.as_ref().is_some_and(|it| it.as_str() == name.topic.as_str()))?;
-        let partition = topic.partitions.iter().find(|it| it.partition_index == name.partition)?;
-        Some(partition.replica_nodes.iter().map(|id| BrokerId(id.0)).collect())
-    };
+fn replicas(described: &[DescribeLogDirsResult]) -> Vec<StoredLog> {
     let mut logs = Vec::new();
     for directory in described {
         for topic in &directory.topics {
             for log in &topic.partitions {
                 let partition = TopicPartition::new(topic.name.as_str(), log.partition_index);
-                let kind = if log.is_future_key {
-                    LogKind::Future(brokers_of(&partition).unwrap_or_default())
-                } else {
-                    LogKind::Current
-                };
+                let kind = if log.is_future_key { LogKind::Future } else { LogKind::Current };
                 let directory = directory.log_dir.clone().into();
                 logs.push(StoredLog { directory, partition, size_bytes: size(log.partition_size), kind });
             }

@@ -6,18 +6,33 @@ mod holders;
 mod output;
 mod snapshot;
 
-use super::connection::Connection;
+use admin::terminal::is_interactive;
 use metadata::pressure::Level;
 
+use super::connection::Connection;
 use crate::api::broker::log_dirs::{Directory, LogDirsReportRequest};
 use crate::pressure::report::PressureReport;
-use output::{BrokerAdvice, DirectoryAdvice};
+pub(super) use commands::{Invocation, Style};
+use output::DirectoryAdvice;
+pub(super) use output::{BrokerAdvice, Suggestion, heading};
 
 /// For a broker without watermarks, a directory with less free space than this part of it is nearly full.
 const SCARCE: u64 = 10;
 
+/// The advice as text or JSON.
+pub(super) async fn advise(client: &Connection, json: bool) -> anyhow::Result<String> {
+    let advice = gather(client, is_for_script(json)).await?;
+    Ok(if json { serde_json::to_string_pretty(&advice)? + "\n" } else { advice.to_string() })
+}
+
+/// Printed commands must run where the advice was requested. At a terminal they ask first, and elsewhere they cannot.
+pub(super) fn is_for_script(json: bool) -> bool {
+    json || !is_interactive()
+}
+
 /// The advice for every directory of the broker that is short of space or will be soon.
-pub(super) async fn advise(client: &Connection, address: &str, json: bool) -> anyhow::Result<String> {
+pub(super) async fn gather(client: &Connection, is_for_script: bool) -> anyhow::Result<BrokerAdvice> {
+    let style = Style { connection: &client.options, is_for_script };
     let report = client.call(LogDirsReportRequest::default()).await?.read()?;
     let pressure = PressureReport::request(client).await?.unwrap_or_default();
     let short: Vec<_> =
@@ -28,10 +43,10 @@ pub(super) async fn advise(client: &Connection, address: &str, json: bool) -> an
         for directory in short {
             let ranked = snapshot.advise(&directory.path, directory.state == "saturated");
             let measured = pressure.directories.iter().find(|measured| measured.path == directory.path);
-            advice.directories.push(DirectoryAdvice::new(directory, measured, &ranked, address));
+            advice.directories.push(DirectoryAdvice::new(directory, measured, &ranked, &style));
         }
     }
-    Ok(if json { serde_json::to_string_pretty(&advice)? + "\n" } else { advice.to_string() })
+    Ok(advice)
 }
 
 fn is_short(directory: &Directory, pressure: &PressureReport) -> bool {

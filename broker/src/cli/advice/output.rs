@@ -3,52 +3,106 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use admin::terminal::{bytes, quote};
 use serde::Serialize;
+use wire::ids::TopicPartition;
 
-use super::commands;
+use super::commands::{self, Invocation, Style};
 use crate::api::broker::log_dirs::Directory;
 use crate::cli::forecast::time;
-use crate::cli::log_dirs::{bytes, quote};
 use crate::pressure::advice::groups::Unread;
-use crate::pressure::advice::{Advice, Note, Remedy, Risk};
+use crate::pressure::advice::{Action, Advice, Note, Remedy, Risk};
 use crate::pressure::report::{DirectoryPressure, InodePressure};
 
 /// The indentation of the lines below an option's size.
 const INDENT: &str = "               ";
 
 #[derive(Serialize)]
-pub(super) struct BrokerAdvice {
+pub(in crate::cli) struct BrokerAdvice {
     pub(super) broker: i32,
-    pub(super) directories: Vec<DirectoryAdvice>,
+    pub(in crate::cli) directories: Vec<DirectoryAdvice>,
 }
 
 #[derive(Serialize)]
-pub(super) struct DirectoryAdvice {
-    path: PathBuf,
+pub(in crate::cli) struct DirectoryAdvice {
+    pub(in crate::cli) path: PathBuf,
     state: String,
     total_bytes: u64,
     usable_bytes: u64,
     /// The bytes to free until it is online and below the high watermark.
     excess_bytes: Option<u64>,
     inodes: Option<InodePressure>,
-    options: Vec<Suggestion>,
-    notes: Vec<String>,
+    pub(in crate::cli) options: Vec<Suggestion>,
+    pub(in crate::cli) notes: Vec<String>,
 }
 
-#[derive(Serialize)]
-struct Suggestion {
-    risk: Risk,
-    topic: String,
-    description: String,
-    command: String,
-    freed_bytes: u64,
-    freed_inodes: u64,
+#[derive(Clone, Serialize)]
+pub(in crate::cli) struct Suggestion {
+    pub(in crate::cli) risk: Risk,
+    pub(in crate::cli) topic: String,
+    pub(in crate::cli) description: String,
+    pub(in crate::cli) command: String,
+    #[serde(skip)]
+    pub(in crate::cli) invocation: Invocation,
+    /// The partition that it moves.
+    #[serde(skip)]
+    pub(in crate::cli) moved: Option<TopicPartition>,
+    #[serde(skip)]
+    pub(in crate::cli) releases_hold: bool,
+    pub(in crate::cli) freed_bytes: u64,
+    pub(in crate::cli) freed_inodes: u64,
     /// Whether the text shows them.
     #[serde(skip)]
     are_inodes_short: bool,
     is_lower_bound: bool,
     unread: Vec<Unread>,
-    is_unread_incomplete: bool,
+    pub(in crate::cli) is_unread_incomplete: bool,
+}
+
+impl Suggestion {
+    pub(in crate::cli) fn new(remedy: &Remedy, style: &Style<'_>, are_inodes_short: bool) -> Self {
+        let invocation = commands::invocation(remedy, style);
+        Self {
+            risk: remedy.risk,
+            topic: remedy.topic.clone(),
+            description: commands::description(remedy),
+            command: invocation.line(style.is_for_script),
+            invocation,
+            moved: match remedy.action {
+                Action::Move { partition, .. } => Some(TopicPartition::new(&remedy.topic, partition)),
+                _ => None,
+            },
+            releases_hold: remedy.action == Action::ReleaseHold,
+            freed_bytes: remedy.freed.bytes,
+            freed_inodes: remedy.freed.inodes,
+            are_inodes_short,
+            is_lower_bound: remedy.is_lower_bound,
+            unread: remedy.unread.clone(),
+            is_unread_incomplete: remedy.is_unread_incomplete,
+        }
+    }
+
+    /// Its size as people read it.
+    pub(in crate::cli) fn freed(&self) -> String {
+        format!("{}{}", if self.is_lower_bound { ">" } else { "" }, bytes(self.freed_bytes))
+    }
+
+    /// The lines that follow its description.
+    pub(in crate::cli) fn effects(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.are_inodes_short && self.freed_inodes > 0 {
+            lines.push(format!("Frees {} inodes.", self.freed_inodes));
+        }
+        for Unread { group, records } in &self.unread {
+            // A group's name is any text that a client chose.
+            let group = quote(&group.escape_debug().to_string());
+            lines.push(format!("Group {group} loses up to {records} unread records."));
+        }
+        if self.is_unread_incomplete {
+            lines.push("Groups may lose unread records: not every offset is known.".to_owned());
+        }
+        lines
+    }
 }
 
 impl DirectoryAdvice {
@@ -56,20 +110,10 @@ impl DirectoryAdvice {
         directory: &Directory,
         measured: Option<&DirectoryPressure>,
         advice: &Advice,
-        address: &str,
+        style: &Style<'_>,
     ) -> Self {
-        let suggest = |remedy: &Remedy| Suggestion {
-            risk: remedy.risk,
-            topic: remedy.topic.clone(),
-            description: commands::description(remedy),
-            command: commands::command(remedy, address),
-            freed_bytes: remedy.freed.bytes,
-            freed_inodes: remedy.freed.inodes,
-            are_inodes_short: measured.is_some_and(DirectoryPressure::is_short_of_inodes),
-            is_lower_bound: remedy.is_lower_bound,
-            unread: remedy.unread.clone(),
-            is_unread_incomplete: remedy.is_unread_incomplete,
-        };
+        let are_inodes_short = measured.is_some_and(DirectoryPressure::is_short_of_inodes);
+        let suggest = |remedy: &Remedy| Suggestion::new(remedy, style, are_inodes_short);
         Self {
             path: directory.path.clone(),
             state: directory.state.clone(),
@@ -78,12 +122,12 @@ impl DirectoryAdvice {
             excess_bytes: measured.map(|measured| measured.excess_bytes),
             inodes: measured.and_then(|measured| measured.inodes),
             options: advice.remedies.iter().map(suggest).collect(),
-            notes: advice.notes.iter().map(|note| explain(note, address)).collect(),
+            notes: advice.notes.iter().map(|note| explain(note, style)).collect(),
         }
     }
 }
 
-fn explain(note: &Note, address: &str) -> String {
+fn explain(note: &Note, style: &Style<'_>) -> String {
     match note {
         Note::NoRoomElsewhere => {
             "No other directory of the cluster has room for a replica of this one.".to_owned()
@@ -108,14 +152,11 @@ fn explain(note: &Note, address: &str) -> String {
         ),
         Note::OpenTransaction { partition, transaction, held_bytes } => format!(
             "A transaction of producer {} in {partition} has been open for at least {}, and keeps {} from compaction \
-             and tiering. If it outlasts its timeout, it hangs, and this aborts it:\n  kafka-transactions \
-             --bootstrap-server {address} abort --topic={} --partition={} --start-offset={}",
+             and tiering. If it outlasts its timeout, it hangs, and this aborts it:\n  {}",
             transaction.producer_id,
             time(transaction.age_s),
             bytes(*held_bytes),
-            quote(partition.topic.as_str()),
-            partition.partition,
-            transaction.first_offset
+            commands::abort(partition, transaction.first_offset, style).line(style.is_for_script)
         ),
         Note::Leaving(partition) => format!(
             "{partition} is being reassigned to other brokers. Its space is freed when they have caught up."
@@ -136,7 +177,7 @@ fn explain(note: &Note, address: &str) -> String {
     }
 }
 
-const fn heading(risk: Risk) -> &'static str {
+pub(in crate::cli) const fn heading(risk: Risk) -> &'static str {
     match risk {
         Risk::Lossless => "Loses nothing",
         Risk::SupersededRecords => "Deletes superseded records, as the topic allows",
@@ -185,25 +226,14 @@ impl fmt::Display for BrokerAdvice {
             writeln!(f)?;
             directory.notes.iter().try_for_each(|note| writeln!(f, "{note}"))?;
         }
-        Ok(())
+        writeln!(f, "`plimsoll free` carries these out, for the whole cluster.")
     }
 }
 
 impl fmt::Display for Suggestion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let freed = format!("{}{}", if self.is_lower_bound { ">" } else { "" }, bytes(self.freed_bytes));
-        writeln!(f, "  {freed:>11}  {}", self.description)?;
-        if self.are_inodes_short && self.freed_inodes > 0 {
-            writeln!(f, "{INDENT}Frees {} inodes.", self.freed_inodes)?;
-        }
-        for Unread { group, records } in &self.unread {
-            // A group's name is any text that a client chose.
-            let group = quote(&group.escape_debug().to_string());
-            writeln!(f, "{INDENT}Group {group} loses up to {records} unread records.")?;
-        }
-        if self.is_unread_incomplete {
-            writeln!(f, "{INDENT}Groups may lose unread records: not every offset is known.")?;
-        }
+        writeln!(f, "  {:>11}  {}", self.freed(), self.description)?;
+        self.effects().iter().try_for_each(|line| writeln!(f, "{INDENT}{line}"))?;
         writeln!(f, "{INDENT}{}", self.command)
     }
 }

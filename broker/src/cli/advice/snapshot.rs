@@ -32,7 +32,7 @@ pub(super) async fn take(
     let me = report.broker;
     let metadata = client.call(MetadataRequest::default().with_topics(None)).await?;
     let mut described = client.call(DescribeLogDirsRequest::default()).await?.results;
-    let holders = holders::gather(client, &metadata, &described, pressure).await?;
+    let holders = holders::gather(client, &described, pressure).await?;
     described.retain(|result| short.iter().any(|directory| directory.path == Path::new(&result.log_dir)));
 
     let mut query = UsageQuery { topics: topics(&described, report, short), ..UsageQuery::default() };

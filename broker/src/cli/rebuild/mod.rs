@@ -5,6 +5,7 @@ mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use admin::client::{ADDRESS_VARIABLE, DEFAULT_ADDRESS};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
@@ -27,8 +28,8 @@ const REPLICAS: u16 = 3;
 /// Registers topics again from the stray logs on all brokers and from remote storage. Start every broker first.
 #[derive(Debug, Args)]
 pub(super) struct RebuildTopics {
-    /// Any broker of the cluster.
-    #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT")]
+    /// Brokers of the cluster, separated by commas. The first that responds is used.
+    #[arg(short, long, env = ADDRESS_VARIABLE, default_value = DEFAULT_ADDRESS, value_name = "HOST:PORT")]
     broker: String,
     #[command(flatten)]
     config: CommandConfig,

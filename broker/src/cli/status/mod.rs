@@ -9,6 +9,7 @@ mod screen;
 use std::io::{ErrorKind, IsTerminal as _, Write as _, stdout};
 use std::time::{Duration, SystemTime};
 
+use admin::client::{ADDRESS_VARIABLE, DEFAULT_ADDRESS};
 use anyhow::{Context as _, ensure};
 use clap::Args;
 
@@ -25,7 +26,7 @@ const CLEAR: &str = "\x1b[H\x1b[2J";
 #[derive(Debug, Args)]
 pub(super) struct Status {
     /// Brokers of the cluster, separated by commas. The first that responds is used.
-    #[arg(long, default_value = "127.0.0.1:9092", value_name = "HOST:PORT", value_delimiter = ',')]
+    #[arg(short, long, env = ADDRESS_VARIABLE, default_value = DEFAULT_ADDRESS, value_name = "HOST:PORT", value_delimiter = ',')]
     broker: Vec<String>,
     #[command(flatten)]
     config: CommandConfig,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::usage::Freed;
-use super::{Action, Advice, Note, Remedy, Risk, Target};
+use super::{Action, Advice, Note, Remedy, Risk};
 use crate::coordinators::internal_topics::is_internal;
 
 /// Internal topics and other programs' files are named from this part of the filesystem on.
@@ -39,8 +39,8 @@ pub(crate) struct StoredLog {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LogKind {
     Current,
-    /// The copy that a move between directories is making, with the partition's brokers.
-    Future(Vec<BrokerId>),
+    /// The copy that a move between directories is making.
+    Future,
     /// A stray, with its path.
     Stray(PathBuf),
 }
@@ -81,19 +81,11 @@ impl Holders {
     }
 
     fn advise_on_log(&self, broker: BrokerId, log: &StoredLog, advice: &mut Advice) {
-        let cancel = |replicas: &[BrokerId]| {
-            let target = Target { broker, path: log.directory.clone(), ..Target::default() };
-            let action = Action::CancelMove {
-                partition: log.partition.partition,
-                target,
-                replicas: replicas.to_vec(),
-            };
-            (Risk::Lossless, action)
-        };
+        let cancel = (Risk::Lossless, Action::CancelMove { partition: log.partition.partition });
         let (risk, action) = match (&log.kind, self.reassignments.get(&log.partition)) {
             (LogKind::Stray(path), _) => (Risk::StrayLog, Action::DeleteStray(path.clone())),
-            (LogKind::Future(replicas), _) => cancel(replicas),
-            (LogKind::Current, Some(moving)) if moving.adding.contains(&broker) => cancel(&moving.target),
+            (LogKind::Future, _) => cancel,
+            (LogKind::Current, Some(moving)) if moving.adding.contains(&broker) => cancel,
             (LogKind::Current, Some(moving)) if !moving.target.contains(&broker) => {
                 return advice.notes.push(Note::Leaving(log.partition.clone()));
             }

@@ -41,7 +41,7 @@ pub(crate) struct Snapshot {
 }
 
 /// The harm that an option does, the least first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Risk {
     Lossless,
@@ -64,11 +64,9 @@ pub(crate) enum Action {
         target: Target,
         replicas: Vec<BrokerId>,
     },
-    /// Cancels the move of a replica into the directory. `replicas` are the brokers that it was to have.
+    /// Cancels the move of a replica into the directory.
     CancelMove {
         partition: i32,
-        target: Target,
-        replicas: Vec<BrokerId>,
     },
     /// Ends `plimsoll hold`.
     ReleaseHold,
@@ -207,7 +205,7 @@ impl Snapshot {
 }
 
 impl Remedy {
-    fn new(risk: Risk, topic: &str, action: Action, freed: Freed) -> Self {
+    pub(crate) fn new(risk: Risk, topic: &str, action: Action, freed: Freed) -> Self {
         let (topic, unread) = (topic.to_owned(), Vec::new());
         Self { risk, topic, action, freed, is_lower_bound: false, unread, is_unread_incomplete: false }
     }

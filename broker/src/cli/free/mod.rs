@@ -1,0 +1,85 @@
+//! `plimsoll free`
+
+mod disks;
+mod policy;
+mod run;
+mod screen;
+mod survey;
+mod watch;
+
+use std::time::Duration;
+
+use admin::client::Options;
+use admin::terminal::{Consent, Output, is_interactive};
+use anyhow::{bail, ensure};
+use clap::Args;
+use serde::Serialize;
+
+use super::connection;
+use crate::pressure::advice::Risk;
+use run::Run;
+use survey::{Choice, Survey};
+
+#[derive(Debug, Args)]
+pub(super) struct Free {
+    /// Take the options that lose nothing, without asking: moves, cancelled moves and tiered storage.
+    #[arg(long)]
+    lossless: bool,
+    /// Take options up to this risk. It asks before each that deletes records, unless --yes is given.
+    #[arg(long, value_name = "RISK", conflicts_with = "lossless")]
+    up_to: Option<Risk>,
+    /// Take only options for these topics, separated by commas.
+    #[arg(short, long, value_delimiter = ',')]
+    topic: Vec<String>,
+    /// Go on to the next option if one frees nothing for this long.
+    #[arg(long, default_value = "1m", value_name = "TIME", value_parser = units::duration)]
+    wait: Duration,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    options: Options,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// The output of `--json`.
+#[derive(Serialize)]
+struct Report<'a> {
+    applied: &'a [Choice],
+    /// The state at the end.
+    #[serde(flatten)]
+    survey: &'a Survey,
+}
+
+impl Free {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let risk_max = self.up_to.or(self.lossless.then_some(Risk::Lossless));
+        let may_agree = self.consent.is_agreed() || self.consent.is_dry_run() || is_interactive();
+        ensure!(
+            may_agree || risk_max <= Some(Risk::Lossless),
+            "without a terminal to ask on, --up-to needs --yes"
+        );
+
+        let admin = connection::admin(&self.options).await?;
+        let mut run = Run { free: &self, admin: &admin, survey: Survey::default(), applied: Vec::new() };
+        run.look().await?;
+        let was_full = run.survey.full().next().is_some();
+        let result = match risk_max {
+            _ if self.consent.is_dry_run() => {
+                run.show_plan(risk_max);
+                Ok(())
+            }
+            Some(risk_max) => run.automatically(risk_max).await,
+            None if is_interactive() => run.interactively(was_full).await,
+            None => run.show_only(),
+        };
+
+        let report = Report { applied: &run.applied, survey: &run.survey };
+        let is_done = result.is_ok() && !self.consent.is_dry_run() && run.survey.failures.is_empty();
+        self.output.result(&report, if is_done { run.summary(was_full) } else { String::new() })?;
+        match (result, run.survey.failures.finish()) {
+            (Err(error), Err(failures)) => bail!("{}\n  {failures}", super::describe(&error)),
+            (result, failures) => result.and(failures),
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Picks options without an operator: the least harmful first, and no more than are needed.
+
+use std::collections::HashMap;
+
+use super::disks::{Disk, Place};
+use super::survey::{Choice, Survey};
+use crate::cli::advice::Invocation;
+use crate::pressure::advice::Risk;
+
+pub(super) struct Policy {
+    risk_max: Risk,
+    /// If no directory was full at first, the bytes and inodes that each has still to free to get below its high
+    /// watermark. Predictions count, because an online directory frees its space only minutes later.
+    excess: HashMap<Place, (u64, u64)>,
+    taken: Vec<Invocation>,
+}
+
+impl Policy {
+    pub(super) fn new(risk_max: Risk, first: &Survey) -> Self {
+        let is_any_full = first.full().next().is_some();
+        let disks = first.directories.iter().filter(|_| !is_any_full);
+        let excess =
+            disks.map(|disk| (disk.place.clone(), (disk.excess_bytes, disk.excess_inodes))).collect();
+        Self { risk_max, excess, taken: Vec::new() }
+    }
+
+    pub(super) fn needs_space(&self, disk: &Disk) -> bool {
+        let is_past_watermark = (disk.excess_bytes, disk.excess_inodes) != (0, 0)
+            && self.excess.get(&disk.place).is_some_and(|excess| *excess != (0, 0));
+        if disk.is_full() { disk.lacks_room() } else { is_past_watermark }
+    }
+
+    pub(super) fn pick<'a>(&self, survey: &'a Survey) -> Option<&'a Choice> {
+        let needs_space = |place: &Place| {
+            survey.directories.iter().any(|disk| disk.place == *place && self.needs_space(disk))
+        };
+        survey.options.iter().find(|choice| {
+            let suggestion = &choice.suggestion;
+            // A hold is another operator's decision.
+            suggestion.risk <= self.risk_max
+                && !suggestion.releases_hold
+                && !self.taken.iter().any(|taken| taken.is_like(&suggestion.invocation))
+                && choice.directories.iter().any(|gain| needs_space(&gain.place))
+        })
+    }
+
+    pub(super) fn note_taken(&mut self, choice: &Choice) {
+        self.taken.push(choice.suggestion.invocation.clone());
+        for gain in &choice.directories {
+            if let Some((bytes, inodes)) = self.excess.get_mut(&gain.place) {
+                *bytes = bytes.saturating_sub(gain.freed_bytes);
+                *inodes = inodes.saturating_sub(gain.freed_inodes);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::advice::{Style, Suggestion};
+    use crate::pressure::advice::usage::Freed;
+    use crate::pressure::advice::{Action, Remedy};
+
+    fn place(broker: i32) -> Place {
+        Place { broker, path: "/data".into() }
+    }
+
+    /// Brokers 1 and 2, each 15 bytes past its watermark. Every option frees 10 bytes on both.
+    fn survey(states: [&str; 2]) -> Survey {
+        let options = [
+            (Risk::Lossless, "", Action::ReleaseHold),
+            (Risk::ConsumedRecords, "a", Action::DeleteRecords(vec![(0, 5)])),
+            (Risk::WholeTopic, "a", Action::DeleteTopic),
+            (Risk::WholeTopic, "b", Action::DeleteTopic),
+        ];
+        let mut survey = Survey::default();
+        for (broker, state) in (1..).zip(states) {
+            let disk =
+                Disk { place: place(broker), state: state.to_owned(), excess_bytes: 15, ..Disk::default() };
+            survey.directories.push(disk);
+            let style = Style { connection: &[broker.to_string()], is_for_script: true };
+            for (risk, topic, action) in options.clone() {
+                let remedy = Remedy::new(risk, topic, action, Freed { bytes: 10, inodes: 0 });
+                survey.add_option(place(broker), Suggestion::new(&remedy, &style, false));
+            }
+        }
+        survey
+    }
+
+    fn picks(risk_max: Risk, survey: &Survey) -> Vec<String> {
+        let mut policy = Policy::new(risk_max, survey);
+        let picks = std::iter::from_fn(|| {
+            let choice = policy.pick(survey)?;
+            policy.note_taken(choice);
+            Some(format!("{:?} {}", choice.suggestion.risk, choice.suggestion.topic))
+        });
+        picks.collect()
+    }
+
+    #[test]
+    fn each_permitted_option_is_taken_once_and_a_hold_stays() {
+        let survey = survey(["saturated"; 2]);
+        assert_eq!(survey.options[1].suggestion.freed_bytes, 20);
+        assert_eq!(picks(Risk::Lossless, &survey), [""; 0]);
+        assert_eq!(picks(Risk::AllRecords, &survey), ["ConsumedRecords a"]);
+        assert_eq!(picks(Risk::WholeTopic, &survey), ["ConsumedRecords a", "WholeTopic a", "WholeTopic b"]);
+    }
+
+    #[test]
+    fn nothing_is_deleted_for_a_directory_that_has_room_to_return() {
+        let mut survey = survey(["saturated", "online"]);
+        survey.directories[0].has_room_to_return = true;
+        assert_eq!(picks(Risk::WholeTopic, &survey), [""; 0]);
+    }
+
+    #[test]
+    fn an_online_directory_is_served_until_enough_is_predicted() {
+        assert_eq!(picks(Risk::WholeTopic, &survey(["online"; 2])), ["ConsumedRecords a", "WholeTopic a"]);
+    }
+}

@@ -1,0 +1,217 @@
+//! Takes options until the directories have space, as an operator or a policy picks them.
+
+use std::time::{Duration, Instant};
+
+use admin::client::Admin;
+use admin::terminal::{Failures, ask, bytes};
+use anyhow::{Context as _, ensure};
+use tokio::process::Command;
+
+use super::disks::Disk;
+use super::policy::Policy;
+use super::screen::Screen;
+use super::survey::{Choice, Survey};
+use super::{Free, watch};
+use crate::cli::{advice, describe};
+use crate::pressure::advice::Risk;
+
+/// This program, even if its file was deleted or replaced.
+const OWN_PROGRAM: &str = "/proc/self/exe";
+const RESURVEY_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Run<'a> {
+    pub(super) free: &'a Free,
+    pub(super) admin: &'a Admin,
+    /// The latest view of the cluster.
+    pub(super) survey: Survey,
+    pub(super) applied: Vec<Choice>,
+}
+
+impl Run<'_> {
+    pub(super) async fn look(&mut self) -> anyhow::Result<()> {
+        self.survey = Survey::take(self.admin, advice::is_for_script(self.free.output.is_json())).await?;
+        let topics = &self.free.topic;
+        let is_wanted = |choice: &Choice| topics.is_empty() || topics.contains(&choice.suggestion.topic);
+        self.survey.options.retain(|choice| choice.suggestion.releases_hold || is_wanted(choice));
+        Ok(())
+    }
+
+    fn show(&self, shows_commands: bool) {
+        self.free.output.text(Screen { survey: &self.survey, shows_commands });
+    }
+
+    pub(super) fn show_plan(&mut self, risk_max: Option<Risk>) {
+        self.survey
+            .options
+            .retain(|choice| risk_max.is_none_or(|risk_max| choice.suggestion.risk <= risk_max));
+        self.show(true);
+        eprintln!("Dry run: nothing was changed.");
+    }
+
+    pub(super) fn show_only(&self) -> anyhow::Result<()> {
+        self.show(true);
+        self.ensure_none(
+            Disk::is_full,
+            "without a terminal, choose with --lossless, or with --up-to RISK --yes",
+        )
+    }
+
+    pub(super) async fn automatically(&mut self, risk_max: Risk) -> anyhow::Result<()> {
+        let mut policy = Policy::new(risk_max, &self.survey);
+        let mut looked_again_since = None;
+        loop {
+            self.wait_for_return().await?;
+            let Some(choice) = policy.pick(&self.survey).cloned() else {
+                // Without the groups' offsets, the option of deleting consumed records is missing.
+                if risk_max >= Risk::ConsumedRecords && self.looks_again(&mut looked_again_since).await? {
+                    continue;
+                }
+                break;
+            };
+            if choice.suggestion.risk > Risk::ConsumedRecords
+                && self.looks_again(&mut looked_again_since).await?
+            {
+                continue;
+            }
+
+            policy.note_taken(&choice);
+            // After a failure it stops, or a harmless option would give way to a destructive one.
+            self.apply(choice).await?;
+            self.look().await?;
+        }
+
+        if self.survey.directories.iter().any(|disk| policy.needs_space(disk)) {
+            self.show(true);
+        }
+        self.ensure_none(|disk| policy.needs_space(disk), "no permitted option is left")?;
+        let is_held = |disk: &Disk| disk.is_full() && disk.is_return_held;
+        self.ensure_none(is_held, "it has space, but a hold keeps it so until `plimsoll hold --release`")?;
+        self.ensure_none(Disk::is_full, "it has filled again")
+    }
+
+    /// Coordinators move when a disk fills. For a part of the timeout, this waits for their groups to be known again.
+    async fn looks_again(&mut self, since: &mut Option<Instant>) -> anyhow::Result<bool> {
+        let is_incomplete = self.survey.options.iter().any(|choice| choice.suggestion.is_unread_incomplete);
+        let is_needed = is_incomplete && self.survey.directories.iter().any(Disk::lacks_room);
+        if !is_needed || since.get_or_insert_with(Instant::now).elapsed() >= self.free.options.timeout() / 3 {
+            return Ok(false);
+        }
+        tokio::time::sleep(RESURVEY_INTERVAL).await;
+        self.look().await.map(|()| true)
+    }
+
+    pub(super) async fn interactively(&mut self, was_full: bool) -> anyhow::Result<()> {
+        loop {
+            self.wait_for_return().await?;
+            if was_full && self.survey.full().next().is_none() {
+                return Ok(());
+            }
+            self.show(false);
+            if self.survey.options.is_empty() {
+                return self.ensure_none(Disk::is_full, "no option frees anything");
+            }
+            self.survey.failures.lines().iter().for_each(|line| eprintln!("Not covered: {line}"));
+
+            match self.pick().await? {
+                Reply::Quit => return self.ensure_none(Disk::is_full, "no more options were picked"),
+                Reply::Refresh => {}
+                Reply::Option(choice) => {
+                    if let Err(error) = self.apply(*choice).await {
+                        eprintln!("{}\n", describe(&error));
+                    }
+                }
+            }
+            self.look().await?;
+        }
+    }
+
+    async fn pick(&self) -> anyhow::Result<Reply> {
+        let prompt =
+            format!("\nPick an option (1-{}), r to refresh, or q to quit: ", self.survey.options.len());
+        loop {
+            let reply = ask(&prompt).await?;
+            let option =
+                |number: &str| self.survey.options.get(number.parse::<usize>().ok()?.checked_sub(1)?);
+            match reply.as_deref() {
+                None | Some("q") => return Ok(Reply::Quit),
+                Some("r") => return Ok(Reply::Refresh),
+                Some(number) => match option(number) {
+                    Some(choice) => return Ok(Reply::Option(Box::new(choice.clone()))),
+                    None => eprintln!("There is no such option."),
+                },
+            }
+        }
+    }
+
+    /// Runs the very command that the advice prints, which shows what it deletes.
+    async fn apply(&mut self, choice: Choice) -> anyhow::Result<()> {
+        let Free { consent, output, wait, .. } = self.free;
+        let suggestion = &choice.suggestion;
+        let line = suggestion.invocation.line(consent.is_agreed());
+        output.text(format_args!("{} This frees {}.\n$ {line}", suggestion.description, suggestion.freed()));
+        if suggestion.risk > Risk::Lossless && !suggestion.invocation.asks {
+            suggestion.effects().iter().for_each(|effect| output.text(effect));
+            ensure!(consent.confirm("Run it?").await?, "a dry run takes no option");
+        }
+
+        let mut command = Command::new(OWN_PROGRAM);
+        command.arg0("plimsoll").args(suggestion.invocation.words(consent.is_agreed()));
+        if output.is_json() {
+            command.stdout(std::io::stderr());
+        }
+        let status = command.status().await.with_context(|| format!("starting `{line}`"))?;
+        ensure!(status.success(), "`{line}` did not succeed");
+
+        self.applied.push(choice.clone());
+        if !suggestion.releases_hold {
+            watch::until_freed(self.admin, &choice, &self.survey.directories, *wait).await?;
+        }
+        output.text("\n");
+        Ok(())
+    }
+
+    /// Once every full directory has room, only waiting helps, unless a hold keeps them saturated.
+    async fn wait_for_return(&mut self) -> anyhow::Result<()> {
+        let is_returning = |disk: &Disk| disk.has_room_to_return && !disk.is_return_held;
+        if self.survey.full().next().is_none() || !self.survey.full().all(is_returning) {
+            return Ok(());
+        }
+
+        let has_ended = watch::until_returned(self.admin, self.free.wait).await?;
+        self.look().await?;
+        if has_ended {
+            Ok(())
+        } else {
+            self.ensure_none(Disk::is_full, "it has space, so see its broker's log")
+        }
+    }
+
+    fn ensure_none(&self, is_short: impl Fn(&Disk) -> bool, reason: &str) -> anyhow::Result<()> {
+        let mut failures = Failures::default();
+        for disk in self.survey.directories.iter().filter(|disk| is_short(disk)) {
+            let state = if disk.is_full() { "still saturated" } else { "still past the high watermark" };
+            failures.add(&disk.place, format_args!("{state}; {reason}"));
+        }
+        failures.finish()
+    }
+
+    pub(super) fn summary(&self, was_full: bool) -> String {
+        let mut text = match (was_full, self.applied.is_empty()) {
+            (true, _) => "No directory is full any more: writes resume.\n",
+            (false, true) => "No directory is full.\n",
+            (false, false) => "Space returns after the next retention check and file.delete.delay.ms.\n",
+        }
+        .to_owned();
+        for disk in self.survey.directories.iter().filter(|disk| was_full && disk.excess_bytes > 0) {
+            let excess = bytes(disk.excess_bytes);
+            text += &format!("{} needs {excess} more to get below its high watermark.\n", disk.place);
+        }
+        text
+    }
+}
+
+enum Reply {
+    Option(Box<Choice>),
+    Refresh,
+    Quit,
+}

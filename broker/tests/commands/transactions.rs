@@ -1,0 +1,57 @@
+//! `plimsoll transaction`
+
+use kafka_protocol::messages::AddPartitionsToTxnRequest;
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use serde_json::json;
+
+use super::shell::{Shell, column};
+use crate::cluster::until;
+use crate::one_node::text;
+use crate::requests::support::{Setup, request, transactional};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_and_hanging_transactions_are_listed_and_aborted() {
+    let setup = Setup::start().await;
+    let shell = Shell::new(setup.node.addresses()[0].1);
+    shell.ok("plimsoll config set cluster transaction.partition.verification.enable=false").await;
+
+    let producer = setup.init("id").await;
+    let add = AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(text("id"))
+        .with_v3_and_below_producer_id(producer.0.into())
+        .with_v3_and_below_producer_epoch(producer.1)
+        .with_v3_and_below_topics(vec![
+            AddPartitionsToTxnTopic::default().with_name(text("t")).with_partitions(vec![0]),
+        ]);
+    setup.client.call_at(add, 3).await.unwrap();
+    assert_eq!(
+        setup.produce_errors(request(Some("id"), "t", [transactional(producer, 0)]), 11).await,
+        [None]
+    );
+    // No coordinator knows this one.
+    until("an unverified batch is accepted", async || {
+        setup.produce_errors(request(Some("lost"), "t", [transactional((4242, 0), 0)]), 11).await == [None]
+    })
+    .await;
+    shell.ok("echo after | plimsoll topic produce t").await;
+
+    let listed = shell.json("plimsoll transaction list").await;
+    assert_eq!(column(&listed, "state"), json!(["Hanging", "Ongoing"]));
+    assert_eq!(shell.ok("plimsoll topic consume t").await, "value\n");
+    assert_eq!(shell.ok("plimsoll topic consume t --read-uncommitted").await.lines().count(), 4);
+
+    shell.fails("plimsoll transaction abort id", "needs --yes").await;
+    shell.fails("plimsoll transaction abort missing --yes", "no such transactional id").await;
+    shell
+        .fails("plimsoll transaction abort --partition t-0 --start-offset 0 --yes", "no open transaction")
+        .await;
+    let aborted = shell.json("plimsoll transaction abort --partition t-0 --start-offset 1 --yes").await;
+    assert_eq!(aborted["transactional_id"], "id", "a transaction that a coordinator knows is aborted there");
+    shell.fails("plimsoll transaction abort id --yes", "no transaction to abort").await;
+
+    let hanging = shell.ok("plimsoll transaction list --hanging").await;
+    shell.ok(&format!("{} --yes", hanging.lines().last().unwrap())).await;
+    assert_eq!(shell.json("plimsoll transaction list").await, json!([]));
+    assert_eq!(shell.ok("plimsoll topic consume t").await, "value\nafter\n");
+    setup.node.stop().await;
+}

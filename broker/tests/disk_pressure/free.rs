@@ -1,0 +1,87 @@
+//! `plimsoll free`
+
+use serde_json::json;
+
+use super::support::*;
+use crate::cluster::Cluster;
+use crate::commands::shell::{Shell, column};
+
+/// Three brokers that are all full of `t`. A group has read two thirds of it, and none of `other`.
+async fn full_cluster() -> Cluster {
+    let cluster = start(3).await;
+    write(&cluster, "t", &[1, 2, 3], 12).await;
+    write(&cluster, "other", &[1, 2, 3], 2).await;
+    commit(&cluster, "reader", "t", 32).await;
+    for id in 1..=3 {
+        leave_free(disk(&cluster, id), 0);
+    }
+    for id in 1..=3 {
+        crate::cluster::until("the broker is full", async || {
+            drop(cluster.produce("t", "refused", RECORD_BYTES).await);
+            json(cluster.address(id), &[]).await["directories"][0]["state"] == "saturated"
+        })
+        .await;
+    }
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_script_frees_a_full_cluster_with_no_more_loss_than_it_takes() {
+    let cluster = full_cluster().await;
+    let shell = Shell::new(cluster.address(2));
+    let listed = shell.fails("plimsoll free", "choose with --lossless").await;
+    assert!(listed.contains("Frees brokers 1,2,3.") && listed.contains("plimsoll topic trim"), "{listed}");
+    shell.fails("plimsoll free --lossless", "no permitted option is left").await;
+    shell.fails("plimsoll free --up-to whole-topic", "needs --yes").await;
+    shell
+        .fails("plimsoll free --up-to consumed-records --topic other --yes", "no permitted option is left")
+        .await;
+    assert_eq!(shell.json("plimsoll free --up-to whole-topic --yes --dry-run").await["applied"], json!([]));
+
+    let report = shell.json("plimsoll free --up-to whole-topic --yes").await;
+    assert_eq!(column(&report["applied"], "risk"), json!(["consumed_records"]));
+    assert_eq!(column(&report["directories"], "state"), json!(["online", "online", "online"]));
+    shell.ok("echo resumed | plimsoll topic produce other").await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(32..48));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lossless_options_move_a_replica_and_leave_a_hold_alone() {
+    let cluster = start(2).await;
+    write(&cluster, "-t", &[1], 8).await;
+    cluster.configure(ALL_BROKERS, "movements.held", "return").await;
+    saturate(&cluster, 1, "-t").await;
+
+    let shell = Shell::new(cluster.address(1));
+    let printed = shell.fails("plimsoll free --lossless", "a hold keeps it so").await;
+    assert!(printed.contains("$ plimsoll partition move"), "{printed}");
+    shell.ok("plimsoll hold --release; plimsoll free --lossless").await;
+    until_directory(&cluster, 1, 0, "state", "online").await;
+    assert_eq!(consume(&cluster, "-t").await, Vec::from_iter(0..32));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_option_is_picked_and_confirmed_on_a_terminal() {
+    let cluster = start(1).await;
+    write(&cluster, "t", &[1], 12).await;
+    commit(&cluster, "reader", "t", 32).await;
+    saturate(&cluster, 1, "t").await;
+    let shell = Shell::new(cluster.address(1));
+    crate::cluster::until("the group's offsets are known", async || {
+        shell.json("plimsoll free --dry-run").await["options"][0]["risk"] == "consumed_records"
+    })
+    .await;
+
+    let (_, advice) = shell.on_terminal("plimsoll log-dirs --advise", "").await;
+    assert!(advice.contains("plimsoll topic delete") && !advice.contains("--yes"), "{advice}");
+    let (is_done, shown) = shell.on_terminal("plimsoll free", "99\n1\nn\nq\n").await;
+    assert!(!is_done && shown.contains("no such option") && shown.contains("still saturated"), "{shown}");
+    let (is_done, shown) = shell.on_terminal("plimsoll free", "1\ny\nq\n").await;
+    assert!(
+        is_done && shown.contains("Delete 32 records of t?") && shown.contains("writes resume"),
+        "{shown}"
+    );
+    cluster.stop().await;
+}

@@ -1,0 +1,41 @@
+//! Runs a suggested command, and sends the requests that move replicas.
+
+use std::path::Path;
+use std::process::Stdio;
+
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest};
+use kafka_protocol::protocol::StrBytes;
+use tokio::process::Command;
+
+use super::support::{PLIMSOLL, stdout};
+use crate::cluster::Cluster;
+
+/// Runs it as it is written, without a terminal and without other programs.
+pub(crate) async fn execute(command: &str) {
+    let mut shell = Command::new("/bin/sh");
+    shell.env("PATH", Path::new(PLIMSOLL).parent().unwrap()).args(["-c", command]).stdin(Stdio::null());
+    stdout(shell.output().await.unwrap());
+}
+
+/// Without `brokers`, it cancels the reassignment of a topic's only partition.
+pub(crate) async fn alter_reassignment(cluster: &Cluster, topic: &str, brokers: Option<&[i32]>) {
+    let replicas = brokers.map(|brokers| brokers.iter().map(|id| (*id).into()).collect());
+    let topic = ReassignableTopic::default()
+        .with_name(StrBytes::from_string(topic.to_owned()).into())
+        .with_partitions(vec![ReassignablePartition::default().with_replicas(replicas)]);
+    let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+    assert_eq!(cluster.client(1).await.call(request).await.unwrap().responses[0].partitions[0].error_code, 0);
+}
+
+/// Requests a directory for a topic's only partition, and returns the error code.
+pub(crate) async fn alter_log_dir(cluster: &Cluster, broker: i32, topic: &str, path: &str) -> i16 {
+    let topic = AlterReplicaLogDirTopic::default().with_name(StrBytes::from_string(topic.to_owned()).into());
+    let directory = AlterReplicaLogDir::default().with_path(path.to_owned().into());
+    let request = AlterReplicaLogDirsRequest::default()
+        .with_dirs(vec![directory.with_topics(vec![topic.with_partitions(vec![0])])]);
+    cluster.client(broker).await.call(request).await.unwrap().results[0].partitions[0].error_code
+}
