@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Properties;
+import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -51,6 +52,7 @@ public class Commands {
     private static void run(String name, String[] arguments) throws Exception {
         switch (name) {
             case "join" -> join(arguments[0], arguments[1], arguments[2]);
+            case "committed" -> committed(arguments[0], arguments[1]);
             case "leave" -> leave();
             case "transact" -> transact(arguments[0], arguments[1], arguments[2], arguments[3]);
             default -> Class.forName(name).getMethod("main", String[].class).invoke(null, (Object) arguments);
@@ -98,6 +100,13 @@ public class Commands {
         streams.close();
         for (Thread member : members) member.join();
         members.clear();
+    }
+
+    private static void committed(String address, String group) throws Exception {
+        try (Admin admin = Admin.create(properties(address))) {
+            admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get()
+                .forEach((partition, offset) -> System.out.println(partition + " " + offset.offset()));
+        }
     }
 
     /** Writes the transactional id as one compressed record, and then commits, aborts or leaves the transaction open. */

@@ -45,16 +45,20 @@ impl Hold {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let place = || format!("sending a request to the broker at {}", self.broker);
         let client = self.config.connect(&self.broker, "plimsoll-hold").await?;
-        if self.release {
+        // A value that was just set is not read back, because the broker may not have applied it yet.
+        let value = if self.release {
             set(&client, None).await.with_context(place)?;
-        } else if !self.movements.is_empty() {
+            String::new()
+        } else if self.movements.is_empty() {
+            current(&client).await.with_context(place)?
+        } else {
             let until = self.duration.map(|duration| SystemTime::now() + duration);
             let until = until.map(|until| format!("@{}", humantime::format_rfc3339_seconds(until)));
             let until = until.unwrap_or_default();
             let items: Vec<_> = self.movements.iter().map(|movement| format!("{movement}{until}")).collect();
             set(&client, Some(items.join(","))).await.with_context(place)?;
-        }
-        let value = if self.release { String::new() } else { current(&client).await.with_context(place)? };
+            items.join(",")
+        };
         if Holds::parse(&value)?.any(SystemTime::now()) {
             println!("paused: {value}");
         } else {

@@ -5,7 +5,7 @@ use tokio::net::TcpListener;
 
 use super::shell::{Shell, column};
 use crate::cluster::until;
-use crate::disk_pressure::support::{start, start_with_two_disks};
+use crate::disk_pressure::support::{disk, leave_free, start, start_with_two_disks, until_directory};
 
 async fn partition(shell: &Shell, topic: &str) -> Value {
     let output = shell.run(&format!("plimsoll topic describe {topic} --json --timeout 3s")).await;
@@ -16,7 +16,7 @@ async fn partition(shell: &Shell, topic: &str) -> Value {
 async fn partitions_are_moved_and_an_emptied_broker_is_removed() {
     let mut cluster = start(3).await;
     let shell = Shell::new(cluster.address(1));
-    shell.ok("plimsoll topic create t --replicas 1,3; seq 1000 | plimsoll topic produce t").await;
+    shell.ok("plimsoll topic create t --replicas 1,3; seq -f %010000g 400 | plimsoll topic produce t").await;
 
     shell.ok("plimsoll partition move t-0 --replicas 3,1 --wait; plimsoll partition elect --all").await;
     assert_eq!(partition(&shell, "t").await["leader"], 3);
@@ -25,13 +25,19 @@ async fn partitions_are_moved_and_an_emptied_broker_is_removed() {
     shell.fails("plimsoll partition move t-1 --replicas 1,2", "no partition t-1").await;
     shell.fails("plimsoll broker remove 3 --yes", "plimsoll broker drain").await;
 
-    shell.ok("plimsoll hold reassignment; plimsoll partition move t-0 --replicas 2,1").await;
+    assert_eq!(shell.ok("plimsoll hold reassignment").await, "paused: reassignment\n");
+    shell.fails("plimsoll partition move t-0 --replicas 2,1", "paused by movements.held").await;
+    // A broker without space for the new replica keeps the move from completing.
+    leave_free(disk(&cluster, 2), 0);
+    shell.ok("plimsoll hold --release; plimsoll partition move t-0 --replicas 2,1").await;
     assert_eq!(column(&shell.json("plimsoll partition moves").await, "target_replicas"), json!([[2, 1]]));
-    shell.ok("plimsoll partition cancel t-0; plimsoll hold --release").await;
+    shell.ok("plimsoll partition cancel t-0").await;
+    cluster.member(2).enlarge();
+    until_directory(&cluster, 2, 0, "state", "online").await;
     shell.fails("plimsoll partition cancel t-0", "no move of it is known").await;
 
     shell
-        .ok("plimsoll partition move t-0 --replicas 2,1 --wait; cmp <(plimsoll topic consume t) <(seq 1000)")
+        .ok("plimsoll partition move t-0 --replicas 2,1 --wait; cmp <(plimsoll topic consume t) <(seq -f %010000g 400)")
         .await;
     assert_eq!(column(&shell.json("plimsoll broker list").await, "replicas"), json!([1, 1, 0]));
     shell.fails("plimsoll broker remove 3 --yes", "stop it first").await;

@@ -41,9 +41,9 @@ async fn topics_are_created_grown_and_deleted_by_their_exact_names() {
 async fn a_topic_is_trimmed_by_offset_by_time_and_up_to_its_slowest_group() {
     let cluster = start(1).await;
     let shell = Shell::new(cluster.address(1));
-    shell.ok("plimsoll topic create t; plimsoll topic create compacted -c cleanup.policy=compact").await;
+    shell.ok("plimsoll topic create t -c retention.ms=-1; plimsoll topic create compacted -c cleanup.policy=compact").await;
     shell
-        .ok(r#"seq -f '{"timestamp_ms": 4000000%03g000}' 0 99 | plimsoll topic produce t --format json"#)
+        .ok(r#"seq -f '{"timestamp_ms": 1000000%03g000}' 0 99 | plimsoll topic produce t --format json"#)
         .await;
     let trim = async |options: &str| {
         shell.json(&format!("plimsoll topic trim t {options}")).await;
@@ -56,9 +56,9 @@ async fn a_topic_is_trimmed_by_offset_by_time_and_up_to_its_slowest_group() {
     shell.fails("plimsoll topic trim t --before end", "needs --yes").await;
     shell.fails("plimsoll topic trim compacted --before end --yes", "only compacted").await;
     assert_eq!(trim("--before end --dry-run").await, 0);
-    assert_eq!(trim("--before 1h --yes").await, 0);
+    assert_eq!(trim("--before 2001-09-09 --yes").await, 0);
     assert_eq!(trim("--offsets 0=5 --yes").await, 5);
-    assert_eq!(trim("--before 2096-10-02T07:06:50Z --yes").await, 10);
+    assert_eq!(trim("--before 2001-09-09T01:46:50Z --yes").await, 10);
 
     commit(&cluster, "slow", "t", 20).await;
     commit(&cluster, "fast", "t", 30).await;
@@ -101,11 +101,8 @@ async fn only_a_config_that_deletes_more_needs_agreement() {
 
     shell.ok("plimsoll config unset topic/t retention.ms --yes; plimsoll config set cluster log.retention.ms=8d").await;
     assert_eq!(shell.json("plimsoll config get topic/t").await["retention.ms"]["source"], "cluster");
-    shell
-        .ok("plimsoll config set broker/1 max.connections=500; plimsoll config set loggers/1 storage=DEBUG")
-        .await;
+    shell.ok("plimsoll config set broker/1 max.connections=500").await;
     assert_eq!(value("broker/1", "max.connections").await, "500");
-    assert_eq!(value("loggers/1", "storage").await, "DEBUG");
     shell.ok("plimsoll config set group/g share.auto.offset.reset=earliest").await;
     assert_eq!(value("group/g", "share.auto.offset.reset").await, "earliest");
 

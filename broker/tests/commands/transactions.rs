@@ -1,38 +1,42 @@
 //! `plimsoll transaction`
 
-use kafka_protocol::messages::AddPartitionsToTxnRequest;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::{AddPartitionsToTxnRequest, DeleteTopicsRequest};
 use serde_json::json;
 
 use super::shell::{Shell, column};
 use crate::cluster::until;
-use crate::one_node::text;
+use crate::one_node::{locate, text};
 use crate::requests::support::{Setup, request, transactional};
+
+/// Begins a transaction, and writes one record to `t`.
+async fn begin(setup: &Setup, id: &'static str) {
+    locate(&setup.client, 1, id).await;
+    let producer = setup.init(id).await;
+    let topic = AddPartitionsToTxnTopic::default().with_name(text("t")).with_partitions(vec![0]);
+    let add = AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(text(id))
+        .with_v3_and_below_producer_id(producer.0.into())
+        .with_v3_and_below_producer_epoch(producer.1)
+        .with_v3_and_below_topics(vec![topic]);
+    setup.client.call_at(add, 3).await.unwrap();
+    assert_eq!(setup.produce_errors(request(Some(id), "t", [transactional(producer, 0)]), 11).await, [None]);
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn open_and_hanging_transactions_are_listed_and_aborted() {
     let setup = Setup::start().await;
     let shell = Shell::new(setup.node.addresses()[0].1);
-    shell.ok("plimsoll config set cluster transaction.partition.verification.enable=false").await;
-
-    let producer = setup.init("id").await;
-    let add = AddPartitionsToTxnRequest::default()
-        .with_v3_and_below_transactional_id(text("id"))
-        .with_v3_and_below_producer_id(producer.0.into())
-        .with_v3_and_below_producer_epoch(producer.1)
-        .with_v3_and_below_topics(vec![
-            AddPartitionsToTxnTopic::default().with_name(text("t")).with_partitions(vec![0]),
-        ]);
-    setup.client.call_at(add, 3).await.unwrap();
-    assert_eq!(
-        setup.produce_errors(request(Some("id"), "t", [transactional(producer, 0)]), 11).await,
-        [None]
-    );
-    // No coordinator knows this one.
-    until("an unverified batch is accepted", async || {
-        setup.produce_errors(request(Some("lost"), "t", [transactional((4242, 0), 0)]), 11).await == [None]
+    begin(&setup, "lost").await;
+    let state = DeleteTopicState::default().with_name(Some(text("__transaction_state")));
+    let delete = DeleteTopicsRequest::default().with_topics(vec![state]).with_timeout_ms(30_000);
+    assert_eq!(setup.client.call(delete).await.unwrap().responses[0].error_code, 0);
+    until("the coordinator has lost its state", async || {
+        shell.ok("plimsoll transaction list").await.contains("Hanging")
     })
     .await;
+    begin(&setup, "id").await;
     shell.ok("echo after | plimsoll topic produce t").await;
 
     let listed = shell.json("plimsoll transaction list").await;
@@ -45,7 +49,7 @@ async fn open_and_hanging_transactions_are_listed_and_aborted() {
     shell
         .fails("plimsoll transaction abort --partition t-0 --start-offset 0 --yes", "no open transaction")
         .await;
-    let aborted = shell.json("plimsoll transaction abort --partition t-0 --start-offset 1 --yes").await;
+    let aborted = shell.json("plimsoll transaction abort --partition t-0 --start-offset 2 --yes").await;
     assert_eq!(aborted["transactional_id"], "id", "a transaction that a coordinator knows is aborted there");
     shell.fails("plimsoll transaction abort id --yes", "no transaction to abort").await;
 

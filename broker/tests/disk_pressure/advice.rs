@@ -180,14 +180,17 @@ async fn cancelling_the_reassignment_that_filled_a_directory_comes_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_programs_files_are_named() {
+async fn another_programs_files_are_named_and_an_empty_topic_is_left_alone() {
     let cluster = start(1).await;
     write(&cluster, "t", &[1], 1).await;
+    write(&cluster, "empty", &[1], 0).await;
     std::fs::write(disk(&cluster, 1).path().join("core"), vec![1; 40 * MIB as usize]).unwrap();
     saturate(&cluster, 1, "t").await;
     until("the files are named", async || {
         stdout(log_dirs(cluster.address(1), &["--advise"]).await).contains("other programs' files")
     })
     .await;
+    let advice = stdout(log_dirs(cluster.address(1), &["--advise"]).await);
+    assert!(advice.contains("Delete t,") && !advice.contains("Delete empty,"), "{advice}");
     cluster.stop().await;
 }

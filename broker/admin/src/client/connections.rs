@@ -77,7 +77,7 @@ impl Admin {
     pub async fn peer(&self, broker: BrokerId) -> Result<Peer, Error> {
         let known = || self.state.lock().addresses.get(&broker).cloned();
         if known().is_none() {
-            self.describe_cluster(&self.any_peer().await?).await?;
+            self.once(async |peer| self.describe_cluster(peer).await).await?;
         }
 
         let address = known().ok_or(Error::BrokerDown(broker))?;

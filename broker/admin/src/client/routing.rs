@@ -257,7 +257,10 @@ impl Admin {
     }
 
     /// One attempt with any broker.
-    async fn once<T>(&self, exchange: impl AsyncFnOnce(&Peer) -> Result<T, Error>) -> Result<T, Error> {
+    pub(super) async fn once<T>(
+        &self,
+        exchange: impl AsyncFnOnce(&Peer) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let peer = self.any_peer().await?;
         exchange(&peer).await.inspect_err(|error| self.avoid_if_retriable(&peer, error))
     }

@@ -46,9 +46,22 @@ impl<'a> TopicAdvisor<'a> {
             advice.remedies.push(retain);
         }
         advice.remedies.extend(self.here.iter().map(|replica| self.confirm_removal(replica)));
+        advice.remedies.extend(self.delete_topic());
+    }
+
+    /// Deleting a topic without records here would stop its clients for a few blocks, so only inodes justify it.
+    fn delete_topic(&self) -> Option<Remedy> {
+        let is_worthwhile = |replica: &&ReplicaUsage| {
+            let is_empty = !replica.segments.is_empty() && replica.size_bytes() == 0;
+            !is_empty || self.snapshot.holders.short_of_inodes.contains(&replica.directory)
+        };
+        if !self.here.iter().any(is_worthwhile) {
+            return None;
+        }
+
         let freed = self.here.iter().map(|replica| replica.space()).sum();
         let deletion = Remedy::new(Risk::WholeTopic, self.topic, Action::DeleteTopic, freed);
-        advice.remedies.push(self.on_every_broker(deletion, |replica| Some(replica.high_watermark)));
+        Some(self.on_every_broker(deletion, |replica| Some(replica.high_watermark)))
     }
 
     /// Names what keeps compaction or tiering from freeing a replica's space.

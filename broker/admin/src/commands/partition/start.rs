@@ -81,7 +81,7 @@ impl Move {
                 count(started.len(), "move")
             );
         }
-        if is_agreed && self.wait {
+        if !started.is_empty() && self.wait {
             let steps: Vec<_> = steps.iter().filter(|step| started.contains(&step.name)).collect();
             let moved = wait(admin, &steps, &directories, &mut failures).await?;
             text = format!("Moved {}.", count(moved, "partition"));
