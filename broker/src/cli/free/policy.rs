@@ -1,11 +1,15 @@
 //! Picks options without an operator: the least harmful first, and no more than are needed.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use super::disks::{Disk, Place};
-use super::survey::{Choice, Survey};
+use super::survey::{Choice, Gain, Survey};
 use crate::cli::advice::Invocation;
 use crate::pressure::advice::Risk;
+
+/// Unread records are not deleted for less, unless that is all that the directory needs.
+const GAIN_BYTES_MIN: u64 = 1 << 20;
 
 pub(super) struct Policy {
     risk_max: Risk,
@@ -31,17 +35,33 @@ impl Policy {
     }
 
     pub(super) fn pick<'a>(&self, survey: &'a Survey) -> Option<&'a Choice> {
-        let needs_space = |place: &Place| {
-            survey.directories.iter().any(|disk| disk.place == *place && self.needs_space(disk))
-        };
-        survey.options.iter().find(|choice| {
+        let permitted = survey.options.iter().filter(|choice| {
             let suggestion = &choice.suggestion;
             // A hold is another operator's decision.
             suggestion.risk <= self.risk_max
                 && !suggestion.releases_hold
                 && !self.taken.iter().any(|taken| taken.is_like(&suggestion.invocation))
-                && choice.directories.iter().any(|gain| needs_space(&gain.place))
-        })
+                && choice.directories.iter().any(|gain| self.helps(suggestion.risk, gain, survey))
+        });
+        let first = permitted.clone().next()?;
+        if first.suggestion.risk < Risk::OldestRecords {
+            return Some(first);
+        }
+
+        // Taking the largest costs the fewest topics their unread records.
+        let alike = permitted.filter(|choice| choice.suggestion.risk == first.suggestion.risk);
+        alike.min_by_key(|choice| Reverse(choice.suggestion.freed_bytes))
+    }
+
+    fn helps(&self, risk: Risk, gain: &Gain, survey: &Survey) -> bool {
+        let is_worthwhile = |disk: &Disk| {
+            risk < Risk::OldestRecords
+                || gain.freed_bytes >= GAIN_BYTES_MIN
+                || (1..=gain.freed_bytes).contains(&disk.excess_bytes)
+                || (disk.excess_inodes > 0 && gain.freed_inodes > 0)
+        };
+        let disk = survey.directories.iter().find(|disk| disk.place == gain.place);
+        disk.is_some_and(|disk| self.needs_space(disk) && is_worthwhile(disk))
     }
 
     pub(super) fn note_taken(&mut self, choice: &Choice) {
@@ -66,22 +86,27 @@ mod tests {
         Place { broker, path: "/data".into() }
     }
 
-    /// Brokers 1 and 2, each 15 bytes past its watermark. Every option frees 10 bytes on both.
+    /// Brokers 1 and 2, each 15 MiB past its watermark. Every option frees the same on both.
     fn survey(states: [&str; 2]) -> Survey {
         let options = [
-            (Risk::Lossless, "", Action::ReleaseHold),
-            (Risk::ConsumedRecords, "a", Action::DeleteRecords(vec![(0, 5)])),
-            (Risk::WholeTopic, "a", Action::DeleteTopic),
-            (Risk::WholeTopic, "b", Action::DeleteTopic),
+            (Risk::Lossless, "", Action::ReleaseHold, 0),
+            (Risk::ConsumedRecords, "a", Action::DeleteRecords(vec![(0, 5)]), 10 << 20),
+            (Risk::AllRecords, "tiny", Action::DeleteRecords(vec![(0, 1)]), 4096),
+            (Risk::WholeTopic, "a", Action::DeleteTopic, 10 << 20),
+            (Risk::WholeTopic, "b", Action::DeleteTopic, 11 << 20),
         ];
         let mut survey = Survey::default();
         for (broker, state) in (1..).zip(states) {
-            let disk =
-                Disk { place: place(broker), state: state.to_owned(), excess_bytes: 15, ..Disk::default() };
+            let disk = Disk {
+                place: place(broker),
+                state: state.to_owned(),
+                excess_bytes: 15 << 20,
+                ..Disk::default()
+            };
             survey.directories.push(disk);
             let style = Style { connection: &[broker.to_string()], is_for_script: true };
-            for (risk, topic, action) in options.clone() {
-                let remedy = Remedy::new(risk, topic, action, Freed { bytes: 10, inodes: 0 });
+            for (risk, topic, action, bytes) in options.clone() {
+                let remedy = Remedy::new(risk, topic, action, Freed { bytes, inodes: 0 });
                 survey.add_option(place(broker), Suggestion::new(&remedy, &style, false));
             }
         }
@@ -99,12 +124,12 @@ mod tests {
     }
 
     #[test]
-    fn each_permitted_option_is_taken_once_and_a_hold_stays() {
+    fn options_are_taken_once_the_largest_first_and_holds_and_tiny_topics_stay() {
         let survey = survey(["saturated"; 2]);
-        assert_eq!(survey.options[1].suggestion.freed_bytes, 20);
+        assert_eq!(survey.options[1].suggestion.freed_bytes, 20 << 20);
         assert_eq!(picks(Risk::Lossless, &survey), [""; 0]);
         assert_eq!(picks(Risk::AllRecords, &survey), ["ConsumedRecords a"]);
-        assert_eq!(picks(Risk::WholeTopic, &survey), ["ConsumedRecords a", "WholeTopic a", "WholeTopic b"]);
+        assert_eq!(picks(Risk::WholeTopic, &survey), ["ConsumedRecords a", "WholeTopic b", "WholeTopic a"]);
     }
 
     #[test]
@@ -116,6 +141,6 @@ mod tests {
 
     #[test]
     fn an_online_directory_is_served_until_enough_is_predicted() {
-        assert_eq!(picks(Risk::WholeTopic, &survey(["online"; 2])), ["ConsumedRecords a", "WholeTopic a"]);
+        assert_eq!(picks(Risk::WholeTopic, &survey(["online"; 2])), ["ConsumedRecords a", "WholeTopic b"]);
     }
 }
