@@ -1,5 +1,6 @@
 //! One node's responses to single requests, valid and invalid.
 
+mod delete_records;
 mod produce;
 pub(crate) mod support;
 mod transactions;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
 use kafka_protocol::messages::delete_records_response::{
@@ -18,28 +17,25 @@ use wire::ids::{LeaderEpoch, Offset};
 
 use crate::api::broker::Broker;
 use crate::join::join_all;
-use crate::network::{Answer, RequestContext};
+use crate::network::RequestContext;
 
 /// Asks for everything that is committed.
 const HIGH_WATERMARK: i64 = -1;
 /// Between two looks at the followers.
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// Holds up the connection until it responds, as Kafka does, so that a pipelined ListOffsets sees the deletion.
 pub(super) async fn handle(
     broker: &Arc<Broker>,
     _context: &RequestContext,
     request: DeleteRecordsRequest,
-) -> Answer<DeleteRecordsResponse> {
-    let broker = Arc::clone(broker);
+) -> DeleteRecordsResponse {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
     let deadline = Instant::now() + timeout;
-    let deleted = async move {
-        let topics = last_offsets(request)
-            .into_iter()
-            .map(|(name, offsets)| delete_from(&broker, name, offsets, deadline));
-        DeleteRecordsResponse::default().with_topics(join_all(topics).await)
-    };
-    Answer::Later(deleted.boxed())
+
+    let topics =
+        last_offsets(request).into_iter().map(|(name, offsets)| delete_from(broker, name, offsets, deadline));
+    DeleteRecordsResponse::default().with_topics(join_all(topics).await)
 }
 
 /// The offsets by topic and partition. As in Kafka, the last entry for a partition counts.
