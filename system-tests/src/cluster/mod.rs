@@ -232,6 +232,11 @@ impl Cluster {
         self.nodes.first().map(|node| Arc::clone(&node.target))
     }
 
+    /// The node that is a controller only, where there is one.
+    pub(crate) const fn separate_controller(&self) -> Option<&Node> {
+        self.controller.as_ref()
+    }
+
     pub(crate) const fn has_separate_controller(&self) -> bool {
         self.controller.is_some()
     }

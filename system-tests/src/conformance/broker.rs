@@ -1,7 +1,7 @@
-//! A one-node cluster under test.
+//! The processes under test, and the node that gets the requests.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::Path;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
@@ -10,33 +10,34 @@ use super::notation::{self, select};
 use super::script::Listener;
 use super::session::{Client, errors};
 use crate::cluster::{Cluster, Layout, RunFolder};
-use crate::target::{ClusterSpec, Target};
+use crate::target::ClusterSpec;
 
 /// A topic id for the share state that loads the share coordinator.
 const WARM_UP_TOPIC_ID: &str = "d2FybS11cC10b3BpYy1pZA";
 
-/// A running node. Dropping it ends the process and removes its files.
+/// Running nodes. Dropping it ends their processes and removes their files.
 pub(super) struct Process {
     pub(super) cluster: Cluster,
     _folder: RunFolder,
 }
 
 impl Process {
-    /// Starts a node with the properties in the file `properties`.
-    pub(super) fn start(target: impl Target + 'static, properties: &Path) -> anyhow::Result<Self> {
-        let text = std::fs::read_to_string(properties)
-            .with_context(|| format!("reading {}", properties.display()))?;
-        let pairs =
-            text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('='));
-        let layout = Layout { plain: true, quick: false, ..Layout::new(1, 2) };
-        let layout = pairs.fold(layout, |layout, (key, value)| layout.property(key, value));
+    /// Starts the nodes of `layout` with the properties in `files`, of which later ones take precedence.
+    pub(super) fn start(spec: &ClusterSpec, layout: Layout, files: &[PathBuf]) -> anyhow::Result<Self> {
+        let mut layout = Layout { plain: true, quick: false, ..layout };
+        for file in files {
+            let text =
+                std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
+            let pairs =
+                text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('='));
+            layout = pairs.fold(layout, |layout, (key, value)| layout.property(key, value));
+        }
+
         let folder = RunFolder::create().context("creating the run's directory")?;
-        Ok(Self {
-            cluster: Cluster::start(folder.path(), &layout, &ClusterSpec::new(target))?,
-            _folder: folder,
-        })
+        Ok(Self { cluster: Cluster::start(folder.path(), &layout, spec)?, _folder: folder })
     }
 
+    /// The address of the first broker.
     pub(super) fn address(&self) -> anyhow::Result<SocketAddr> {
         Ok(self.cluster.nodes().first().context("the cluster has no node")?.address)
     }
@@ -45,6 +46,7 @@ impl Process {
 /// The addresses and names of a node whose coordinators are loaded.
 pub(super) struct Broker {
     address: SocketAddr,
+    controller: IpAddr,
     /// Strings that are particular to this node, each with the name that replaces it in responses.
     pub(super) names: Vec<(String, String)>,
     /// A loopback port that the tool holds, for requests that carry an endpoint.
@@ -70,13 +72,27 @@ impl Broker {
         names.extend(home.map(|(home, _)| (home.to_owned(), "<home>".to_owned())));
         names.push((address.ip().to_string(), "<address>".into()));
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("binding a loopback port")?;
-        Ok(Self { address, names, held: listener.local_addr()?, _listener: listener })
+        Ok(Self {
+            address,
+            controller: address.ip(),
+            names,
+            held: listener.local_addr()?,
+            _listener: listener,
+        })
+    }
+
+    /// Sends requests for the controller listener to another node.
+    pub(super) const fn with_controller(mut self, node: IpAddr) -> Self {
+        self.controller = node;
+        self
     }
 
     /// The runner puts the controller listener on the port after the broker's.
-    pub(super) fn address(&self, listener: Listener) -> SocketAddr {
-        let offset = u16::from(listener == Listener::Controller);
-        SocketAddr::new(self.address.ip(), self.address.port().saturating_add(offset))
+    pub(super) const fn address(&self, listener: Listener) -> SocketAddr {
+        match listener {
+            Listener::Broker => self.address,
+            Listener::Controller => SocketAddr::new(self.controller, self.address.port().saturating_add(1)),
+        }
     }
 }
 

@@ -1,12 +1,14 @@
 //! Differential testing: the same requests go to Plimsoll and to Apache Kafka, and the responses must agree.
 
 mod broker;
+mod cluster;
 mod compare;
 mod finding;
 mod listed;
 mod notation;
 pub(crate) mod protocol;
 mod recording;
+mod runner;
 mod script;
 mod session;
 mod shrink;

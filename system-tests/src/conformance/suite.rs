@@ -13,10 +13,15 @@ use super::broker::{Broker, Process};
 use super::finding::{self, Finding, Lists};
 use super::listed::List;
 use super::recording::Recordings;
-use super::script::{Library, Sequence};
-use super::worker::{self, Runner, Source, Worker};
-use crate::target::{ApacheKafka, Plimsoll};
+use super::runner::{Implementation, Runner, Source};
+use super::script::{Library, Scope, Sequence};
+use super::worker::{self, Jobs, Worker};
+use crate::cluster::Layout;
+use crate::target::{ApacheKafka, ClusterSpec, Plimsoll};
 use crate::wait::{self, Probe};
+
+/// The most clusters of Plimsoll that run at once. Their sequences mostly wait.
+const MAX_CLUSTERS: usize = 4;
 
 #[derive(Debug)]
 pub(crate) struct Options {
@@ -75,26 +80,34 @@ impl Suite {
         let sequences: Vec<_> = self.selected.iter().collect();
         let new_runner = || Runner::new(Source::Live(&kafka));
         let mut is_complete = true;
-        for (case, result) in worker::for_each(&sequences, self.options.jobs, new_runner, Runner::run_twice)?
-        {
-            match result {
-                (outcomes, None) => recordings.insert(case, &outcomes),
-                (_, Some(change)) => {
-                    println!(
-                        "NOT RECORDED {}: Kafka's response varies, or never meets the condition, at {change}",
-                        case.name
-                    );
-                    is_complete = false;
+        let jobs = self.jobs(Source::Live(&kafka));
+        // A case that fails does not discard the recordings of the others, which can take many minutes.
+        let run_twice = |runner: &mut Runner<'_>, case: &Sequence| match runner.run_twice(case) {
+            Err(error) if wait::is_interrupted() => Err(error),
+            result => Ok(result),
+        };
+        for (case, result) in worker::for_each(&sequences, jobs, new_runner, run_twice)? {
+            let reason = match result {
+                Ok((outcomes, None)) => {
+                    recordings.insert(case, &outcomes);
+                    continue;
                 }
-            }
+                Ok((_, Some(change))) => {
+                    format!("Kafka's response varies, or never meets the condition, at {change}")
+                }
+                Err(error) => format!("{error:#}"),
+            };
+            println!("NOT RECORDED {}: {reason}", case.name);
+            is_complete = false;
         }
+
         recordings.write(&directory, &self.cases)?;
         Ok(is_complete)
     }
 
     /// Leaves Apache Kafka running until Ctrl-C.
     pub(crate) fn serve(&self) -> anyhow::Result<bool> {
-        let process = self.start_kafka()?;
+        let process = self.start_node(&prepare_kafka()?).context("starting Apache Kafka")?;
         println!("Apache Kafka is running: pass `--kafka {}`. Ctrl-C stops it.", process.address()?);
         let death = wait::until(Duration::MAX, || {
             Ok(process.cluster.death().map_or_else(|| Probe::NotYet(String::new()), Probe::Ready))
@@ -102,18 +115,36 @@ impl Suite {
         Ok(death.inspect(|death| println!("{death}")).is_err())
     }
 
-    fn start_kafka(&self) -> anyhow::Result<Process> {
-        let target = ApacheKafka::prepare(|line| eprintln!("{line}"))?;
-        Process::start(target, &self.options.directory.join("server.properties"))
-            .context("starting Apache Kafka")
+    fn start_node(&self, spec: &ClusterSpec) -> anyhow::Result<Process> {
+        Process::start(spec, Layout::new(1, 2), &[self.options.directory.join("server.properties")])
     }
 
-    fn kafka(&self) -> anyhow::Result<(Broker, Option<Process>)> {
-        if let Some(address) = self.options.kafka {
-            return Ok((Broker::connect(address)?, None));
-        }
-        let process = self.start_kafka()?;
-        Ok((Broker::connect(process.address()?)?, Some(process)))
+    /// Starts the single node if a sequence needs it.
+    fn launch(&self, spec: ClusterSpec) -> anyhow::Result<(Implementation<'_>, Option<Process>)> {
+        let needs_node = self.selected.iter().any(|sequence| sequence.scope != Scope::Cluster);
+        let process = needs_node.then(|| self.start_node(&spec)).transpose()?;
+        let node = process.as_ref().map(|process| Broker::connect(process.address()?)).transpose()?;
+        Ok((Implementation { node, spec: Some(spec), directory: &self.options.directory }, process))
+    }
+
+    fn kafka(&self) -> anyhow::Result<(Implementation<'_>, Option<Process>)> {
+        let Some(address) = self.options.kafka else {
+            return self.launch(prepare_kafka()?).context("starting Apache Kafka");
+        };
+
+        let node = Some(Broker::connect(address)?);
+        let needs_cluster = self.selected.iter().any(|sequence| sequence.scope == Scope::Cluster);
+        let spec = needs_cluster.then(prepare_kafka).transpose()?;
+        Ok((Implementation { node, spec, directory: &self.options.directory }, None))
+    }
+
+    /// A cluster of Kafka is three Java processes, so only one runs.
+    fn jobs(&self, kafka: Source<'_>) -> Jobs {
+        let on_clusters = match kafka {
+            Source::Live(_) => 1,
+            Source::Recorded(_) => self.options.jobs.min(MAX_CLUSTERS),
+        };
+        Jobs { on_node: self.options.jobs, on_clusters }
     }
 
     fn compare_with(&self, kafka: Source<'_>) -> anyhow::Result<bool> {
@@ -124,17 +155,17 @@ impl Suite {
             lists.known_faults = List::read(&directory.join("known-faults.md"))?;
         }
         let target = Plimsoll::prepare(|line| eprintln!("{line}"))?;
-        let process =
-            Process::start(target, &directory.join("server.properties")).context("starting Plimsoll")?;
-        let plimsoll = Broker::connect(process.address()?)?;
+        let (plimsoll, process) = self.launch(ClusterSpec::new(target)).context("starting Plimsoll")?;
         let new_worker = || Worker {
             kafka: Runner::new(kafka),
             plimsoll: Runner::new(Source::Live(&plimsoll)),
             lists: &lists,
         };
-        let failed = self.find_and_report(new_worker).map_err(|error| match process.cluster.death() {
-            Some(death) => error.context(death),
-            None => error,
+        let failed = self.find_and_report(self.jobs(kafka), new_worker).map_err(|error| {
+            match process.as_ref().and_then(|process| process.cluster.death()) {
+                Some(death) => error.context(death),
+                None => error,
+            }
         })?;
         let ran_all_cases =
             self.cases.iter().all(|case| self.selected.iter().any(|other| other.name == case.name));
@@ -147,8 +178,12 @@ impl Suite {
     }
 
     /// Runs the sequences and prints each cause of differences once. Returns the number of sequences that differ.
-    fn find_and_report<'a>(&self, new_worker: impl Fn() -> Worker<'a> + Sync) -> anyhow::Result<usize> {
-        let Options { jobs, is_verbose, .. } = self.options;
+    fn find_and_report<'a>(
+        &self,
+        jobs: Jobs,
+        new_worker: impl Fn() -> Worker<'a> + Sync,
+    ) -> anyhow::Result<usize> {
+        let is_verbose = self.options.is_verbose;
         let sequences: Vec<_> = self.selected.iter().collect();
         let results = worker::for_each(&sequences, jobs, &new_worker, |worker, sequence| {
             let started = Instant::now();
@@ -167,7 +202,7 @@ impl Suite {
             results.iter().filter(|(_, found)| found.as_ref().is_none_or(|found| !found.is_empty())).count();
         let mut causes = group_by_cause(results.into_iter().filter_map(|(_, findings)| findings).flatten());
         if self.options.shrinks && self.options.steps.is_empty() {
-            self.shrink(&mut causes, &new_worker)?;
+            self.shrink(&mut causes, jobs, &new_worker)?;
         }
         for (first, others) in causes.iter().filter_map(|findings| findings.split_first()) {
             println!("{}", finding::report(first, others));
@@ -185,13 +220,14 @@ impl Suite {
     fn shrink<'a>(
         &self,
         causes: &mut [Vec<Finding>],
+        jobs: Jobs,
         new_worker: impl Fn() -> Worker<'a> + Sync,
     ) -> anyhow::Result<()> {
         let firsts = causes.iter_mut().filter_map(|findings| findings.first_mut());
         let mut firsts: BTreeMap<_, _> = firsts.map(|first| (first.sequence.clone(), first)).collect();
         let is_first = |sequence: &&Sequence| sequence.is_generated() && firsts.contains_key(&sequence.name);
         let sequences: Vec<_> = self.selected.iter().filter(is_first).collect();
-        let shrunk = worker::for_each(&sequences, self.options.jobs, new_worker, |worker, sequence| {
+        let shrunk = worker::for_each(&sequences, jobs, new_worker, |worker, sequence| {
             worker.shrink(sequence, firsts.get(&sequence.name).context("the sequence has no finding")?)
         })?;
         for (sequence, needed) in shrunk {
@@ -199,6 +235,10 @@ impl Suite {
         }
         Ok(())
     }
+}
+
+fn prepare_kafka() -> anyhow::Result<ClusterSpec> {
+    Ok(ClusterSpec::new(ApacheKafka::prepare(|line| eprintln!("{line}"))?))
 }
 
 /// Groups findings in the order in which their causes first appear.

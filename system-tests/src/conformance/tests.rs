@@ -73,6 +73,16 @@ fn alternatives_versions_and_definitions_expand() {
 }
 
 #[test]
+fn a_definition_can_be_sent_on_a_connection() {
+    let text =
+        "define d G\n  Heartbeat v0 GroupId=%G\ncase x cluster\n  pause\n  on a d g\n  resume\n  await a";
+    assert_eq!(
+        lines(&cases(text).unwrap()[0]),
+        ["pause", "on a Heartbeat v0 GroupId=g", "resume", "await a"]
+    );
+}
+
+#[test]
 fn an_error_in_a_case_names_file_line_and_cause() {
     for (step, cause) in [
         ("Hartbeat", "`Hartbeat` is neither an API nor a definition"),
@@ -82,6 +92,7 @@ fn an_error_in_a_case_names_file_line_and_cause() {
         ("Heartbeat MemberId=%typo", "%typo is not defined"),
         ("Heartbeat MemberId=(a|b", "a `(` is not closed"),
         ("Heartbeat v9+", "Heartbeat has no version in v9+"),
+        ("pause", "`pause` needs the word `cluster` after the name of its case"),
         ("DeleteGroups GroupsNames=[a", "`[a` has an unbalanced bracket"),
     ] {
         let error = format!("{:#}", cases(&format!("case x\n\n  {step}")).unwrap_err());

@@ -5,59 +5,21 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::Context as _;
 use serde_json::Value;
 
-use super::broker::Broker;
 use super::compare::without_messages;
 use super::finding::{Finding, Lists};
-use super::recording::Recordings;
-use super::script::{Listener, Sequence, Step};
-use super::session::{self, Client};
+use super::runner::Runner;
+use super::script::{Scope, Sequence, Step};
 use super::{notation, shrink};
 
 /// The number of times that Kafka runs a sequence before Plimsoll's outcome counts as one that it never gives.
 const KAFKA_RUNS: usize = 3;
 
-/// A source of outcomes.
+/// The number of sequences that run at once.
 #[derive(Clone, Copy)]
-pub(super) enum Source<'a> {
-    Live(&'a Broker),
-    Recorded(&'a Recordings),
-}
-
-/// A source with one thread's connection to it.
-pub(super) struct Runner<'a> {
-    source: Source<'a>,
-    client: Option<Client>,
-}
-
-impl<'a> Runner<'a> {
-    pub(super) const fn new(source: Source<'a>) -> Self {
-        Self { source, client: None }
-    }
-
-    fn run(&mut self, sequence: &Sequence, expected: &[Value]) -> anyhow::Result<Vec<Value>> {
-        let broker = match self.source {
-            Source::Live(broker) => broker,
-            Source::Recorded(recordings) => return recordings.outcomes(sequence),
-        };
-        let mut client =
-            self.client.take().map_or_else(|| Client::open(broker.address(Listener::Broker)), Ok)?;
-        let outcomes = session::run(broker, &mut client, &sequence.steps, expected)?;
-        self.client = Some(client);
-        Ok(outcomes)
-    }
-
-    /// The outcomes of a sequence, and the first step whose condition is unmet or whose outcome changes in a second run.
-    pub(super) fn run_twice(&mut self, sequence: &Sequence) -> anyhow::Result<(Vec<Value>, Option<String>)> {
-        let (first, second) = (self.run(sequence, &[])?, self.run(sequence, &[])?);
-        let mut pairs = sequence.steps.iter().zip(first.iter().zip(&second));
-        let changed = pairs.find(|(_, (first, second))| {
-            first.get(session::UNMET).is_some() || without_messages(first) != without_messages(second)
-        });
-        let changed = changed.map(|(step, (first, second))| {
-            format!("{}: {step}\n  {}\n  {}", step.origin, notation::print(first), notation::print(second))
-        });
-        Ok((first, changed))
-    }
+pub(super) struct Jobs {
+    pub(super) on_node: usize,
+    /// Each of these starts a cluster.
+    pub(super) on_clusters: usize,
 }
 
 pub(super) struct Worker<'a> {
@@ -106,7 +68,7 @@ impl Worker<'_> {
         let (start, rest): (Vec<_>, Vec<_>) = steps.partition(|(position, _)| Some(*position) <= kept);
         let rest = shrink::shrink(rest, |rest| {
             let steps = start.iter().chain(rest).map(|(_, step)| step.clone()).collect();
-            let candidate = Sequence { name: sequence.name.clone(), is_exclusive: false, steps };
+            let candidate = Sequence { name: sequence.name.clone(), scope: sequence.scope, steps };
             let kafka = self.kafka.run(&candidate, &[])?;
             let findings = self.lists.findings(&candidate, &kafka, &self.plimsoll.run(&candidate, &kafka)?);
             Ok(findings.iter().any(|found| found.cause == finding.cause && found.index + 1 == kafka.len()))
@@ -125,18 +87,19 @@ fn print_transcript(sequence: &Sequence, kafka: &[Value], plimsoll: &[Value]) {
     println!("case {}\n{}", sequence.name, lines.collect::<String>());
 }
 
-/// Calls `work` for each sequence on `jobs` threads, and then for the exclusive ones in turn. The first error
-/// ends the run.
+/// Calls `work` for the shared sequences, then for the exclusive ones in turn, and then for those that need a
+/// cluster. The first error ends the run.
 pub(super) fn for_each<'a, State, T: Send>(
     sequences: &[&'a Sequence],
-    jobs: usize,
+    jobs: Jobs,
     new_state: impl Fn() -> State + Sync,
     work: impl Fn(&mut State, &Sequence) -> anyhow::Result<T> + Sync,
 ) -> anyhow::Result<Vec<(&'a Sequence, T)>> {
     let mut results = Vec::new();
-    for (is_exclusive, jobs) in [(false, jobs), (true, 1)] {
-        let queue: Vec<_> =
-            sequences.iter().filter(|sequence| sequence.is_exclusive == is_exclusive).collect();
+    for (scope, jobs) in
+        [(Scope::Shared, jobs.on_node), (Scope::Exclusive, 1), (Scope::Cluster, jobs.on_clusters)]
+    {
+        let queue: Vec<_> = sequences.iter().filter(|sequence| sequence.scope == scope).collect();
         let next = AtomicUsize::new(0);
         let drain = || {
             let (mut state, mut done) = (new_state(), Vec::new());

@@ -44,6 +44,13 @@ impl Expander<'_> {
     }
 
     fn expand_words(&mut self, words: &[&str], depth: usize) -> anyhow::Result<Vec<Step>> {
+        if let ["on", connection, rest @ ..] = words
+            && rest.first().is_some_and(|name| self.library.find(BlockKind::Define, name).is_some())
+        {
+            let steps = self.expand_words(rest, depth)?;
+            return Ok(steps.into_iter().map(|step| step.on(connection)).collect());
+        }
+
         let (name, arguments) = words.split_first().context("the step is empty")?;
         let Some(definition) = self.library.find(BlockKind::Define, name) else {
             return Ok(self.choose(Step::parse(words)?));

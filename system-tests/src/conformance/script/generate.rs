@@ -7,7 +7,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::expand::{Bindings, Expander};
 use super::source::{BlockKind, Line};
-use super::{Action, Library, Sequence, Step, mutate};
+use super::{Action, Library, Scope, Sequence, Step, mutate};
 
 pub(super) const AREA: &str = "generated";
 
@@ -35,7 +35,7 @@ impl Library {
                 }
             }
         }
-        Ok(Sequence { name: format!("{AREA}/{seed}"), is_exclusive: false, steps })
+        Ok(Sequence { name: format!("{AREA}/{seed}"), scope: Scope::Shared, steps })
     }
 
     fn draw(

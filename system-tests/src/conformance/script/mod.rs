@@ -3,6 +3,7 @@
 mod expand;
 mod generate;
 mod mutate;
+mod operation;
 mod source;
 mod step;
 
@@ -13,16 +14,27 @@ use anyhow::{Context as _, bail, ensure};
 
 use super::notation;
 use expand::{Bindings, Expander};
+pub(super) use operation::Operation;
 use source::{Block, BlockKind};
 pub(super) use step::{Action, Listener, Request, Step};
+
+/// What a sequence runs on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The single node, beside other sequences.
+    Shared,
+    /// The single node alone, because the sequence changes the whole broker.
+    Exclusive,
+    /// A cluster alone, whose brokers the sequence may pause and stop.
+    Cluster,
+}
 
 /// Steps that run in order, with names and variables of their own.
 #[derive(Clone, Debug)]
 pub(crate) struct Sequence {
     /// `area/case`, `area/case/parameter`, or `generated/seed`.
     pub(super) name: String,
-    /// Whether it changes the whole broker, so that nothing may run beside it.
-    pub(super) is_exclusive: bool,
+    pub(super) scope: Scope,
     pub(super) steps: Vec<Step>,
 }
 
@@ -91,7 +103,7 @@ impl Library {
 }
 
 fn expand_case(expander: &mut Expander<'_>, block: &Block, arguments: &str) -> anyhow::Result<Sequence> {
-    let mut sequence = Sequence { name: block.name.clone(), is_exclusive: false, steps: Vec::new() };
+    let mut sequence = Sequence { name: block.name.clone(), scope: Scope::Shared, steps: Vec::new() };
     let mut bindings = Bindings::new();
     for word in notation::words(arguments) {
         match word.split_once('=') {
@@ -99,15 +111,27 @@ fn expand_case(expander: &mut Expander<'_>, block: &Block, arguments: &str) -> a
                 sequence.name = format!("{}/{value}", sequence.name);
                 bindings.insert(name.into(), value.into());
             }
-            None if word == "exclusive" => sequence.is_exclusive = true,
-            None => bail!("{}: expected `exclusive` or NAME=(a|b), found `{word}`", block.origin),
+            None if word == "exclusive" => sequence.scope = Scope::Exclusive,
+            None if word == "cluster" => sequence.scope = Scope::Cluster,
+            None => bail!("{}: expected `exclusive`, `cluster` or NAME=(a|b), found `{word}`", block.origin),
         }
     }
     for line in &block.lines {
         sequence.steps.extend(expander.steps(line, &bindings)?);
     }
     check_variables(&sequence.steps)?;
+    check_operations(&sequence)?;
     Ok(sequence)
+}
+
+fn check_operations(sequence: &Sequence) -> anyhow::Result<()> {
+    let operation = sequence.steps.iter().find(|step| matches!(step.action, Action::Operate(_)));
+    match operation {
+        Some(step) if sequence.scope != Scope::Cluster => {
+            bail!("{}: `{step}` needs the word `cluster` after the name of its case", step.origin)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// A misspelt variable would silently leave its field at the default.

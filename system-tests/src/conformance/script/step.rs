@@ -7,6 +7,7 @@ use std::net::Ipv4Addr;
 use anyhow::{Context as _, bail, ensure};
 use serde_json::Value;
 
+use super::Operation;
 use crate::conformance::notation;
 use crate::conformance::protocol::{self, Api};
 use crate::conformance::session::Variables;
@@ -42,6 +43,7 @@ pub(crate) enum Action {
     Await(String),
     /// Takes the outstanding response on a connection if the broker is not holding it back.
     Poll(String),
+    Operate(Operation),
 }
 
 #[derive(Clone, Debug)]
@@ -59,6 +61,7 @@ impl Step {
         let actions = match words {
             ["await", connection] => vec![Action::Await((*connection).into())],
             ["poll", connection] => vec![Action::Poll((*connection).into())],
+            [word] if let Some(operation) = Operation::parse(word) => vec![Action::Operate(operation)],
             _ => parse_requests(words)?.into_iter().map(Action::Send).collect(),
         };
         Ok(actions
@@ -67,10 +70,18 @@ impl Step {
             .collect())
     }
 
+    /// Moves a request to a named connection.
+    pub(super) fn on(mut self, connection: &str) -> Self {
+        if let Action::Send(request) = &mut self.action {
+            request.connection = Some(connection.into());
+        }
+        self
+    }
+
     pub(crate) const fn request(&self) -> Option<&Request> {
         match &self.action {
             Action::Send(request) => Some(request),
-            Action::Await(_) | Action::Poll(_) => None,
+            Action::Await(_) | Action::Poll(_) | Action::Operate(_) => None,
         }
     }
 
@@ -83,6 +94,7 @@ impl Step {
             Action::Send(request) => request.api.name.into(),
             Action::Await(_) => "await".into(),
             Action::Poll(_) => "poll".into(),
+            Action::Operate(operation) => operation.name().into(),
         }
     }
 }
@@ -155,6 +167,7 @@ impl fmt::Display for Step {
             Action::Await(connection) | Action::Poll(connection) => {
                 return write!(f, "{} {connection}", self.kind());
             }
+            Action::Operate(operation) => return f.write_str(operation.name()),
         };
         let mut words = Vec::new();
         words.extend((request.listener == Listener::Controller).then(|| "controller".to_owned()));

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::connection::{Connection, RESPONSE_TIMEOUT, Received};
 use super::{Variables, errors};
+use crate::conformance::cluster::LEADER;
 use crate::conformance::notation::{self, select};
 use crate::conformance::protocol;
 use crate::wait;
@@ -16,20 +17,40 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A connection with a topic of its own, whose configuration marks how far metadata has propagated.
 pub(crate) struct Client {
+    address: SocketAddr,
     connection: Connection,
     marker_topic: String,
     marker: i64,
 }
 
 impl Client {
-    pub(crate) fn open(address: SocketAddr) -> anyhow::Result<Self> {
+    /// Connects without creating the topic, for requests that do not wait for metadata.
+    pub(crate) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
         let marker_topic = format!("{}marker", Variables::new().prefix);
-        let topic = json!({"Name": marker_topic, "NumPartitions": 1, "ReplicationFactor": 1});
-        let mut client = Self { connection: Connection::open(address)?, marker_topic, marker: 1 };
+        Ok(Self { address, connection: Connection::open(address)?, marker_topic, marker: 1 })
+    }
+
+    pub(crate) fn open(address: SocketAddr) -> anyhow::Result<Self> {
+        let mut client = Self::connect(address)?;
+        let topic = json!({
+            "Name": client.marker_topic,
+            "NumPartitions": -1,
+            "ReplicationFactor": -1,
+            "Assignments": [{"BrokerIds": [LEADER]}],
+        });
         client.call_until("CreateTopics", 4, &json!({"Topics": [topic]}), |response| {
             errors(response).is_empty()
         })?;
         Ok(client)
+    }
+
+    /// Connects to a broker that has restarted, and waits until it serves its partitions.
+    pub(crate) fn reconnect(&mut self) -> anyhow::Result<()> {
+        self.connection = Connection::open(self.address)?;
+        self.await_metadata()?;
+
+        let names = self.topic_names()?;
+        self.await_leadership(&names)
     }
 
     pub(crate) fn call(&mut self, name: &str, version: i16, fields: &Value) -> anyhow::Result<Value> {
@@ -66,7 +87,7 @@ impl Client {
 
     /// Waits until the broker has acted on all metadata changes so far. A broker shows a change before it has
     /// finished acting on it, so only a second marker proves that the work before the first is done.
-    pub(super) fn await_metadata(&mut self) -> anyhow::Result<()> {
+    pub(crate) fn await_metadata(&mut self) -> anyhow::Result<()> {
         for _ in 0..2 {
             self.marker += 1;
             let (topic, marker) = (self.marker_topic.clone(), Value::from(self.marker.to_string()));
@@ -111,11 +132,15 @@ impl Client {
 
     /// Deletes the topics whose names start with `prefix`, which keeps the broker small over many sequences.
     pub(super) fn delete_topics(&mut self, prefix: &str) -> anyhow::Result<()> {
-        let mut names = select(&self.call("Metadata", 4, &json!({"Topics": null}))?, "Topics.*.Name");
+        let mut names = self.topic_names()?;
         names.retain(|name| notation::text(name).starts_with(prefix));
         if !names.is_empty() {
             self.call("DeleteTopics", 5, &json!({"TopicNames": names, "TimeoutMs": 30_000}))?;
         }
         Ok(())
+    }
+
+    fn topic_names(&mut self) -> anyhow::Result<Vec<Value>> {
+        Ok(select(&self.call("Metadata", 4, &json!({"Topics": null}))?, "Topics.*.Name"))
     }
 }

@@ -15,9 +15,10 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use super::broker::Broker;
+use super::cluster::TestCluster;
 use super::notation::select;
 use super::protocol;
-use super::script::{Action, Listener, Request, Step};
+use super::script::{Action, Listener, Operation, Request, Step};
 use crate::wait;
 pub(super) use client::Client;
 use connection::{Connection, RESPONSE_TIMEOUT, Received};
@@ -30,6 +31,8 @@ const PENDING: &str = "pending";
 pub(super) const UNMET: &str = "Unmet";
 /// The time after which a request on a named connection counts as held back, unless a response is expected.
 const PENDING_AFTER: Duration = Duration::from_millis(150);
+/// The same time on a cluster if the outcome is not known yet. After a restart, Kafka runs code that is not compiled.
+const PENDING_ON_CLUSTER_AFTER: Duration = Duration::from_millis(500);
 /// The time for which a request is repeated, or a response that the other broker gave is awaited.
 const UNTIL_TIMEOUT: Duration = Duration::from_secs(20);
 const REPEAT_INTERVAL: Duration = Duration::from_millis(25);
@@ -42,16 +45,25 @@ type ConnectionName = (Listener, Option<Ipv4Addr>, Option<String>);
 pub(super) fn run(
     broker: &Broker,
     client: &mut Client,
+    cluster: Option<&mut TestCluster>,
     steps: &[Step],
     expected: &[Value],
 ) -> anyhow::Result<Vec<Value>> {
-    let mut session = Session::new(broker, client, steps);
+    let mut session = Session::new(broker, client, cluster, steps);
     let mut outcomes = Vec::new();
     for (index, step) in steps.iter().enumerate() {
         ensure!(!wait::is_interrupted(), "interrupted");
-        let expects_response = expected.get(index).is_some_and(|outcome| outcome != PENDING);
-        let outcome = session.step(step, expects_response);
+        let timeout = match expected.get(index) {
+            Some(outcome) if outcome != PENDING => UNTIL_TIMEOUT,
+            None if session.cluster.is_some() => PENDING_ON_CLUSTER_AFTER,
+            _ => PENDING_AFTER,
+        };
+        let outcome = session.step(step, timeout);
         outcomes.push(outcome.with_context(|| format!("{}: {step}", step.origin))?);
+    }
+
+    if let Some(cluster) = session.cluster {
+        cluster.restore(session.client)?;
     }
     session.client.delete_topics(&session.variables.prefix)?;
     Ok(outcomes)
@@ -75,6 +87,7 @@ pub(super) fn errors(value: &Value) -> Vec<&str> {
 struct Session<'a> {
     broker: &'a Broker,
     client: &'a mut Client,
+    cluster: Option<&'a mut TestCluster>,
     variables: Variables,
     literals: String,
     connections: BTreeMap<ConnectionName, Connection>,
@@ -83,7 +96,12 @@ struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    fn new(broker: &'a Broker, client: &'a mut Client, steps: &[Step]) -> Self {
+    fn new(
+        broker: &'a Broker,
+        client: &'a mut Client,
+        cluster: Option<&'a mut TestCluster>,
+        steps: &[Step],
+    ) -> Self {
         let mut variables = Variables::new();
         for (own, name) in &broker.names {
             variables.set(name.trim_start_matches('$'), own.as_str().into());
@@ -94,6 +112,7 @@ impl<'a> Session<'a> {
         Self {
             broker,
             client,
+            cluster,
             variables,
             literals,
             connections: BTreeMap::new(),
@@ -101,22 +120,38 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn step(&mut self, step: &'a Step, expects_response: bool) -> anyhow::Result<Value> {
+    /// A request on a named connection counts as held back after `timeout`.
+    fn step(&mut self, step: &'a Step, timeout: Duration) -> anyhow::Result<Value> {
         let (request, response) = match &step.action {
             Action::Send(request @ Request { connection: None, .. }) => (request, self.call(request)?),
             Action::Send(request) => {
                 self.send(request)?;
-                (request, self.receive_held(request, expects_response)?)
+                (request, self.receive_held(request, timeout)?)
             }
             Action::Await(name) | Action::Poll(name) => {
                 let Some(request) = self.outstanding.remove(name) else { return Ok("idle".into()) };
-                let expects_response = expects_response || matches!(step.action, Action::Await(_));
-                (request, self.receive_held(request, expects_response)?)
+                let timeout = if matches!(step.action, Action::Await(_)) { UNTIL_TIMEOUT } else { timeout };
+                (request, self.receive_held(request, timeout)?)
+            }
+            Action::Operate(operation) => {
+                self.operate(*operation)?;
+                return Ok("done".into());
             }
         };
         effects::capture(&mut self.variables, request, &response);
         let Self { broker, variables, literals, .. } = self;
         Ok(Normalizer { broker, variables, request, literals }.response(&response))
+    }
+
+    fn operate(&mut self, operation: Operation) -> anyhow::Result<()> {
+        let cluster = self.cluster.as_mut().context("the sequence does not run on a cluster")?;
+        cluster.apply(operation, self.client)?;
+
+        if operation == Operation::Stop {
+            self.connections.clear();
+            self.outstanding.clear();
+        }
+        Ok(())
     }
 
     /// Sends a request until it meets its condition and has no transient error, and waits for its effects.
@@ -133,7 +168,10 @@ impl<'a> Session<'a> {
             if response == PENDING {
                 self.connections.remove(&connection_name(request));
             }
-            effects::wait(self.client, request, &fields)?;
+            // Stopped brokers apply the effects when they start.
+            if !self.cluster.as_ref().is_some_and(|cluster| cluster.is_stopped()) {
+                effects::wait(self.client, request, &fields)?;
+            }
             let holds = |(path, value): &(String, Value)| {
                 select(&response, path).contains(&self.variables.resolve(value))
             };
@@ -182,9 +220,8 @@ impl<'a> Session<'a> {
         failure.into()
     }
 
-    fn receive_held(&mut self, request: &'a Request, expects_response: bool) -> anyhow::Result<Value> {
-        let mut response =
-            self.receive(request, if expects_response { UNTIL_TIMEOUT } else { PENDING_AFTER });
+    fn receive_held(&mut self, request: &'a Request, timeout: Duration) -> anyhow::Result<Value> {
+        let mut response = self.receive(request, timeout);
         if response == PENDING {
             // A round trip through the group coordinator makes the wait as long as the broker is slow.
             self.client.call("ListGroups", 4, &json!({"StatesFilter": ["Dead"]}))?;

@@ -1,0 +1,137 @@
+//! The cluster of the `cluster` cases: two brokers, and a controller that stays up whatever happens to them.
+//!
+//! Broker 1 gets the cases' requests and leads every partition. Broker 2 follows the internal topics, so a
+//! coordinator's write is committed only once broker 2 has fetched it.
+
+mod coordinators;
+
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use rustix::process::Signal;
+
+use super::broker::{Broker, Process};
+use super::script::Operation;
+use super::session::Client;
+use crate::cluster::{Layout, Node};
+use crate::target::ClusterSpec;
+use crate::wait::TIMEOUT;
+use coordinators::Coordinators;
+
+/// The node that gets the requests, also where it is the only one.
+pub(super) const LEADER: i32 = 1;
+const FOLLOWER: i32 = 2;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Running,
+    FollowerPaused,
+    Stopped,
+}
+
+pub(super) struct TestCluster {
+    process: Process,
+    coordinators: Coordinators,
+    state: State,
+}
+
+impl TestCluster {
+    /// Starts the nodes with the properties in `directory`, and returns them with the leader's description.
+    pub(super) fn start(spec: &ClusterSpec, directory: &Path) -> anyhow::Result<(Self, Broker)> {
+        let spec = ClusterSpec { controller: Some(spec.brokers.clone()), ..spec.clone() };
+        let files = ["server.properties", "cluster.properties"].map(|name| directory.join(name));
+        let process = Process::start(&spec, Layout::new(2, 1), &files)?;
+
+        let leader = process.address()?;
+        let follower = process.cluster.find(FOLLOWER)?.address;
+        let coordinators = Coordinators::create(leader, follower)?;
+
+        let controller = process.cluster.separate_controller().context("the cluster has no controller")?;
+        let broker = Broker::connect(leader)?.with_controller(controller.address.ip());
+        Ok((Self { process, coordinators, state: State::Running }, broker))
+    }
+
+    /// Returns once the operation has taken its full effect. `client` is connected to the leader, and is again
+    /// after a start.
+    pub(super) fn apply(&mut self, operation: Operation, client: &mut Client) -> anyhow::Result<()> {
+        ensure!(
+            (self.state == State::Stopped) == (operation == Operation::Start),
+            "`stop` must be followed by `start`, and `start` must follow `stop`"
+        );
+
+        match operation {
+            Operation::Pause => self.pause(client),
+            Operation::Resume => self.resume(),
+            Operation::Failover => self.fail_over(client),
+            Operation::Stop => self.stop(),
+            Operation::Start => self.start_brokers(client),
+        }
+    }
+
+    /// Undoes a `pause` or `stop` with which a sequence ended.
+    pub(super) fn restore(&mut self, client: &mut Client) -> anyhow::Result<()> {
+        match self.state {
+            State::Running => Ok(()),
+            State::FollowerPaused => self.resume(),
+            State::Stopped => self.start_brokers(client),
+        }
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.state == State::Stopped
+    }
+
+    /// A broker that exited unexpectedly, with the end of its log.
+    pub(super) fn death(&self) -> Option<String> {
+        self.process.cluster.death()
+    }
+
+    fn pause(&mut self, client: &mut Client) -> anyhow::Result<()> {
+        self.node(FOLLOWER)?.signal(Signal::STOP);
+        self.state = State::FollowerPaused;
+        coordinators::complete_waiting_fetch(client)
+    }
+
+    fn resume(&mut self) -> anyhow::Result<()> {
+        self.continue_follower()?;
+        self.coordinators.commit_writes(LEADER)
+    }
+
+    /// A paused follower becomes the leader before it runs again, so the writes since the pause are truncated.
+    fn fail_over(&mut self, client: &mut Client) -> anyhow::Result<()> {
+        coordinators::elect(client, [FOLLOWER, LEADER])?;
+        self.continue_follower()?;
+        self.coordinators.commit_writes(FOLLOWER)?;
+
+        coordinators::elect(client, [LEADER, FOLLOWER])?;
+        self.coordinators.commit_writes(LEADER)
+    }
+
+    /// The follower stops first, so that it leads nothing.
+    fn stop(&mut self) -> anyhow::Result<()> {
+        self.state = State::Stopped;
+        for id in [FOLLOWER, LEADER] {
+            self.node(id)?.stop(TIMEOUT)?;
+        }
+        Ok(())
+    }
+
+    fn start_brokers(&mut self, client: &mut Client) -> anyhow::Result<()> {
+        self.process.cluster.revive().context("starting the brokers")?;
+        self.state = State::Running;
+
+        client.reconnect()?;
+        coordinators::await_isr(client)?;
+        self.coordinators.commit_writes(LEADER)
+    }
+
+    fn continue_follower(&mut self) -> anyhow::Result<()> {
+        self.node(FOLLOWER)?.signal(Signal::CONT);
+        self.state = State::Running;
+        Ok(())
+    }
+
+    fn node(&mut self, id: i32) -> anyhow::Result<&mut Node> {
+        self.process.cluster.node(id)
+    }
+}

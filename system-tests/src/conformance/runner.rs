@@ -1,0 +1,118 @@
+//! Gets the outcomes of sequences from one implementation, or from its recordings.
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use serde_json::Value;
+
+use super::broker::Broker;
+use super::cluster::TestCluster;
+use super::compare::without_messages;
+use super::notation;
+use super::recording::Recordings;
+use super::script::{Listener, Scope, Sequence};
+use super::session::{self, Client};
+use crate::target::ClusterSpec;
+
+/// Apache Kafka or Plimsoll.
+pub(super) struct Implementation<'a> {
+    /// The single node that all runners share, if a sequence needs it.
+    pub(super) node: Option<Broker>,
+    /// The program for the cluster that each runner starts, if a sequence needs one.
+    pub(super) spec: Option<ClusterSpec>,
+    /// The directory with the properties.
+    pub(super) directory: &'a Path,
+}
+
+/// A source of outcomes.
+#[derive(Clone, Copy)]
+pub(super) enum Source<'a> {
+    Live(&'a Implementation<'a>),
+    Recorded(&'a Recordings),
+}
+
+/// A source with one thread's connection to its node, and that thread's cluster. After an error, they are replaced.
+pub(super) struct Runner<'a> {
+    source: Source<'a>,
+    client: Option<Client>,
+    cluster: Option<ConnectedCluster>,
+}
+
+struct ConnectedCluster {
+    cluster: TestCluster,
+    leader: Broker,
+    client: Client,
+}
+
+impl<'a> Runner<'a> {
+    pub(super) const fn new(source: Source<'a>) -> Self {
+        Self { source, client: None, cluster: None }
+    }
+
+    pub(super) fn run(&mut self, sequence: &Sequence, expected: &[Value]) -> anyhow::Result<Vec<Value>> {
+        match self.source {
+            Source::Recorded(recordings) => recordings.outcomes(sequence),
+            Source::Live(live) if sequence.scope == Scope::Cluster => {
+                self.run_on_cluster(live, sequence, expected)
+            }
+            Source::Live(live) => self.run_on_node(live, sequence, expected),
+        }
+    }
+
+    /// The outcomes of a sequence, and the first step whose condition is unmet or whose outcome changes in a second run.
+    pub(super) fn run_twice(&mut self, sequence: &Sequence) -> anyhow::Result<(Vec<Value>, Option<String>)> {
+        let first = self.run(sequence, &[])?;
+        let second = self.run(sequence, &[])?;
+
+        let mut pairs = sequence.steps.iter().zip(first.iter().zip(&second));
+        let changed = pairs.find(|(_, (first, second))| {
+            first.get(session::UNMET).is_some() || without_messages(first) != without_messages(second)
+        });
+        let changed = changed.map(|(step, (first, second))| {
+            format!("{}: {step}\n  {}\n  {}", step.origin, notation::print(first), notation::print(second))
+        });
+        Ok((first, changed))
+    }
+
+    fn run_on_node(
+        &mut self,
+        live: &Implementation<'_>,
+        sequence: &Sequence,
+        expected: &[Value],
+    ) -> anyhow::Result<Vec<Value>> {
+        let broker = live.node.as_ref().context("the single node was not started")?;
+        let mut client =
+            self.client.take().map_or_else(|| Client::open(broker.address(Listener::Broker)), Ok)?;
+
+        let outcomes = session::run(broker, &mut client, None, &sequence.steps, expected)?;
+        self.client = Some(client);
+        Ok(outcomes)
+    }
+
+    fn run_on_cluster(
+        &mut self,
+        live: &Implementation<'_>,
+        sequence: &Sequence,
+        expected: &[Value],
+    ) -> anyhow::Result<Vec<Value>> {
+        let mut connected = self.cluster.take().map_or_else(|| ConnectedCluster::start(live), Ok)?;
+        let ConnectedCluster { cluster, leader, client } = &mut connected;
+
+        let outcomes = session::run(leader, client, Some(cluster), &sequence.steps, expected);
+        let outcomes = outcomes.map_err(|error| match cluster.death() {
+            Some(death) => error.context(death),
+            None => error,
+        })?;
+        self.cluster = Some(connected);
+        Ok(outcomes)
+    }
+}
+
+impl ConnectedCluster {
+    fn start(live: &Implementation<'_>) -> anyhow::Result<Self> {
+        let spec = live.spec.as_ref().context("no program was prepared for a cluster")?;
+        let (cluster, leader) = TestCluster::start(spec, live.directory).context("starting a cluster")?;
+        let client = Client::open(leader.address(Listener::Broker))?;
+        Ok(Self { cluster, leader, client })
+    }
+}
