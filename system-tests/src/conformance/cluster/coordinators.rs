@@ -70,7 +70,11 @@ impl Coordinators {
 pub(super) fn complete_waiting_fetch(client: &mut Client) -> anyhow::Result<()> {
     let topic = json!({"Name": PROBE, "PartitionData": [{"Records": [{"Records": ["probe"]}]}]});
     let produce = json!({"Acks": 1, "TimeoutMs": TIMEOUT_MS, "TopicData": [topic]});
-    client.call_until("Produce", 9, &produce, succeeds)
+    client.call_until("Produce", 9, &produce, succeeds)?;
+
+    // The append only wakes the fetch, and no request shows when it has been served. Round trips through the
+    // controller give it a time that grows with the machine's load.
+    client.await_metadata()
 }
 
 /// Makes the first of `replicas` the leader of the internal topics, and waits until `client`'s broker has acted on it.
