@@ -32,19 +32,18 @@ impl Rebalance {
 pub(super) struct ReportedWatermarks;
 
 impl Watermarks for ReportedWatermarks {
-    fn room<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<Option<BTreeMap<String, u64>>, Error>> {
+    fn room<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<BTreeMap<String, u64>, Error>> {
         Box::pin(async {
             if peer.version::<PressureRequest>().is_err() {
-                return Ok(None);
+                return Ok(BTreeMap::new());
             }
             let response = peer.call(PressureRequest::default()).await?;
-            // An unreadable report gives no directory any room.
             let report: PressureReport = crate::network::from_json(&response.0).unwrap_or_default();
             let rooms = report.directories.iter().map(|directory| {
                 let room_bytes = directory.room_bytes(directory.watermarks.low_free_bytes);
                 (directory.path.to_string_lossy().into_owned(), room_bytes)
             });
-            Ok(Some(rooms.collect()))
+            Ok(rooms.collect())
         })
     }
 }

@@ -27,8 +27,8 @@ use plan::Goal;
 
 /// Reads the free space that a broker's log directories have below their low watermark. Kafka's APIs do not have it.
 pub trait Watermarks: Sync {
-    /// The bytes that each directory can take, by path. `None` if the broker has no watermarks.
-    fn room<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<Option<BTreeMap<String, u64>>, Error>>;
+    /// The bytes that each directory can take, by path. It is empty if the broker reports none.
+    fn room<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<BTreeMap<String, u64>, Error>>;
 }
 
 /// The options of both commands.

@@ -184,6 +184,11 @@ impl Session<'_> {
         if !self.pace.consent.is_dry_run() {
             self.cordon(goal, &plan.before).await?;
         }
+        if matches!(goal, Goal::Even { .. })
+            && let Some(hindrance) = plan.hindrance(goal)
+        {
+            bail!("cannot even out the directories: {hindrance}");
+        }
         self.output.text(conclusion(goal, &plan.before));
         Ok(())
     }
@@ -228,7 +233,7 @@ fn conclusion(goal: &Goal, layout: &Layout) -> String {
         Goal::Even { tolerance, .. } => {
             let spread = layout.spread(&layout.usage());
             let limit = if spread > *tolerance {
-                " No further move helps: the partitions are too large or out of sync, or racks or watermarks forbid it."
+                " No further move helps: the partitions are too large, or their racks forbid it."
             } else {
                 ""
             };

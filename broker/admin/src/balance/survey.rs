@@ -11,7 +11,7 @@ use super::run::Session;
 use crate::client::{self, LogDir, Resource};
 use crate::terminal::Failures;
 
-/// The part of a filesystem that moves leave free on a broker without watermarks.
+/// The part of a filesystem that moves leave free on a broker that has no watermarks, or has just started.
 const DEFAULT_FREE_RATIO: f64 = 0.15;
 
 /// A log directory, and the bytes that it can take before its low watermark.
@@ -40,12 +40,10 @@ impl Session<'_> {
         failures.finish()?;
 
         let measure = |(broker, directories): (BrokerId, Vec<LogDir>)| {
-            let rooms = rooms.get(&broker).and_then(Option::as_ref);
+            let rooms = rooms.get(&broker);
             let measured = directories.into_iter().map(|directory| {
-                let room_bytes = match rooms {
-                    Some(rooms) => rooms.get(&directory.path).copied().unwrap_or(0),
-                    None => default_room(&directory),
-                };
+                let reported = rooms.and_then(|rooms| rooms.get(&directory.path)).copied();
+                let room_bytes = reported.unwrap_or_else(|| default_room(&directory));
                 Measured { directory, room_bytes }
             });
             (broker, measured.collect())

@@ -85,6 +85,23 @@ impl Plan {
         Self { before: layout, after, obstacles }
     }
 
+    /// What keeps a plan without moves from copying a replica that would help, if anything does.
+    pub(super) fn hindrance(&self, goal: &Goal) -> Option<&'static str> {
+        let would_copy = |layout: &Layout| {
+            Self::new(layout.clone(), goal).changes().any(|it| it.bytes > 0 && it.copies().count() > 0)
+        };
+        let mut layout = self.before.clone();
+        layout.directories.iter_mut().for_each(|directory| directory.room_bytes = u64::MAX);
+        if would_copy(&layout) {
+            return Some("the emptier directories have no room below their low watermark");
+        }
+
+        for partition in &mut layout.partitions {
+            partition.is_in_sync = true;
+        }
+        would_copy(&layout).then_some("the partitions that would move have replicas that are not in sync")
+    }
+
     pub(super) fn changes(&self) -> impl Iterator<Item = Change<'_>> {
         let pairs = self.before.partitions.iter().zip(&self.after.partitions);
         pairs.filter(|(before, after)| before.replicas != after.replicas).map(|(before, after)| Change {

@@ -103,6 +103,20 @@ fn a_rebalance_leaves_alone_what_is_cordoned_held_or_out_of_sync() {
 }
 
 #[test]
+fn a_rebalance_that_cannot_move_has_its_reason() {
+    let hindrance = |layout: &Layout| Plan::new(layout.clone(), &EVEN).hindrance(&EVEN);
+    let mut layout = cluster(&[1, 2]);
+    add(&mut layout, GIB, &[0]);
+    assert_eq!(hindrance(&layout), None, "one partition cannot be divided");
+
+    add(&mut layout, GIB, &[0]);
+    layout.directories[1].room_bytes = 0;
+    assert!(hindrance(&layout).unwrap().contains("low watermark"));
+    layout.partitions.iter_mut().for_each(|partition| partition.is_in_sync = false);
+    assert!(hindrance(&layout).unwrap().contains("not in sync"));
+}
+
+#[test]
 fn a_drained_directory_fills_its_brokers_others_first() {
     let mut layout = cluster(&[1, 1, 2]);
     layout.directories[1].room_bytes = 2 * GIB;
