@@ -141,16 +141,27 @@ impl Groups {
         }
     }
 
-    /// Responds once the writes of the group's offsets that are in flight now, or else that of its state, have
-    /// succeeded or failed. A fetch of stable offsets waits for this.
-    pub fn after_offset_writes(&mut self, group_id: &StrBytes, reply: Reply<()>) {
-        match self.groups.get_mut(group_id) {
-            Some(group) if !group.offsets.is_writing() && group.runtime.is_writing() => {
-                group.after_write(|_| reply.send(()))
-            }
-            Some(group) => group.offsets.after_writes(reply),
-            None => reply.send(()),
+    /// Calls `read` with the group's offsets as they will be after its writes in flight. `reply` says whether those
+    /// were committed, and a fetch of stable offsets must wait for it.
+    pub fn read_latest_offsets<T>(
+        &mut self,
+        group_id: &StrBytes,
+        read: impl FnOnce(&Self) -> T,
+        reply: Reply<Result<(), ResponseError>>,
+    ) -> T {
+        let Some(group) = self.groups.get_mut(group_id).filter(|group| group.offsets.is_writing()) else {
+            self.after_changes(group_id, reply);
+            return read(self);
+        };
+        group.offsets.after_writes(reply);
+
+        let latest = group.offsets.with_pending_writes();
+        let committed = std::mem::replace(&mut group.offsets, latest);
+        let result = read(self);
+        if let Some(group) = self.groups.get_mut(group_id) {
+            group.offsets = committed;
         }
+        result
     }
 
     /// The group's committed offset for `partition`.

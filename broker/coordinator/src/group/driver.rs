@@ -6,7 +6,7 @@ use wire::ids::TopicPartition;
 
 use super::kind::Kind;
 use super::offsets::{OffsetWrite, Offsets, tombstones};
-use super::runtime::{Runtime, Sessions, Stored, Written};
+use super::runtime::{Runtime, Sessions, Stored, non_empty};
 use super::{Context, Groups, Step, classic, entry};
 use crate::journal::{Appended, Millis, Record, Reply, owned_text};
 
@@ -50,12 +50,6 @@ impl Group {
     /// Whether any write of the group is in flight.
     pub(super) fn is_writing(&self) -> bool {
         self.runtime.is_writing() || self.offsets.is_writing()
-    }
-
-    /// Calls `send` once the latest state is committed. A write of it must be in flight.
-    pub(super) fn after_write(&mut self, send: impl FnOnce(Written) + Send + Sync + 'static) {
-        self.runtime.respond(None, send);
-        self.runtime.join_write(&self.kind.stored());
     }
 
     /// Whether the log has nothing of it, and nothing is on its way there.
@@ -226,14 +220,11 @@ impl Groups {
     /// [`Self::heartbeat`] need.
     pub fn after_changes(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>) {
         match self.groups.get_mut(group_id).filter(|group| group.runtime.is_writing()) {
-            Some(group) => group.after_write(|written| reply.send(written.map_err(Into::into))),
+            Some(group) => {
+                group.runtime.respond(None, |written| reply.send(written.map_err(Into::into)));
+                group.runtime.join_write(&group.kind.stored());
+            }
             None => reply.send(Ok(())),
         }
     }
-}
-
-/// The response to a request that needs an empty group, once the log has the group's members.
-pub(super) fn non_empty(written: Written) -> Result<(), ResponseError> {
-    written?;
-    Err(ResponseError::NonEmptyGroup)
 }

@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId, TopicPartition};
 use wire::records::group::{GroupRecord, OffsetCommitKey};
 
 use super::Topics;
 use crate::journal::{Appended, Millis, Record, Reply};
+
+type Answer = Reply<Result<(), ResponseError>>;
 
 /// A group's committed offset for a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +51,7 @@ struct Recorded {
 }
 
 /// A batch that changes a group's offsets. No such write depends on another, so each takes effect when it is committed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum OffsetWrite {
     Commit { offsets: Vec<(TopicPartition, TopicOffset)>, producer: Option<ProducerId> },
     Delete(Vec<TopicPartition>),
@@ -58,8 +61,8 @@ pub(crate) enum OffsetWrite {
 #[derive(Debug)]
 struct PendingWrite {
     write: OffsetWrite,
-    /// The fetches that must see this write.
-    readers: Vec<Reply<()>>,
+    /// The fetches that have seen this write and those before it.
+    readers: Vec<Answer>,
 }
 
 /// One group's offsets.
@@ -162,29 +165,48 @@ impl Offsets {
         self.pending.push_back(PendingWrite { write, readers: Vec::new() });
     }
 
-    /// Responds once the writes that are in flight now have succeeded or failed.
-    pub(crate) fn after_writes(&mut self, reply: Reply<()>) {
+    /// The offsets once the writes in flight are committed.
+    pub(crate) fn with_pending_writes(&self) -> Self {
+        let mut latest =
+            Self { committed: self.committed.clone(), open: self.open.clone(), ..Self::default() };
+        // Their records will follow all that the log has.
+        let mut at = Offset(i64::MAX / 2);
+        for PendingWrite { write, .. } in &self.pending {
+            latest.apply(write.clone(), at);
+            at = at.plus(i32::MAX.into());
+        }
+        latest
+    }
+
+    /// Responds once the writes that are in flight now are committed, or one of them has failed.
+    pub(crate) fn after_writes(&mut self, reply: Answer) {
         match self.pending.back_mut() {
             Some(last) => last.readers.push(reply),
-            None => reply.send(()),
+            None => reply.send(Ok(())),
         }
     }
 
     /// Handles the outcome of the oldest write. Appends end in the order in which they began.
     pub(crate) fn finish_write(&mut self, appended: Appended) {
         debug_assert!(self.is_writing(), "each write ends once");
-        let Some(PendingWrite { write, readers }) = self.pending.pop_front() else { return };
-        match (write, appended) {
-            (_, Err(_)) => {}
-            (OffsetWrite::Commit { offsets, producer }, Ok(first)) => {
+        let Some(PendingWrite { write, mut readers }) = self.pending.pop_front() else { return };
+        match appended {
+            Ok(first) => self.apply(write, first),
+            Err(_) => self.pending.iter_mut().for_each(|later| readers.append(&mut later.readers)),
+        }
+        readers.into_iter().for_each(|reply| reply.send(appended.map(drop).map_err(Into::into)));
+    }
+
+    fn apply(&mut self, write: OffsetWrite, first: Offset) {
+        match write {
+            OffsetWrite::Commit { offsets, producer } => {
                 for (at, (partition, offset)) in (first.0..).zip(offsets) {
                     self.record(partition, offset, Offset(at), producer);
                 }
             }
-            (OffsetWrite::Delete(partitions), Ok(_)) => partitions.iter().for_each(|it| self.forget(it)),
-            (OffsetWrite::Marker { producer, committed }, Ok(_)) => self.end_transaction(producer, committed),
+            OffsetWrite::Delete(partitions) => partitions.iter().for_each(|partition| self.forget(partition)),
+            OffsetWrite::Marker { producer, committed } => self.end_transaction(producer, committed),
         }
-        readers.into_iter().for_each(|reply| reply.send(()));
     }
 
     /// The log has a commit at `at`, made by `producer` where it is part of a transaction.

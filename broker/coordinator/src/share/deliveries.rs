@@ -322,7 +322,9 @@ impl Deliveries {
                 AcknowledgeType::Reject => {
                     delivery.decide(End::given_up(DeadLetterCause::Rejected, self.has_dead_letter_queue))
                 }
-                AcknowledgeType::Release => delivery.release(&self.limits, self.has_dead_letter_queue),
+                AcknowledgeType::Release => {
+                    delivery.release(&self.limits, self.has_dead_letter_queue).map(Delivery::await_write)
+                }
                 AcknowledgeType::Renew => delivery.renew(now + self.limits.lock_ms),
             });
         }

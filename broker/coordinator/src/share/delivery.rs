@@ -37,7 +37,9 @@ impl End {
 /// | from | at | to |
 /// |---|---|---|
 /// | `Waiting` | a member fetches | `Acquired` |
-/// | `Acquired` | it is released, or not finished in time | `Waiting`, or `Decided` when that was the last try |
+/// | `Acquired` | it is not finished in time | `Waiting`, or `Decided` when that was the last try |
+/// | `Acquired` | its member releases it | `Released`, or `Decided` when that was the last try |
+/// | `Released` | the write of that has ended | `Waiting` |
 /// | `Acquired` | it is accepted or rejected | `Decided` |
 /// | `Decided` | that is written | `Over` |
 /// | `Over` as a dead letter | the dead-letter queue has it | `Over` as given up |
@@ -46,6 +48,7 @@ impl End {
 pub(super) enum RecordState {
     Waiting,
     Acquired(Lock),
+    Released { is_on_its_way: bool },
     Decided { end: End, lock: Lock, is_on_its_way: bool },
     Over(End),
 }
@@ -85,6 +88,14 @@ impl Delivery {
         Some(Self { state: RecordState::Waiting, count: self.count, is_dirty: true })
     }
 
+    /// As in Kafka, a record that its member releases is not delivered again before that is written.
+    pub(super) fn await_write(mut self) -> Self {
+        if self.state == RecordState::Waiting {
+            self.state = RecordState::Released { is_on_its_way: false };
+        }
+        self
+    }
+
     pub(super) fn renew(&self, until: Millis) -> Option<Self> {
         let RecordState::Acquired(lock) = &self.state else { return None };
         let state = RecordState::Acquired(Lock { until, ..lock.clone() });
@@ -98,7 +109,7 @@ impl Delivery {
             RecordState::Decided { end: End::DeadLetter(_), .. } | RecordState::Over(End::DeadLetter(_)) => {
                 ARCHIVING
             }
-            RecordState::Waiting | RecordState::Acquired(_) => WAITING,
+            RecordState::Waiting | RecordState::Acquired(_) | RecordState::Released { .. } => WAITING,
         };
         let (first_offset, last_offset) = (Offset(first), Offset(last));
         StateBatch { first_offset, last_offset, delivery_state, delivery_count: self.count }
@@ -112,6 +123,7 @@ impl Delivery {
     pub(super) fn on_its_way(&self) -> Self {
         let state = match self.state.clone() {
             RecordState::Decided { end, lock, .. } => RecordState::Decided { end, lock, is_on_its_way: true },
+            RecordState::Released { .. } => RecordState::Released { is_on_its_way: true },
             other => other,
         };
         Self { state, count: self.count, is_dirty: false }
@@ -124,6 +136,9 @@ impl Delivery {
             }
             RecordState::Decided { lock, is_on_its_way: true, .. } => {
                 Some(Self { state: RecordState::Acquired(lock.clone()), ..self.clone() })
+            }
+            RecordState::Released { is_on_its_way: true } => {
+                Some(Self { state: RecordState::Waiting, count: self.count, is_dirty: !is_written })
             }
             RecordState::Waiting | RecordState::Over(_) if !is_written => {
                 Some(Self { is_dirty: true, ..self.clone() })

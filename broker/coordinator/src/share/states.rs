@@ -12,7 +12,7 @@ use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId};
 use wire::records::share_state::{SharePartitionKey, ShareStateRecord, ShareUpdateValue, StateBatch};
 
 use super::state::{ShareState, UNDECIDED, UNKNOWN_COUNT};
-use crate::journal::{Appended, Content, CoordinatorShard, Entry, Millis, Record, Reply};
+use crate::journal::{AppendError, Appended, Content, CoordinatorShard, Entry, Millis, Record, Reply};
 
 /// After so many changes to a snapshot a new one is written
 /// (`share.coordinator.snapshot.update.records.per.snapshot`).
@@ -62,6 +62,7 @@ enum Operation {
     Read { leader_epoch: LeaderEpoch, reply: Answer<ShareState> },
     Write { write: StateWrite, complete_count: i32, reply: Answer<()> },
     Delete { reply: Answer<()> },
+    Describe { reply: Reply<Option<ShareState>> },
 }
 
 /// The action to take once a change is committed.
@@ -168,6 +169,11 @@ impl ShareStates {
     #[must_use]
     pub fn get(&self, key: &SharePartitionKey) -> Option<&ShareState> {
         self.slots.get(key)?.state.as_ref()
+    }
+
+    /// As [`Self::get`], once the partition's earlier operations have ended.
+    pub fn describe(&mut self, key: SharePartitionKey, reply: Reply<Option<ShareState>>, now: Millis) {
+        self.ask(key, Operation::Describe { reply }, now);
     }
 
     /// A topic was deleted, and what groups have read of it means nothing any more.
@@ -293,6 +299,7 @@ impl Slot {
                 let record = self.snapshot(key, &state, now);
                 return Some((record, Step::Snapshot { state, reply: Some(reply) }));
             }
+            (Operation::Describe { reply }, state) => reply.send(state.clone()),
             (Operation::Read { reply, .. }, None) => reply.send(Err(UNKNOWN)),
             (Operation::Read { leader_epoch, reply }, Some(state)) if leader_epoch < state.leader_epoch => {
                 reply.send(Err(ResponseError::FencedLeaderEpoch));
@@ -426,6 +433,10 @@ impl CoordinatorShard for ShareStates {
         if let Some(slot) = self.slots.get_mut(&key) {
             debug_assert!(slot.writing, "a share partition has one append in flight at a time");
             slot.writing = false;
+            // The next leader may commit the write, so this coordinator no longer knows the state.
+            if appended == Err(AppendError::NotLeader) {
+                slot.waiting.clear();
+            }
         }
         if let Ok(at) = appended {
             self.end = self.end.max(at.plus(1));

@@ -286,16 +286,22 @@ fn a_member_that_joins_behind_a_deletion_starts_a_new_group() {
 }
 
 #[test]
-fn a_stable_fetch_waits_for_the_groups_pending_commit() {
-    let mut harness = Harness::new(&[("t", 1)]);
-    harness.start_commit(MANUAL, ("t", 0), PLAIN);
+fn a_stable_fetch_sees_a_pending_commit_and_shares_its_outcome() {
+    for succeeds in [true, false] {
+        let mut harness = Harness::new(&[("t", 1)]);
+        harness.start_commit(MANUAL, ("t", 0), PLAIN);
 
-    let (reply, mut waited) = Reply::channel();
-    harness.groups.after_offset_writes(&GROUP.into(), reply);
-    assert!(waited.try_recv().is_err());
-    assert!(harness.group_types().is_empty());
-    harness.finish(waited);
-    assert!(harness.has_offset());
+        let (reply, mut written) = Reply::channel();
+        let read = |groups: &Groups| groups.committed_partitions(&GROUP.into()).len();
+        assert_eq!(harness.groups.read_latest_offsets(&GROUP.into(), read, reply), 1);
+        assert!(written.try_recv().is_err());
+        assert!(!harness.has_offset() && harness.group_types().is_empty());
+        if !succeeds {
+            harness.fail();
+        }
+        assert_eq!(harness.finish(written).is_ok(), succeeds);
+        assert_eq!(harness.has_offset(), succeeds);
+    }
 }
 
 #[test]

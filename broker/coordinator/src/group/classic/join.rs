@@ -178,6 +178,9 @@ impl ClassicGroup {
         // Nothing changes for the group, so it need not rebalance: the member's new id is all that the log
         // must have.
         let mut answer = self.generation_for(&member_id);
+        // The member joins again without an id, because the former one then has its place back.
+        let failure =
+            self.generation_for(&StrBytes::default()).with_leader(former_leader.clone().unwrap_or_default());
         if join.can_skip_assignment {
             answer.skip_assignment = self.is_leader(&member_id);
         } else {
@@ -188,8 +191,7 @@ impl ClassicGroup {
         self.store();
         context.runtime.respond(None, |written| match written {
             Ok(()) => reply.send(answer),
-            // The member joins again without an id, because the former one has its place back.
-            Err(error) => reply.send(refusal(StrBytes::default(), error.into())),
+            Err(error) => reply.send(failure.with_error_code(ResponseError::from(error).code())),
         });
     }
 

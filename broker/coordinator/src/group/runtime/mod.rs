@@ -13,6 +13,7 @@ mod stored;
 
 use std::fmt;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 
 pub(crate) use sessions::{Renewal, Revocation, Sessions};
@@ -27,6 +28,12 @@ pub(crate) const RETRY_MS: Millis = 1_000;
 
 /// The outcome of the write that a response has waited for.
 pub(crate) type Written = Result<(), AppendError>;
+
+/// The response to a request that needs an empty group, once the log has the group's members.
+pub(crate) fn non_empty(written: Written) -> Result<(), ResponseError> {
+    written?;
+    Err(ResponseError::NonEmptyGroup)
+}
 
 /// A response that waits for a commit.
 struct Response {

@@ -47,7 +47,7 @@ impl ShareGroup {
     fn admin_operation(&mut self, admin_operation: AdminOperation, reply: Answer, context: &mut Context<'_>) {
         // A member that waits for the persister has come first.
         if self.waiting.iter().any(|heartbeat| heartbeat.request.member_epoch == 0) {
-            return reply.send(Err(ResponseError::NonEmptyGroup));
+            return self.refused_operations.push(reply);
         }
         self.admin_operations.push_back((admin_operation, reply));
         self.advance(context);

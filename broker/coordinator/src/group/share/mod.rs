@@ -20,7 +20,7 @@ use wire::ids::{Offset, TopicId, TopicPartition};
 
 use crate::group::classic::Client;
 use crate::group::consumer::{ApiError, Partitions, Topics, by_topic};
-use crate::group::runtime::{RETRY_MS, Renewal, Revocation, Runtime, Stored};
+use crate::group::runtime::{RETRY_MS, Renewal, Revocation, Runtime, Stored, non_empty};
 use crate::group::settings::may_assign;
 use crate::group::{Context, FIRST_EPOCH};
 use crate::journal::{AppendError, Millis, Reply};
@@ -69,6 +69,8 @@ pub(crate) struct ShareGroup {
     state: Arc<ShareGroupState>,
     waiting: Vec<Heartbeat>,
     admin_operations: VecDeque<(AdminOperation, Answer)>,
+    /// The admin requests that came behind a queued join. They are refused once its member is committed.
+    refused_operations: Vec<Answer>,
     /// The group is deleted once the persister has deleted its state.
     pending_delete: Option<Answer>,
     stage: Stage,
@@ -87,6 +89,7 @@ impl ShareGroup {
             state,
             waiting: Vec::new(),
             admin_operations: VecDeque::new(),
+            refused_operations: Vec::new(),
             pending_delete: None,
             stage: Stage::Idle,
             retry_at: 0,
@@ -120,7 +123,8 @@ impl ShareGroup {
         for heartbeat in self.waiting.drain(..) {
             heartbeat.refuse(&ApiError(error, "the group's state could not be written"));
         }
-        let queued = self.admin_operations.drain(..).map(|(_, reply)| reply);
+        let queued =
+            self.admin_operations.drain(..).map(|(_, reply)| reply).chain(self.refused_operations.drain(..));
         queued.chain(self.pending_delete.take()).for_each(|reply| reply.send(Err(error)));
     }
 
@@ -293,6 +297,9 @@ impl ShareGroup {
 
         for (heartbeat, had) in accepted {
             self.accept(heartbeat, had.as_ref(), context);
+        }
+        for reply in self.refused_operations.drain(..) {
+            context.runtime.respond(None, |written| reply.send(non_empty(written)));
         }
     }
 

@@ -122,21 +122,23 @@ impl Fetcher<'_> {
         if let Err(error) = self.access.check(Describe, Resource::group(&group_id)) {
             return response.with_error_code(error.code());
         }
-        if self.stable {
-            let step = |groups: &mut Groups, reply, _| groups.after_offset_writes(&group_id, reply);
-            if let Err(error) =
-                await_write(self.broker, self.broker.coordinators.ask_groups(&group_id, step)).await
-            {
-                return response.with_error_code(error.code());
-            }
-        }
-
-        let fetched = self.broker.coordinators.with_groups(&group_id, |groups, _| {
+        let broker = self.broker;
+        let is_stable = self.stable;
+        let read = |groups: &Groups| {
             groups.may_fetch(&group_id, group.member_id.as_ref(), group.member_epoch)?;
             let topics = group.topics.unwrap_or_else(|| self.all_topics(groups, &group_id));
             Ok(topics.into_iter().map(|topic| self.fetch_topic(groups, &group_id, topic)).collect())
-        });
-        match fetched.flatten() {
+        };
+
+        let fetched = if is_stable {
+            let mut fetched = Ok(Vec::new());
+            let step =
+                |groups: &mut Groups, reply, _| fetched = groups.read_latest_offsets(&group_id, read, reply);
+            await_write(broker, broker.coordinators.ask_groups(&group_id, step)).await.flatten().and(fetched)
+        } else {
+            broker.coordinators.with_groups(&group_id, |groups, _| read(groups)).flatten()
+        };
+        match fetched {
             Ok(topics) => response.with_topics(topics),
             Err(error) => response.with_error_code(ResponseError::code(&error)),
         }

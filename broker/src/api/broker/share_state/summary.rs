@@ -2,14 +2,17 @@
 
 use std::sync::Arc;
 
-use coordinator::share::ShareState;
+use coordinator::share::{ShareState, ShareStates};
 use wire::ids::{Offset, TopicId};
 use wire::messages::{
     ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse, StateSummary, StateSummaryTopic,
 };
+use wire::records::share_state::SharePartitionKey;
 
 use super::{check_partition, is_empty, key};
 use crate::api::broker::Broker;
+use crate::api::broker::group::await_write;
+use crate::join::join_all;
 use crate::network::RequestContext;
 
 pub(in crate::api::broker) async fn handle(
@@ -20,22 +23,28 @@ pub(in crate::api::broker) async fn handle(
     if is_empty(&request.group_id, request.topics.iter().map(|topic| topic.partitions.len())) {
         return ReadShareGroupStateSummaryResponse::default();
     }
-    let topics = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|asked| {
-            let key = key(&request.group_id, topic.topic_id, asked.partition);
-            let found = broker
-                .coordinators
-                .with_share_states(&key, |states| states.get(&key).map(summary).unwrap_or_default());
-            let found = check_partition(broker, &key).and(found).unwrap_or_else(|error| StateSummary {
-                error_code: error.code(),
-                start_offset: Offset(0),
-                ..StateSummary::default()
-            });
-            StateSummary { partition: asked.partition, ..found }
-        });
-        StateSummaryTopic { topic_id: TopicId(topic.topic_id), partitions: partitions.collect() }
+    let group_id = &request.group_id;
+    let topics = request.topics.iter().map(|topic| async move {
+        let partitions =
+            topic.partitions.iter().map(|asked| read(broker, key(group_id, topic.topic_id, asked.partition)));
+        StateSummaryTopic { topic_id: TopicId(topic.topic_id), partitions: join_all(partitions).await }
     });
-    ReadShareGroupStateSummaryResponse { results: topics.collect() }
+    ReadShareGroupStateSummaryResponse { results: join_all(topics).await }
+}
+
+async fn read(broker: &Broker, key: SharePartitionKey) -> StateSummary {
+    let found = async {
+        check_partition(broker, &key)?;
+        let describe = |states: &mut ShareStates, reply, now| states.describe(key.clone(), reply, now);
+        await_write(broker, broker.coordinators.ask_share_states(&key, describe)).await
+    };
+    let found = match found.await {
+        Ok(state) => state.as_ref().map(summary).unwrap_or_default(),
+        Err(error) => {
+            StateSummary { error_code: error.code(), start_offset: Offset(0), ..StateSummary::default() }
+        }
+    };
+    StateSummary { partition: key.partition, ..found }
 }
 
 fn summary(state: &ShareState) -> StateSummary {
