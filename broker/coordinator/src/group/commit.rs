@@ -96,13 +96,15 @@ impl Groups {
         let is_transactional = commit.producer.is_some();
         let knows_errors =
             version >= if is_transactional { TXN_COMMIT_WITH_EPOCHS } else { COMMIT_WITH_EPOCHS };
-        let allowed = match self.groups.get_mut(&commit.group_id).filter(|group| !group.is_deleted()) {
+        let group = self.groups.get_mut(&commit.group_id);
+        let is_overtaking =
+            |group: &&mut Group| commit.offsets.iter().any(|(it, _)| group.awaits_deletion_of(it));
+        if group.as_ref().is_some_and(is_overtaking) {
             // The client retries.
-            Some(group)
-                if commit.offsets.iter().any(|(partition, _)| group.awaits_deletion_of(partition)) =>
-            {
-                Err(ResponseError::CoordinatorNotAvailable)
-            }
+            return Err(ResponseError::CoordinatorNotAvailable);
+        }
+
+        let allowed = match group.filter(|group| !group.is_deleted()) {
             Some(Group { kind, .. }) => {
                 kind.may_commit(commit, knows_errors || is_transactional, &*self.topics, now)
             }

@@ -100,3 +100,17 @@ fn a_former_group_type_does_not_return_when_its_tombstones_were_refused() {
         [Step(1), Wait(11_000), Set(Component::GroupLog, Health::Failing), Step(0), AllLeave, Step(0)];
     check_members(&members, &refused);
 }
+
+#[test]
+fn a_commit_to_a_deleted_group_does_not_overtake_an_earlier_offset_deletion() {
+    let events = [
+        Step(0),
+        Set(Component::GroupLog, Health::Slow),
+        AllLeave,
+        DeleteGroup,
+        DeleteOffsets { topic: 0 },
+        Complete(Component::GroupLog),
+        AlterOffsets { topic: 0, percent: 100 },
+    ];
+    check(Protocol::Consumer, &[0b01], &events);
+}
