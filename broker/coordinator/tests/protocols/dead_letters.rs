@@ -14,6 +14,11 @@ fn acquire(deliveries: &mut Deliveries) {
     deliveries.acquire(&"a".into(), (Offset(0), Offset(3)), &[(Offset(0), Offset(2))], size, 0);
 }
 
+fn acknowledge(deliveries: &mut Deliveries, offset: i64, verdict: AcknowledgeType) {
+    let given = Acknowledgement { first: Offset(offset), last: Offset(offset), verdict };
+    deliveries.acknowledge(&"a".into(), &[given], Reply::channel().0, 0);
+}
+
 fn letters(offset: i64, deliveries: i16, cause: DeadLetterCause) -> Option<DeadLetters> {
     Some(DeadLetters { first: Offset(offset), last: Offset(offset), deliveries, cause })
 }
@@ -23,14 +28,12 @@ fn a_record_stays_in_flight_until_the_queue_has_it() {
     let mut deliveries = Deliveries::new(LIMITS, Offset(0), false, &[]);
     deliveries.set_dead_letter_queue(true);
     acquire(&mut deliveries);
-    let given = [AcknowledgeType::Reject, AcknowledgeType::Accept, AcknowledgeType::Release];
-    let given: Vec<_> = (0..)
-        .map(Offset)
-        .zip(given)
-        .map(|(at, verdict)| Acknowledgement { first: at, last: at, verdict })
-        .collect();
-    deliveries.acknowledge(&"a".into(), &given, Reply::channel().0, 0);
+    acknowledge(&mut deliveries, 2, AcknowledgeType::Release);
+    deliveries.take_write(0).unwrap();
+    deliveries.written(Ok(()), 0);
     acquire(&mut deliveries);
+    acknowledge(&mut deliveries, 0, AcknowledgeType::Reject);
+    acknowledge(&mut deliveries, 1, AcknowledgeType::Accept);
     deliveries.tick(1_000);
     assert_eq!(deliveries.next_dead_letters(), None, "the decision is not persisted yet");
     let change = deliveries.take_write(1_000).unwrap();
