@@ -24,8 +24,9 @@ const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else {
 const IS_SUPPORTED: bool = cfg!(any(target_arch = "x86_64", target_arch = "aarch64"));
 
 /// The warning for a command whose calls could not be watched.
-pub(crate) const UNSEEN: &str = "sync(2) and syncfs(2) make nothing durable here, because seccomp's user notification \
-                                 is not available. A workload that relies on them must run `quotafs sync \"$QUOTAFS_DIR\"`.";
+pub(crate) const UNSEEN: &str = "sync(2) and syncfs(2) make nothing durable here: they are seen only in a command, and \
+                                 only with seccomp's user notification. A workload that relies on them must run \
+                                 `quotafs sync \"$QUOTAFS_DIR\"`.";
 
 /// The thread that serves the calls of one command. It ends when the last of the command's processes has been reaped.
 #[derive(Debug)]

@@ -17,6 +17,8 @@ use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxFlags, statx};
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 
+const THREAD_NAME: &str = "quotafs-watch";
+
 /// A mount point, and the way to take it from everybody who uses it. All of this can be done in a fork.
 #[derive(Debug, Clone)]
 pub(crate) struct Connection {
@@ -62,7 +64,7 @@ impl Watchdog {
         let ((started, start), (held, hold)) = (channel(), channel::<()>());
         // The pipe closes when the process dies, for it is in the descriptor table of this thread alone,
         // which makes no call on the mount.
-        std::thread::Builder::new().name("quotafs-watch".to_owned()).spawn(move || {
+        std::thread::Builder::new().name(THREAD_NAME.to_owned()).spawn(move || {
             let mut process = close_descriptors(libc::CLOSE_RANGE_UNSHARE).and_then(|()| command.spawn());
             let _pipe = process.as_mut().ok().and_then(|process| process.stdin.take());
             let _ = started.send(process);
@@ -78,6 +80,12 @@ impl Drop for Watchdog {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
+}
+
+/// Whether this is a watchdog's thread. As it starts, it closes its copies of the process's descriptors, and every
+/// mount on which the process has an open file sees those closes.
+pub(crate) fn is_own_thread(thread: u32) -> bool {
+    crate::process::name(thread).is_some_and(|name| name == THREAD_NAME.as_bytes())
 }
 
 /// Waits in a fork of this process, and becomes `fusermount3` only where that has to unmount.

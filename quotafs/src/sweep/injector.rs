@@ -13,6 +13,7 @@ use crate::durability::Model;
 use crate::fault::{Aftermath, Call, Effect, ErrorNumber, Operation, Subject, When};
 use crate::trace::{Observer, Traced};
 use crate::volume::Volume;
+use crate::watchdog;
 
 const EIO: Effect = Effect::Errno(ErrorNumber(Errno::IO));
 
@@ -155,11 +156,13 @@ impl State {
 
 impl Observer for Injector {
     fn wants(&self, call: &Call) -> bool {
+        if call.operation == Operation::Flush {
+            // A local filesystem writes nothing back at a close.
+            return self.model == Model::Posix && !watchdog::is_own_thread(call.thread);
+        }
         call.changes
             || call.operation.is_sync()
             || matches!(call.operation, Operation::Open | Operation::Read)
-            // A local filesystem writes nothing back at a close.
-            || (call.operation == Operation::Flush && self.model == Model::Posix)
     }
 
     fn before(&self, operation: &mut Traced, subject: &dyn Subject) -> Vec<(Effect, When)> {

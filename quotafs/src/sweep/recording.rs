@@ -27,6 +27,13 @@ impl Recording {
         shapes(calls).enumerate().position(|(index, shape)| self.shapes.get(index) != Some(&shape))
     }
 
+    /// Names the call at `index` in the recording and in another run.
+    pub(super) fn describe_difference(&self, index: usize, calls: &[Observed]) -> String {
+        let [recorded, other] = [&self.calls, calls]
+            .map(|calls| calls.get(index).map_or_else(|| "missing".to_owned(), |call| call.traced.call()));
+        format!("call {} was `{recorded}` in one run and `{other}` in another", index + 1)
+    }
+
     /// A path without the parts that vary between failures of one cause: numbers, and random names.
     pub(super) fn pattern(&self, path: &str) -> String {
         let path = match path.rsplit_once('/') {

@@ -43,6 +43,8 @@ struct Results {
     counts: Counts,
     /// The points whose run differed from the recording before the fault.
     diverged: usize,
+    /// The first difference in one of those runs.
+    difference: Option<String>,
 }
 
 pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
@@ -71,7 +73,7 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
         finished => finished.map(|()| false)?,
     };
 
-    let Results { mut points, failures, counts, diverged, .. } = runner.results.into_inner();
+    let Results { mut points, failures, counts, diverged, difference, .. } = runner.results.into_inner();
     points.sort_by_key(|result| result.point);
     let mut failures: Vec<_> = failures.into_values().collect();
     failures.iter_mut().for_each(|failure| failure.points.sort());
@@ -83,9 +85,10 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
         return Err(Error::NoPoints);
     }
     if diverged + not_reached > 0 {
+        let example = difference.map(|difference| format!("; {difference}")).unwrap_or_default();
         warnings.push(format!(
             "the workload is not deterministic: at {diverged} points its calls differed from the recording \
-             before the fault, and {not_reached} points were not reached"
+             before the fault, and {not_reached} points were not reached{example}"
         ));
     }
     let loses_power = points
@@ -129,12 +132,9 @@ fn record(sweep: &Sweep, job: &mut Job<'_>) -> Result<(Recording, Vec<String>), 
     job.repeats_workload = !job.is_check_repeatable()?;
     let shorter = (again.len() < recording.calls.len()).then_some(again.len());
     if let Some(index) = recording.first_difference(&again).or(shorter) {
-        let [first, second] = [&recording.calls, &again]
-            .map(|calls| calls.get(index).map_or_else(|| "missing".to_owned(), |call| call.traced.call()));
         warnings.push(format!(
-            "the workload is not deterministic, so points can be missed and replays can differ: call {} was \
-             `{first}` in one run and `{second}` in the next",
-            index + 1
+            "the workload is not deterministic, so points can be missed and replays can differ: {}",
+            recording.describe_difference(index, &again)
         ));
     }
     Ok((recording, warnings))
@@ -232,10 +232,13 @@ impl Runner<'_> {
         };
         let calls = &trial.history.calls;
         let before_fault = trial.history.hit.and_then(|hit| calls.get(..=hit)).unwrap_or(calls);
-        let has_diverged = self.recording.first_difference(before_fault).is_some();
+        let difference = self.recording.first_difference(before_fault);
         let mut results = self.results.lock();
         results.counts.add(counts);
-        results.diverged += usize::from(has_diverged);
+        if let Some(index) = difference {
+            results.diverged += 1;
+            results.difference.get_or_insert_with(|| self.recording.describe_difference(index, calls));
+        }
         if outcome == Outcome::Failed {
             results.failed += 1;
             self.add_failure(&mut results, job, point, trial)?;

@@ -127,3 +127,18 @@ fn a_stopped_sweep_reports_its_points_and_has_not_passed() {
     let report = run(stopping.on_progress(move |progress| stop.store(progress.done == 2, Ordering::Relaxed)));
     assert_eq!((report.interrupted, report.passed(), report.points.len()), (true, false, 2));
 }
+
+#[test]
+fn a_mount_that_starts_in_the_same_process_is_no_close_of_the_workload() {
+    let is_first_run = AtomicBool::new(true);
+    let workload = Step::function(move |disk| {
+        let mut file = std::fs::File::create(disk.path().join("file"))?;
+        std::io::Write::write_all(&mut file, b"data")?;
+        if is_first_run.swap(false, Ordering::Relaxed) {
+            let write = Step::function(|disk| Ok(std::fs::write(disk.path().join("other"), "data")?));
+            run(Sweep::new(write, Step::function(|_| Ok(()))));
+        }
+        Ok(file.sync_all()?)
+    });
+    assert_passes(Sweep::new(workload, Step::function(|_| Ok(()))));
+}
