@@ -8,6 +8,7 @@ use tokio::process::{Child, Command};
 use wire::ids::{BrokerId, DirectoryId};
 
 use crate::cluster::{Cluster, until};
+use crate::commands::shell::Shell;
 
 const TOPICS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const RECORD_BYTES: usize = 100_000;
@@ -199,5 +200,44 @@ async fn replicas_go_to_the_planned_directory_and_one_directory_is_drained() {
     run(&cluster, &format!("broker drain 2 --directory {first} --yes")).await.unwrap();
     assert_eq!(counts().await, [0, 4]);
     check_records(&cluster, &TOPICS[..4], 2).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn throttles_and_cordons_change_only_with_agreement() {
+    let cluster = Cluster::start(2).await;
+    fill(&cluster, &["a"], &[1], 1).await;
+    let configs = async |resource: &str| run(&cluster, &format!("config get {resource}")).await.unwrap();
+
+    refusal(&cluster, "broker drain 2", "needs --yes").await;
+    assert!(!configs("broker/2").await.contains("cordoned"));
+
+    cluster.configure((2, "a"), "leader.replication.throttled.replicas", "0:1").await;
+    until("the list is set", async || configs("topic/a").await.contains("throttled")).await;
+    assert!(run(&cluster, "rebalance --dry-run").await.unwrap().contains("throttled replicas"));
+    refusal(&cluster, "rebalance", "needs --yes").await;
+    assert!(configs("topic/a").await.contains("throttled"));
+
+    let shell = Shell::new(cluster.address(1));
+    let interrupt = "coproc script --quiet --command 'plimsoll rebalance' /dev/null
+                     exec 3<&${COPROC[0]} 4>&${COPROC[1]}
+                     read -r -d '?' <&3; printf '\\3' >&4; cat <&3";
+    assert!(shell.ok(interrupt).await.contains("interrupted"));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_batch_begins_while_another_command_has_throttles_set() {
+    let cluster = Cluster::start(2).await;
+    fill(&cluster, &["a"], &[1], 1).await;
+    let shell = Shell::new(cluster.address(1));
+    let shown = shell
+        .ok("coproc script --quiet --command 'plimsoll broker drain 1 --stall-timeout 1s' /dev/null
+             exec 3<&${COPROC[0]} 4>&${COPROC[1]}
+             read -r -d '?' <&3
+             plimsoll config set topic/a leader.replication.throttled.replicas=0:1; echo y >&4; cat <&3")
+        .await;
+    assert!(shown.contains("other moves are throttled"), "{shown}");
+    assert_eq!(replicas(&cluster, "a").await, [1]);
     cluster.stop().await;
 }

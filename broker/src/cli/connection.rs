@@ -2,6 +2,7 @@
 
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use admin::client::{Admin, COMMAND_CONFIG_VARIABLE, Connect, Options};
 use admin::terminal::quote;
@@ -23,6 +24,7 @@ pub(super) struct CommandConfig {
 /// A connection to the broker that the user named, with the means to reach the others.
 pub(super) struct Connection {
     client: Client,
+    address: String,
     connector: Connector,
     client_id: &'static str,
     /// The options with which another command connects to the same broker in the same way.
@@ -52,7 +54,14 @@ impl CommandConfig {
                 });
             match connected {
                 Ok(client) => {
-                    return Ok(Connection { client, connector, client_id, options: self.options(address) });
+                    let options = self.options(address);
+                    return Ok(Connection {
+                        client,
+                        address: address.to_owned(),
+                        connector,
+                        client_id,
+                        options,
+                    });
                 }
                 Err(error) => drop(first_error.get_or_insert(error)),
             }
@@ -73,6 +82,12 @@ impl Connection {
     /// The [`options`](Self::options), quoted for a shell.
     pub(super) fn arguments(&self) -> String {
         self.options.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Connects the admin client through the same broker.
+    pub(super) async fn admin(&self, timeout: Duration) -> anyhow::Result<Admin> {
+        let options = Options::new(self.address.clone(), None, timeout);
+        Ok(Admin::connect(AdminConnector(self.connector.clone()), &options).await?)
     }
 
     /// Connects to another broker of the cluster.

@@ -99,3 +99,27 @@ async fn brokers_that_are_down_or_hang_are_passed_over_or_named() {
     shell.fails("plimsoll partition elect t-1 --unclean --yes", "ELIGIBLE_LEADERS_NOT_AVAILABLE").await;
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_is_not_cancelled_while_only_its_new_replicas_are_in_sync() {
+    let mut cluster = start(4).await;
+    let shell = Shell::new(cluster.address(1));
+    shell.ok("plimsoll topic create t --replicas 4; seq -f %010000g 400 | plimsoll topic produce t").await;
+    shell.ok("plimsoll config set topic/t unclean.leader.election.enable=true --yes").await;
+    leave_free(disk(&cluster, 2), 0);
+    let stalled = "plimsoll partition move t-0 --replicas 1,2 --wait --stall-timeout 1s";
+    shell.fails(stalled, "no progress for 1s").await;
+    until("broker 1 is in sync", async || partition(&shell, "t").await["isr"].to_string().contains('1'))
+        .await;
+    cluster.stop_member(4).await;
+    until("broker 1 leads", async || partition(&shell, "t").await["leader"] == 1).await;
+
+    for options in ["t-0 --dry-run", "t-0", "--all"] {
+        shell.fails(&format!("plimsoll partition cancel {options}"), "would lose records").await;
+    }
+    let advice = format!("plimsoll log-dirs --advise --broker {}", cluster.address(2));
+    assert!(!shell.ok(&advice).await.contains("partition cancel"));
+    assert!(shell.ok("plimsoll partition moves 2>&1").await.contains("Broker 4 is down"));
+    shell.ok("cmp <(plimsoll topic consume t) <(seq -f %010000g 400)").await;
+    cluster.stop().await;
+}

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::shell::{Shell, column};
 use crate::cluster::{Cluster, until};
-use crate::disk_pressure::support::{commit, start};
+use crate::disk_pressure::support::{commit, saturate, start, write};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_is_described_reset_and_deleted_whatever_its_name() {
@@ -73,6 +73,27 @@ async fn a_group_with_members_is_not_changed_and_counts_as_a_reader_before_it_co
     assert_eq!(described["partitions"][0]["members"], json!(["member"]));
     shell.fails("plimsoll group reset live -t t --to end --dry-run", "has members").await;
     shell.fails("plimsoll group delete live --yes", "has members").await;
-    assert_eq!(shell.ok("plimsoll topic trim t --consumed --yes").await, "No records to delete.\n");
+    for options in ["--consumed", "--consumed --offsets 0=5"] {
+        assert_eq!(
+            shell.ok(&format!("plimsoll topic trim t {options} --yes")).await,
+            "No records to delete.\n"
+        );
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_advice_counts_a_group_that_has_not_committed_as_a_reader() {
+    let cluster = start(1).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 8).await;
+    commit(&cluster, "done", "t", 32).await;
+    join(&cluster).await;
+    saturate(&cluster, 1, "t").await;
+
+    let advice = shell.json("plimsoll log-dirs --advise").await;
+    let options = advice["directories"][0]["options"].as_array().unwrap();
+    assert!(options.iter().all(|option| option["risk"] != "consumed_records"), "{advice}");
+    assert!(options.iter().any(|option| option["unread"][0]["group"] == "live"), "{advice}");
     cluster.stop().await;
 }

@@ -135,3 +135,33 @@ async fn bash_completes_the_verbs_of_a_noun() {
         _plimsoll plimsoll tr topic; echo "${COMPREPLY[@]}""#;
     assert_eq!(Shell::new("").ok(&format!("set +eu; {script}")).await, "trim\n");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retention_is_compared_with_that_of_each_broker() {
+    let cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    shell.ok("plimsoll topic create t --replicas 2; plimsoll config set broker/2 log.retention.ms=90d").await;
+    for resource in ["broker/2 log.retention.ms", "topic/t retention.ms"] {
+        shell.fails(&format!("plimsoll config set {resource}=30d"), "needs --yes").await;
+        shell.ok(&format!("plimsoll config set {resource}=90d")).await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_that_is_replaced_while_the_question_is_open_is_not_trimmed() {
+    let cluster = start(1).await;
+    let shell = Shell::new(cluster.address(1));
+    let fill = "plimsoll topic create t; seq 10 | plimsoll topic produce t";
+    shell.ok(fill).await;
+    let shown = shell
+        .ok(&format!(
+            "coproc script --quiet --command 'plimsoll topic trim t --before end' /dev/null
+             exec 3<&${{COPROC[0]}} 4>&${{COPROC[1]}}
+             read -r -d '?' <&3; plimsoll topic delete t --yes; {fill}; echo y >&4; cat <&3"
+        ))
+        .await;
+    assert!(shown.contains("deleted and created again"), "{shown}");
+    shell.ok("cmp <(plimsoll topic consume t) <(seq 10)").await;
+    cluster.stop().await;
+}

@@ -163,6 +163,21 @@ async fn tiering_frees_the_predicted_bytes_and_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_move_is_advised_that_a_hold_forbids() {
+    let cluster = start(2).await;
+    write(&cluster, "t", &[1], 8).await;
+    saturate(&cluster, 1, "t").await;
+    for (hold, is_advised) in [("placement:2", false), ("balancing", true), ("reassignment", false)] {
+        cluster.configure(ALL_BROKERS, "movements.held", hold).await;
+        until(&format!("the advice follows {hold}"), async || {
+            json(cluster.address(1), &["--advise"]).await.to_string().contains("partition move") == is_advised
+        })
+        .await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn cancelling_the_reassignment_that_filled_a_directory_comes_first() {
     let cluster = start(2).await;
     write(&cluster, "t", &[2], 12).await;

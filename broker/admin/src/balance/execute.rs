@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
+use anyhow::ensure;
+
 use super::batch::{self, Move, Rooms};
 use super::run::Session;
 use super::throttle::{Throttles, without_deleted};
@@ -20,7 +22,10 @@ impl Session<'_> {
             let admit = async || {
                 if !self.is_held().await? {
                     let moves = self.admit(&planned, &mut failures).await?;
-                    admitted = Some((Throttles::prepare(self.admin, &moves).await?, moves));
+                    let throttles = Throttles::prepare(self.admin, &moves).await?;
+                    // The rates of another command's batch would be taken for the operator's, and stay.
+                    ensure!(Throttles::find(self.admin).await?.is_empty(), "other moves are throttled");
+                    admitted = Some((throttles, moves));
                 }
                 Ok(Remaining::new(usize::from(admitted.is_none()), 0))
             };

@@ -21,6 +21,9 @@ const PLANS_MAX: usize = 3;
 
 const CORDONED: &str = "cordoned.log.dirs";
 
+const FOUND_THROTTLES: &str = "Topics list throttled replicas. These lists and every broker's own replication rates \
+                               are removed once the moves in flight have ended.";
+
 pub(super) struct Session<'a> {
     pub(super) admin: &'a Admin,
     pub(super) watermarks: &'a dyn Watermarks,
@@ -40,12 +43,23 @@ impl Session<'_> {
             report.is_done = result.is_ok() && !self.pace.consent.is_dry_run();
             self.output.result(&report, "")?;
         }
-        if result.is_err() && self.admin.reassignments().await.is_ok_and(|moves| !moves.is_empty()) {
+        if result.is_err() && !self.pace.consent.is_dry_run() {
+            self.describe_leftovers().await;
+        }
+        result
+    }
+
+    async fn describe_leftovers(&self) {
+        if self.admin.moves().await.is_ok_and(|it| !it.reassignments.is_empty() || !it.copies.is_empty()) {
             eprintln!(
                 "Moves are in flight. Run this command again to resume; `plimsoll partition cancel` ends them."
             );
         }
-        result
+        if Throttles::find(self.admin).await.is_ok_and(|throttles| !throttles.is_empty()) {
+            eprintln!(
+                "Replication throttles are set. `plimsoll rebalance` offers to remove them before it plans."
+            );
+        }
     }
 
     async fn plan_and_move(&self, goal: &Goal, total: &mut Option<Report>) -> anyhow::Result<()> {
@@ -59,6 +73,8 @@ impl Session<'_> {
             if self.finish_earlier_moves(&layout).await? {
                 layout = self.survey().await?;
             }
+        } else if !Throttles::find(self.admin).await?.is_empty() {
+            self.output.text(FOUND_THROTTLES);
         }
 
         let mut failures = Failures::default();
@@ -109,6 +125,10 @@ impl Session<'_> {
     /// Returns whether there were any.
     async fn finish_earlier_moves(&self, layout: &Layout) -> anyhow::Result<bool> {
         let throttles = Throttles::find(self.admin).await?;
+        if !throttles.is_empty() {
+            self.output.text(FOUND_THROTTLES);
+            self.pace.consent.confirm("Remove them?").await?;
+        }
         let moving = layout.partitions.iter().filter(|partition| partition.is_moving).count();
         if moving > 0 {
             self.output.text(format_args!("Waiting for {} in flight.", count(moving, "move")));
@@ -181,7 +201,10 @@ impl Session<'_> {
                 self.elect(elections).await?;
             }
         }
-        if !self.pace.consent.is_dry_run() {
+        if matches!(goal, Goal::Drain { .. })
+            && (is_confirmed
+                || self.pace.consent.confirm("Nothing needs to move. Keep new replicas off it?").await?)
+        {
             self.cordon(goal, &plan.before).await?;
         }
         if matches!(goal, Goal::Even { .. })

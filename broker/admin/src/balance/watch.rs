@@ -129,6 +129,8 @@ impl Session<'_> {
             batch.moves.iter().flat_map(|(planned, _)| planned.before.iter().chain(&planned.after));
         let measured = self.measure(&involved.copied().collect::<BTreeSet<_>>() & &running).await?;
         let copies = copies(&measured);
+        let own = batch.moves.iter().filter_map(|(planned, _)| reassignments.get_key_value(&planned.name));
+        let cancellable = self.admin.check_cancellations(own).await;
 
         let mut rooms = Rooms::new(&measured);
         let mut remaining = Remaining::default();
@@ -139,6 +141,7 @@ impl Session<'_> {
             let sizes = planned.before.iter().flat_map(found).map(|(_, replica)| replica.size_bytes);
             let bytes = sizes.max().unwrap_or(planned.bytes);
             let is_reassigning = reassignments.contains_key(&planned.name);
+            let may_cancel = cancellable.get(&planned.name).is_none_or(Result::is_ok);
             let mut is_running = is_reassigning;
 
             for (broker, path) in &planned.copies {
@@ -153,7 +156,7 @@ impl Session<'_> {
                 let missing_bytes = bytes.saturating_sub(copy.map_or(0, |(_, replica)| replica.size_bytes));
                 if !running.contains(broker) {
                     remaining.down.insert(*broker);
-                } else if !rooms.take(*broker, path, missing_bytes) {
+                } else if !rooms.take(*broker, path, missing_bytes) && may_cancel {
                     batch.failures.add(
                         &planned.name,
                         format!("cancelled: {path} of broker {broker} has no room below its low watermark"),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use wire::ids::{BrokerId, TopicPartition};
 
-use super::{Admin, Error, LogDir, Reassignment};
+use super::{Admin, Error, LogDir, Reassignment, Results};
 
 /// The moves in progress.
 #[derive(Clone, Debug, Default)]
@@ -16,6 +16,8 @@ pub struct Moves {
     pub copies: Vec<NewReplica>,
     /// The brokers whose directories are unknown, with the reason.
     pub gaps: Vec<(BrokerId, Error)>,
+    /// The brokers that are not running. Their moves between directories are unknown, and resume when they start.
+    pub down: Vec<BrokerId>,
 }
 
 /// A replica that is being copied.
@@ -54,7 +56,8 @@ impl Admin {
         let reassignments = self.reassignments().await?;
         let mut directories = Vec::new();
         let mut gaps = Vec::new();
-        for (broker, described) in self.log_dirs(self.cluster().await?.running()).await {
+        let cluster = self.cluster().await?;
+        for (broker, described) in self.log_dirs(cluster.running()).await {
             match described {
                 Ok(described) => {
                     directories.extend(described.into_iter().map(|directory| (broker, directory)))
@@ -62,7 +65,26 @@ impl Admin {
                 Err(error) => gaps.push((broker, error)),
             }
         }
-        Ok(Moves { copies: copies(&reassignments, &directories), reassignments, gaps })
+        let down = cluster.brokers.iter().filter(|it| it.is_fenced).map(|it| it.id).collect();
+        Ok(Moves { copies: copies(&reassignments, &directories), reassignments, gaps, down })
+    }
+
+    /// Checks that cancelling each reassignment keeps an in-sync replica. Where unclean elections are enabled, the
+    /// controller accepts a cancellation that does not, and records are lost.
+    pub(crate) async fn check_cancellations<'a>(
+        &self,
+        reassignments: impl IntoIterator<Item = (&'a TopicPartition, &'a Reassignment)> + Clone,
+    ) -> Results<TopicPartition, ()> {
+        let topics =
+            self.topics(reassignments.clone().into_iter().map(|(name, _)| name.topic.to_string())).await;
+        let check = |name: &TopicPartition, reassignment: &Reassignment| {
+            let topic =
+                topics.get(name.topic.as_str()).ok_or(Error::Omitted)?.as_ref().map_err(Clone::clone)?;
+            let isr = &topic.partition(name.partition).ok_or(Error::Omitted)?.isr;
+            let keeps_one = isr.iter().any(|broker| !reassignment.adding.contains(broker));
+            (keeps_one || reassignment.adding.is_empty()).then_some(()).ok_or(Error::NoOldReplicaInSync)
+        };
+        reassignments.into_iter().map(|(name, it)| (name.clone(), check(name, it))).collect()
     }
 }
 

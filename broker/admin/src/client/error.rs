@@ -58,6 +58,11 @@ pub enum Error {
     /// The user may not see all that the result depends on.
     #[error("some may be hidden, because no ACL allows Describe on the cluster")]
     Hidden,
+    /// Only replicas that a reassignment adds are in sync.
+    #[error(
+        "none of its old replicas is in sync, so cancelling the move would lose records; bring one back first"
+    )]
+    NoOldReplicaInSync,
     /// The response does not mention the subject.
     #[error("the broker's response omits it")]
     Omitted,
@@ -111,6 +116,7 @@ impl Error {
                 ..
             }
             | Self::Hidden
+            | Self::NoOldReplicaInSync
             | Self::Omitted => false,
             Self::Refused { code, .. } => code.is_retriable() || *code == Code::ConcurrentTransactions,
         }

@@ -34,6 +34,12 @@ pub struct Options {
 }
 
 impl Options {
+    /// The options for one broker.
+    #[must_use]
+    pub fn new(address: String, command_config: Option<PathBuf>, timeout: Duration) -> Self {
+        Self { broker: vec![address], command_config, timeout }
+    }
+
     pub(super) fn addresses(&self) -> Vec<String> {
         self.broker.clone()
     }

@@ -19,6 +19,7 @@ pub use broker::BrokerCommand;
 pub use config::ConfigCommand;
 pub use group::GroupCommand;
 pub use partition::PartitionCommand;
+pub use readers::Readers;
 pub use topic::TopicCommand;
 pub use transaction::TransactionCommand;
 pub use user::UserCommand;

@@ -10,12 +10,12 @@ use crate::terminal::Failures;
 
 /// The committed offsets, by topic, group and partition.
 #[derive(Debug, Default)]
-pub(super) struct Readers(BTreeMap<TopicName, BTreeMap<String, BTreeMap<i32, i64>>>);
+pub struct Readers(BTreeMap<TopicName, BTreeMap<String, BTreeMap<i32, i64>>>);
 
 impl Readers {
     /// A group reads a topic if it has an offset in it, or a member with one of its partitions. Every reason why
     /// a group may be missing goes into `unknown`.
-    pub(super) async fn gather(admin: &Admin, unknown: &mut Failures) -> Self {
+    pub async fn gather(admin: &Admin, unknown: &mut Failures) -> Self {
         let mut readers = Self::default();
         let Some(listing) = unknown.check("groups", admin.all_groups().await) else { return readers };
         unknown.extend(listing.gaps);
@@ -42,6 +42,13 @@ impl Readers {
     pub(super) fn insert(&mut self, group: &str, partition: &TopicPartition, offset: Option<i64>) {
         let offsets = self.0.entry(partition.topic.clone()).or_default().entry(group.to_owned()).or_default();
         offsets.extend(offset.map(|offset| (partition.partition, offset)));
+    }
+
+    /// Each topic and group that reads it, with the group's offsets by partition.
+    pub fn iter(&self) -> impl Iterator<Item = (&TopicName, &str, &BTreeMap<i32, i64>)> {
+        self.0
+            .iter()
+            .flat_map(|(topic, groups)| groups.iter().map(move |(group, it)| (topic, group.as_str(), it)))
     }
 
     /// The offset of each group that reads the topic. It is 0 in a partition where the group has committed nothing.

@@ -67,8 +67,10 @@ pub fn is_interactive() -> bool {
 /// If standard input cannot be read.
 pub async fn ask(prompt: &str) -> anyhow::Result<Option<String>> {
     eprint!("{prompt}");
-    let line = tokio::task::spawn_blocking(|| stdin().lines().next().transpose()).await?;
-    let line = line.context("reading the reply")?;
+    // The runtime waits for its blocking tasks when it ends, so an interrupted command would wait for a reply.
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || sender.send(stdin().lines().next().transpose()));
+    let line = receiver.await?.context("reading the reply")?;
     if line.is_none() {
         eprintln!();
     }

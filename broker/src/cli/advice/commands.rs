@@ -140,7 +140,10 @@ pub(super) fn invocation(remedy: &Remedy, style: &Style<'_>) -> Invocation {
             let mut offsets = offsets.clone();
             offsets.sort_unstable();
             let offsets = list(offsets.iter().map(|(partition, offset)| format!("{partition}={offset}")));
-            Invocation::new("topic trim", style, [format!("--offsets={offsets}")]).on(topic.clone()).asking()
+            // The command looks for readers again when it runs, also for those that have not committed yet.
+            let consumed = (remedy.risk == Risk::ConsumedRecords).then(|| "--consumed".to_owned());
+            let options = consumed.into_iter().chain([format!("--offsets={offsets}")]);
+            Invocation::new("topic trim", style, options).on(topic.clone()).asking()
         }
         Action::Retain { bytes, is_only_compacted: false } => {
             configure(&[&format!("retention.bytes={bytes}")]).asking()

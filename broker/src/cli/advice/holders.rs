@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 
-use kafka_protocol::messages::ListPartitionReassignmentsRequest;
+use kafka_protocol::messages::{self, ListPartitionReassignmentsRequest, MetadataResponse, TopicName};
 use wire::client::Client;
 use wire::ids::{BrokerId, TopicPartition};
 use wire::messages::DescribeLogDirsResult;
@@ -18,6 +18,7 @@ const CONTROLLER_TIMEOUT_MS: i32 = 5_000;
 
 pub(super) async fn gather(
     client: &Client,
+    metadata: &MetadataResponse,
     described: &[DescribeLogDirsResult],
     pressure: &PressureReport,
 ) -> anyhow::Result<Holders> {
@@ -37,7 +38,7 @@ pub(super) async fn gather(
     let short_of_inodes = pressure.directories.iter().filter(|directory| directory.is_short_of_inodes());
     Ok(Holders {
         logs,
-        reassignments: within_timeout(reassignments(client)).await.unwrap_or_default(),
+        reassignments: within_timeout(reassignments(client, metadata)).await.unwrap_or_default(),
         filesystems: filesystems.collect(),
         short_of_inodes: short_of_inodes.map(|directory| directory.path.clone()).collect(),
         is_return_held: pressure.is_return_held,
@@ -64,7 +65,10 @@ fn replicas(described: &[DescribeLogDirsResult]) -> Vec<StoredLog> {
     logs
 }
 
-async fn reassignments(client: &Client) -> anyhow::Result<HashMap<TopicPartition, Reassignment>> {
+async fn reassignments(
+    client: &Client,
+    metadata: &MetadataResponse,
+) -> anyhow::Result<HashMap<TopicPartition, Reassignment>> {
     let all =
         ListPartitionReassignmentsRequest::default().with_topics(None).with_timeout_ms(CONTROLLER_TIMEOUT_MS);
     let mut found = HashMap::new();
@@ -74,9 +78,18 @@ async fn reassignments(client: &Client) -> anyhow::Result<HashMap<TopicPartition
             let reassignment = Reassignment {
                 target: staying.map(|id| BrokerId(id.0)).collect(),
                 adding: partition.adding_replicas.iter().map(|id| BrokerId(id.0)).collect(),
+                is_reversible: isr(metadata, &topic.name, partition.partition_index)
+                    .iter()
+                    .any(|id| !partition.adding_replicas.contains(id)),
             };
             found.insert(TopicPartition::new(topic.name.as_str(), partition.partition_index), reassignment);
         }
     }
     Ok(found)
+}
+
+fn isr<'a>(metadata: &'a MetadataResponse, topic: &TopicName, index: i32) -> &'a [messages::BrokerId] {
+    let topic = metadata.topics.iter().find(|it| it.name.as_ref() == Some(topic));
+    let partition = topic.and_then(|topic| topic.partitions.iter().find(|it| it.partition_index == index));
+    partition.map_or(&[], |partition| &partition.isr_nodes)
 }

@@ -130,7 +130,8 @@ impl DirectoryAdvice {
 fn explain(note: &Note, style: &Style<'_>) -> String {
     match note {
         Note::NoRoomElsewhere => {
-            "No other directory of the cluster has room for a replica of this one.".to_owned()
+            "No other directory of the cluster has room for a replica of this one, or a hold keeps replicas from it."
+                .to_owned()
         }
         Note::OnlyCompacted(topic) => format!(
             "A shorter retention frees nothing of {topic}, because its cleanup.policy is compact. Compaction, a move \

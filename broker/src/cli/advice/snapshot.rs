@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+use metadata::{Holds, Movement};
 use tokio::time::timeout;
 use wire::client::Client;
 use wire::ids::{BrokerId, TopicPartition};
@@ -15,6 +16,7 @@ use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
 use super::{SCARCE, groups, holders};
 use crate::api::broker::log_dirs::{Directory, Report, UsageQuery};
 use crate::cli::connection::Connection;
+use crate::cli::hold;
 use crate::coordinators::internal_topics::is_internal;
 use crate::pressure::advice::usage::ReplicaUsage;
 use crate::pressure::advice::{Snapshot, TOPICS_MAX, Target};
@@ -32,7 +34,7 @@ pub(super) async fn take(
     let me = report.broker;
     let metadata = client.call(MetadataRequest::default().with_topics(None)).await?;
     let mut described = client.call(DescribeLogDirsRequest::default()).await?.results;
-    let holders = holders::gather(client, &described, pressure).await?;
+    let holders = holders::gather(client, &metadata, &described, pressure).await?;
     described.retain(|result| short.iter().any(|directory| directory.path == Path::new(&result.log_dir)));
 
     let mut query = UsageQuery { topics: topics(&described, report, short), ..UsageQuery::default() };
@@ -50,12 +52,14 @@ pub(super) async fn take(
         Some((broker.node_id.0, client.ok()?))
     });
     let others = join_all(others).await;
-    snapshot.groups.is_incomplete |= others.iter().any(Option::is_none);
+    snapshot.groups = groups::fetch(client).await?;
     for (broker, other) in others.iter().flatten() {
-        add_groups_and_targets(&mut snapshot, *broker, other).await;
+        add_targets(&mut snapshot, *broker, other).await;
         snapshot.replicas.extend(within_timeout(query.send(other)).await.flatten().unwrap_or_default());
     }
-    add_groups_and_targets(&mut snapshot, me, client).await;
+    add_targets(&mut snapshot, me, client).await;
+    let holds = within_timeout(async { Ok(Holds::parse(&hold::current(client).await?)?) }).await;
+    remove_held_targets(&mut snapshot, &holds.unwrap_or_default());
     query.estimate_in = short.iter().map(|directory| directory.path.clone()).collect();
     let consumed = |name: &TopicPartition| snapshot.groups.consumed(name.topic.as_str(), name.partition);
     query.offsets =
@@ -63,6 +67,13 @@ pub(super) async fn take(
     let own = query.send(client).await?.unwrap_or_else(|| sizes_only(me, &described, &query.topics));
     snapshot.replicas.extend(own);
     Ok(snapshot)
+}
+
+/// The controller refuses moves to these brokers.
+fn remove_held_targets(snapshot: &mut Snapshot, holds: &Holds) {
+    let (source, now) = (snapshot.targets.source, SystemTime::now());
+    let is_held = |broker| holds.has(Movement::Reassignment, now) || holds.keeps_from(broker, now);
+    snapshot.targets.directories.retain(|target| target.broker == source || !is_held(target.broker));
 }
 
 pub(super) async fn within_timeout<T>(step: impl Future<Output = anyhow::Result<T>>) -> Option<T> {
@@ -102,22 +113,18 @@ fn from_metadata(metadata: &MetadataResponse, me: BrokerId, topics: &HashSet<Str
         .iter()
         .filter_map(|it| Some((BrokerId(it.node_id.0), it.rack.as_ref()?.to_string())));
     snapshot.targets.racks = racks.collect();
-    // The groups of a partition without a leader are listed by nobody.
-    let internal = metadata.topics.iter().filter(|topic| topic.is_internal);
-    snapshot.groups.is_incomplete = internal.flat_map(|topic| &topic.partitions).any(|it| it.leader_id.0 < 0);
     snapshot
 }
 
-async fn add_groups_and_targets(snapshot: &mut Snapshot, broker: i32, client: &Client) {
-    let fetched = within_timeout(groups::fetch(client, &mut snapshot.groups)).await;
-    snapshot.groups.is_incomplete |= fetched.is_none();
+async fn add_targets(snapshot: &mut Snapshot, broker: i32, client: &Client) {
     let targets = within_timeout(targets(BrokerId(broker), client)).await;
     snapshot.targets.directories.extend(targets.unwrap_or_default());
 }
 
 /// A broker's directories, each with the room that it has without being the next to fill.
 async fn targets(broker: BrokerId, client: &Client) -> anyhow::Result<Vec<Target>> {
-    if let Some(report) = PressureReport::request(client).await? {
+    // A broker that has just started has not measured its directories yet.
+    if let Some(report) = PressureReport::request(client).await?.filter(|it| !it.directories.is_empty()) {
         let targets = report.directories.into_iter().map(|directory| Target {
             broker,
             directory: directory.id,

@@ -51,6 +51,8 @@ pub(crate) struct Reassignment {
     /// The replicas once it is complete.
     pub(crate) target: Vec<BrokerId>,
     pub(crate) adding: Vec<BrokerId>,
+    /// Whether one of the old replicas is in sync. If not, a cancellation loses records.
+    pub(crate) is_reversible: bool,
 }
 
 /// The filesystem of one directory.
@@ -84,6 +86,7 @@ impl Holders {
         let cancel = (Risk::Lossless, Action::CancelMove { partition: log.partition.partition });
         let (risk, action) = match (&log.kind, self.reassignments.get(&log.partition)) {
             (LogKind::Stray(path), _) => (Risk::StrayLog, Action::DeleteStray(path.clone())),
+            (_, Some(moving)) if !moving.is_reversible && moving.target.contains(&broker) => return,
             (LogKind::Future, _) => cancel,
             (LogKind::Current, Some(moving)) if moving.adding.contains(&broker) => cancel,
             (LogKind::Current, Some(moving)) if !moving.target.contains(&broker) => {

@@ -71,18 +71,31 @@ async fn affected(
     }
 
     let changed = only(admin.configs([resource.clone()], &[]).await)?;
+    let brokers = match resource {
+        Resource::Broker(_) => BTreeMap::from([(resource.clone(), changed.clone())]),
+        _ => {
+            let running = Vec::from_iter(admin.cluster().await?.running().map(Resource::Broker));
+            // A principal may be allowed to change a topic, and not to describe brokers.
+            let described = admin.configs(running, &[]).await.into_iter();
+            described.filter_map(|(broker, configs)| Some((broker, configs.ok()?))).collect()
+        }
+    };
     let resource_of = |topic: &Topic| Resource::Topic(topic.name.to_string());
     let configs = unknown.keep("", admin.configs(topics.iter().map(resource_of), &TOPIC_KEYS).await);
     let tightened = topics.into_iter().filter_map(|topic| {
         let configs = configs.get(&resource_of(&topic))?;
-        let before = Retention::new(configs);
-        let mut after = before.clone();
-        for (name, change) in changes {
-            if let Some(key) = topic_key(resource, name) {
-                after.apply(key, change, (resource, changed.get(name)), configs.get(key));
+        let on_brokers = brokers.values().map(|broker| Retention::on_broker(configs, broker));
+        let described = brokers.is_empty().then(|| Retention::new(configs));
+        let tightenings = on_brokers.chain(described).filter_map(|before| {
+            let mut after = before.clone();
+            for (name, change) in changes {
+                if let Some(key) = topic_key(resource, name) {
+                    after.apply(key, change, (resource, changed.get(name)), configs.get(key));
+                }
             }
-        }
-        Some((topic, after.compared_to(&before)?))
+            after.compared_to(&before)
+        });
+        Some((topic, tightenings.reduce(Tightening::merge)?))
     });
     Ok(tightened.collect())
 }

@@ -9,10 +9,13 @@ const SIZE: &str = "retention.bytes";
 const POLICY: &str = "cleanup.policy";
 const PRESSURE_TIME: &str = "disk.pressure.retention.ms";
 const UNCLEAN: &str = "unclean.leader.election.enable";
+const REMOTE: &str = "remote.storage.enable";
 const REMOTE_DELETE: &str = "remote.log.delete.on.disable";
+const MINUTES: &str = "log.retention.minutes";
+const HOURS: &str = "log.retention.hours";
 
 /// The topic keys that decide which records stay.
-pub(super) const TOPIC_KEYS: [&str; 6] = [TIME, SIZE, POLICY, PRESSURE_TIME, UNCLEAN, REMOTE_DELETE];
+pub(super) const TOPIC_KEYS: [&str; 7] = [TIME, SIZE, POLICY, PRESSURE_TIME, UNCLEAN, REMOTE, REMOTE_DELETE];
 
 /// The topic key that a change of `key` on `resource` affects, if it is one of [`TOPIC_KEYS`].
 pub(super) fn topic_key(resource: &Resource, key: &str) -> Option<&'static str> {
@@ -39,11 +42,39 @@ pub(super) struct Tightening {
     pub(super) warnings: Vec<&'static str>,
 }
 
+impl Tightening {
+    /// The effect on two brokers together.
+    pub(super) fn merge(mut self, other: Self) -> Self {
+        self.time_ms = self.time_ms.into_iter().chain(other.time_ms).min();
+        self.size_bytes = self.size_bytes.into_iter().chain(other.size_bytes).min();
+        self.warnings.extend(other.warnings);
+        self
+    }
+}
+
 impl Retention {
     pub(super) fn new(configs: &BTreeMap<String, Config>) -> Self {
         // A broker that lacks a key does not do what it stands for.
         let value = |key| configs.get(key).and_then(|config| config.value.clone()).unwrap_or_default();
         Self(TOPIC_KEYS.into_iter().map(|key| (key, value(key))).collect())
+    }
+
+    /// The values on a broker with the configs `broker`. A topic's `configs` show only those that it inherits from
+    /// the broker that has described it.
+    pub(super) fn on_broker(configs: &BTreeMap<String, Config>, broker: &BTreeMap<String, Config>) -> Self {
+        let mut retention = Self::new(configs);
+        for (key, value) in &mut retention.0 {
+            if configs.get(*key).is_some_and(|config| config.source == ConfigSource::Own) {
+                continue;
+            }
+            let mut names = vec![format!("log.{key}"), (*key).to_owned()];
+            if *key == TIME {
+                names.extend([MINUTES, HOURS].map(str::to_owned));
+            }
+            let found = names.iter().find_map(|name| in_topic_unit(name, broker.get(name)?.value.as_ref()?));
+            *value = found.unwrap_or_else(|| value.clone());
+        }
+        retention
     }
 
     /// Applies a change that was made on `resource`, where the key had the config `changed`. `config` is the topic's.
@@ -89,7 +120,7 @@ impl Retention {
             ),
             (gains(UNCLEAN, "true"), "A replica that lacks records may be elected, which loses them."),
             (
-                gains(REMOTE_DELETE, "true"),
+                gains(REMOTE_DELETE, "true") || (before.has(REMOTE, "true") && !self.has(REMOTE, "true")),
                 "Turning tiered storage off deletes the records in remote storage.",
             ),
         ];
@@ -114,12 +145,17 @@ impl Retention {
 fn inherited(key: &str, config: Option<&Config>) -> Option<String> {
     let Some((name, value)) = config?.inherited.as_ref() else {
         // No broker key stands behind these, and their defaults delete nothing.
-        return [PRESSURE_TIME, REMOTE_DELETE].contains(&key).then(String::new);
+        return [PRESSURE_TIME, REMOTE, REMOTE_DELETE].contains(&key).then(String::new);
     };
-    let unit_ms = match name.as_str() {
-        "log.retention.hours" => 3_600_000,
-        "log.retention.minutes" => 60_000,
-        _ => return Some(value.clone()),
+    in_topic_unit(name, value)
+}
+
+/// The value of the broker key `name`, in the unit of the topic key that it stands behind.
+fn in_topic_unit(name: &str, value: &str) -> Option<String> {
+    let unit_ms = match name {
+        HOURS => 3_600_000,
+        MINUTES => 60_000,
+        _ => return Some(value.to_owned()),
     };
     Some(value.parse::<i64>().ok()?.saturating_mul(unit_ms).to_string())
 }
@@ -185,6 +221,18 @@ mod tests {
             effect("compact,delete", &topic, POLICY, &ConfigChange::Subtract("delete".to_owned())),
             None
         );
+    }
+
+    #[test]
+    fn leaving_tiered_storage_deletes_more() {
+        let configs = [REMOTE, REMOTE_DELETE].map(|key| (key.to_owned(), config("true", ConfigSource::Own)));
+        let (configs, topic) = (BTreeMap::from(configs), Resource::Topic("t".to_owned()));
+        for change in [set("false"), ConfigChange::Unset] {
+            let mut after = Retention::new(&configs);
+            after.apply(REMOTE, &change, (&topic, configs.get(REMOTE)), configs.get(REMOTE));
+            let warnings = after.compared_to(&Retention::new(&configs)).unwrap().warnings;
+            assert_eq!(warnings, ["Turning tiered storage off deletes the records in remote storage."]);
+        }
     }
 
     #[test]

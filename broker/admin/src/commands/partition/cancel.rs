@@ -8,7 +8,7 @@ use wire::ids::{BrokerId, TopicPartition};
 
 use crate::client::{Admin, Moves};
 use crate::commands::arguments;
-use crate::terminal::{Failures, Output};
+use crate::terminal::{Failures, Output, list};
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("subject").required(true))]
@@ -36,6 +36,16 @@ impl Cancel {
         failures.extend(idle.iter().map(|name| (name, "no move of it is known")));
         if self.all || !idle.is_empty() {
             failures.extend(moves.gaps.iter().map(|(broker, error)| (format!("broker {broker}"), error)));
+        }
+        if !moves.down.is_empty() && (self.all || !idle.is_empty()) {
+            eprintln!("Broker {} is down, so its moves between directories are unknown.", list(&moves.down));
+        }
+
+        let reassigned = moves.reassignments.iter().filter(|(name, _)| chosen.contains(name));
+        for (name, result) in admin.check_cancellations(reassigned).await {
+            if failures.check(&name, result).is_none() {
+                chosen.remove(&name);
+            }
         }
         if !self.dry_run {
             cancel(admin, &moves, &mut chosen, &mut failures).await;

@@ -40,6 +40,9 @@ pub(super) async fn run(admin: &Admin, output: Output) -> anyhow::Result<()> {
         Table::new(["PARTITION", "NEW REPLICAS", "LEAVES", "TO BROKER", "DIRECTORY", "COPIED"], cells),
     )?;
 
+    if !moves.down.is_empty() {
+        eprintln!("Broker {} is down, so its moves between directories are unknown.", list(&moves.down));
+    }
     let mut failures = Failures::default();
     failures.extend(moves.gaps.iter().map(|(broker, error)| (format!("broker {broker}"), error)));
     failures.finish()

@@ -12,7 +12,7 @@ use wire::ids::{BrokerId, TopicPartition};
 use crate::client::{Admin, only};
 use crate::commands::arguments::{self, Replicas};
 use crate::commands::ids;
-use crate::terminal::{Consent, Failures, Output, Progress, Table, bytes, count, list, printable};
+use crate::terminal::{Consent, Failures, Output, Progress, Table, bytes, count, duration, list, printable};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -31,6 +31,9 @@ pub struct Move {
     /// Show the progress until the moves have completed. They go on if this is interrupted.
     #[arg(long)]
     wait: bool,
+    /// Stop waiting after this time without progress.
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = units::duration, requires = "wait")]
+    stall_timeout: Duration,
     #[command(flatten)]
     consent: Consent,
 }
@@ -83,7 +86,7 @@ impl Move {
         }
         if !started.is_empty() && self.wait {
             let steps: Vec<_> = steps.iter().filter(|step| started.contains(&step.name)).collect();
-            let moved = wait(admin, &steps, &directories, &mut failures).await?;
+            let moved = wait(admin, &steps, &directories, self.stall_timeout, &mut failures).await?;
             text = format!("Moved {}.", count(moved, "partition"));
         }
 
@@ -212,22 +215,12 @@ async fn wait(
     admin: &Admin,
     steps: &[&Step],
     directories: &BTreeMap<BrokerId, String>,
+    stall_timeout: Duration,
     failures: &mut Failures,
 ) -> anyhow::Result<usize> {
     let names: BTreeSet<_> = steps.iter().map(|step| step.name.clone()).collect();
-    let mut progress = Progress::default();
-    loop {
-        let moves = admin.moves().await?;
-        let moving = names.iter().filter(|name| moves.includes(name)).count();
-        if moving == 0 {
-            break;
-        }
-        let copies = || moves.copies.iter().filter(|copy| names.contains(&copy.partition));
-        let copied = bytes(copies().map(|copy| copy.copied_bytes).sum());
-        let total = bytes(copies().map(|copy| copy.total_bytes).sum());
-        progress.show(&format!("Moving {}: {copied} of {total}", count(moving, "partition")));
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    let targets = steps.iter().flat_map(|step| step.to.iter().copied()).collect();
+    until_ended(admin, &names, &targets, stall_timeout).await?;
 
     // Brokers learn of the completion after the controller.
     let names = Vec::from_iter(names);
@@ -238,6 +231,48 @@ async fn wait(
             failures.extend(astray.iter().map(|name| (name, "the move was cancelled or changed")));
             return Ok(steps.len() - astray.len());
         }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Shows the progress until none of the partitions is moving. `targets` are the brokers that they go to.
+async fn until_ended(
+    admin: &Admin,
+    names: &BTreeSet<TopicPartition>,
+    targets: &BTreeSet<BrokerId>,
+    stall_timeout: Duration,
+) -> anyhow::Result<()> {
+    let mut progress = Progress::default();
+    let (mut last, mut progressed_at) = (None, Instant::now());
+    loop {
+        let moves = admin.moves().await?;
+        let moving = names.iter().filter(|name| moves.includes(name)).count();
+        if moving == 0 {
+            return Ok(());
+        }
+
+        let copies = || moves.copies.iter().filter(|copy| names.contains(&copy.partition));
+        let copied_bytes = copies().map(|copy| copy.copied_bytes).sum();
+        let total = bytes(copies().map(|copy| copy.total_bytes).sum());
+        let down = list(moves.down.iter().filter(|broker| targets.contains(broker)));
+        let cause = if moves.down.iter().any(|broker| targets.contains(broker)) {
+            format!("; broker {down} is down")
+        } else {
+            String::new()
+        };
+        if last.replace((moving, copied_bytes)) != Some((moving, copied_bytes)) {
+            progressed_at = Instant::now();
+        }
+        ensure!(
+            progressed_at.elapsed() <= stall_timeout,
+            "the moves have made no progress for {}{cause}. They go on; `plimsoll partition cancel` ends them",
+            duration(stall_timeout)
+        );
+        progress.show(&format!(
+            "Moving {}: {} of {total}{cause}",
+            count(moving, "partition"),
+            bytes(copied_bytes)
+        ));
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

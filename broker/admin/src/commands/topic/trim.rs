@@ -17,23 +17,23 @@ use crate::terminal::{Consent, Failures, Output, count, printable};
 const POLICY: &str = "cleanup.policy";
 
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("limit").required(true))]
+#[command(group = ArgGroup::new("limit").required(true).multiple(true))]
 pub struct Trim {
     /// The topic.
     #[arg(value_parser = arguments::topic)]
     topic: String,
     /// Delete the records before an offset, an age such as 2h, a UTC time such as 2030-01-31T18:00:00Z, or end.
-    #[arg(long, group = "limit", value_name = "POSITION")]
+    #[arg(long, group = "limit", value_name = "POSITION", conflicts_with_all = ["offsets", "consumed", "group"])]
     before: Option<Position>,
     /// Delete the records before an offset in each of these partitions, such as 0=1200,1=1180.
     #[arg(long, group = "limit", value_name = "PARTITION=OFFSET", value_delimiter = ',')]
     #[arg(value_parser = arguments::partition_offset, conflicts_with = "partition")]
     offsets: Vec<(i32, i64)>,
-    /// Delete the records that every group of the topic has read.
+    /// Delete the records that every group of the topic has read. With --offsets, at most those.
     #[arg(long, group = "limit")]
     consumed: bool,
     /// Count only this group for --consumed. May be repeated.
-    #[arg(long, conflicts_with_all = ["before", "offsets"])]
+    #[arg(long, requires = "consumed")]
     group: Vec<String>,
     /// Trim only these partitions, separated by commas.
     #[arg(short, long, value_name = "N", value_delimiter = ',', value_parser = arguments::index)]
@@ -68,15 +68,16 @@ impl Trim {
         let mut unknown = Failures::default();
         let readers = Readers::gather(admin, &mut unknown).await;
         let bounds = failures.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
-        let limits = match self.before {
+        let named = self.offsets.iter().map(|(index, at)| (TopicPartition::new(&self.topic, *index), *at));
+        let mut limits = match self.before {
             Some(position) => failures.keep("", position.offsets(admin, &bounds).await),
-            None if self.consumed => self.consumed_offsets(&bounds, &readers, &unknown)?,
-            None => self
-                .offsets
-                .iter()
-                .map(|(index, at)| (TopicPartition::new(&self.topic, *index), *at))
-                .collect(),
+            None => named.collect(),
         };
+        if self.consumed {
+            for (name, consumed) in self.consumed_offsets(&bounds, &readers, &unknown)? {
+                limits.entry(name).and_modify(|limit| *limit = consumed.min(*limit)).or_insert(consumed);
+            }
+        }
         let deleted = deleted_ranges(&bounds, &limits)?;
 
         let loss = Loss::new(&deleted, &readers, &unknown);
@@ -89,6 +90,12 @@ impl Trim {
         output.text(&report.loss);
         let mut text = String::new();
         if self.consent.confirm(&format!("Delete {} of {}?", report.loss.records(), self.topic)).await? {
+            // DeleteRecords names the topic, which may have been replaced while the question was open.
+            ensure!(
+                super::find(admin, &self.topic).await?.id == topic.id,
+                "nothing was deleted: topic {} was deleted and created again",
+                self.topic
+            );
             let offsets = deleted.into_iter().map(|(name, range)| (name, range.end)).collect();
             for (name, start_offset) in failures.keep("", admin.delete_records(&offsets).await) {
                 report.trimmed.push(Trimmed { partition: name.partition, start_offset });
