@@ -37,7 +37,8 @@ mod tests {
 
     #[tokio::test]
     async fn polls_are_linear_in_the_number_of_futures() {
-        let (polls, lock) = (&Cell::new(0), &tokio::sync::RwLock::new(()));
+        let polls = &Cell::new(0);
+        let lock = &tokio::sync::RwLock::new(());
         let counted = |number| {
             let mut read = Box::pin(lock.read());
             poll_fn(move |context| {

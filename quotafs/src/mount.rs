@@ -69,7 +69,8 @@ impl Mount {
         let session = session.spawn()?;
         kernel.connect(session.notifier());
         faults.on_change({
-            let (kernel, volume) = (kernel.clone(), volume.clone());
+            let kernel = kernel.clone();
+            let volume = volume.clone();
             move |wants_past| {
                 volume.keep_past(wants_past);
                 kernel.forget_all();

@@ -105,7 +105,8 @@ impl Builder {
         let parent = self.parent.unwrap_or_else(std::env::temp_dir);
         let directory = tempfile::Builder::new().prefix("quotafs-").tempdir_in(parent);
         let directory = directory.map_err(failed("create a temporary directory"))?;
-        let (backing, mountpoint) = (directory.path().join("backing"), directory.path().join("mount"));
+        let backing = directory.path().join("backing");
+        let mountpoint = directory.path().join("mount");
         for path in [&backing, &mountpoint] {
             std::fs::create_dir(path).map_err(failed("create a temporary directory"))?;
         }

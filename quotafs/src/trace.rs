@@ -144,7 +144,8 @@ impl Observers {
 
     /// Announce an operation. Returns the faults that the observers inject.
     pub(crate) fn begin(&self, call: &Call, subject: &dyn Subject) -> (Observation, Vec<(Effect, When)>) {
-        let (mut observation, mut faults) = (Observation::default(), Vec::new());
+        let mut observation = Observation::default();
+        let mut faults = Vec::new();
         for observer in self.0.all.read().iter().filter(|observer| observer.wants(call)) {
             let mut traced = Traced::new(call, subject);
             faults.extend(observer.before(&mut traced, subject));
@@ -164,8 +165,8 @@ impl Observation {
     /// Report the result: the bytes transferred, if any, or the error.
     pub(crate) fn end(self, result: Result<Option<u64>, Errno>) {
         for (observer, traced) in self.0 {
-            let (bytes, error) =
-                (result.ok().flatten(), result.err().map(|errno| ErrorNumber(errno).to_string()));
+            let bytes = result.ok().flatten();
+            let error = result.err().map(|errno| ErrorNumber(errno).to_string());
             observer.after(Traced { bytes, error, ..traced });
         }
     }

@@ -18,8 +18,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let versions = |line: &str| {
         let fields: Vec<_> = line.split(' ').collect();
         let number = |field: usize| fields[field].parse::<u8>().unwrap();
-        let (is_request, key, frame) =
-            (fields[0] == "request", number(1), BASE64_STANDARD.decode(fields[4]).unwrap());
+        let is_request = fields[0] == "request";
+        let key = number(1);
+        let frame = BASE64_STANDARD.decode(fields[4]).unwrap();
         (number(2)..=number(3)).map(move |version| [&[is_request.into(), key, version], &frame[..]].concat())
     };
     RECORDED.lines().flat_map(versions).collect()
@@ -28,8 +29,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
 /// Decodes a message, which must then survive encoding and decoding again.
 pub fn run(input: &[u8]) {
     let [is_request, key, version, frame @ ..] = input else { return };
-    let (is_request, version, frame) =
-        (is_request & 1 == 1, i16::from(*version), Bytes::copy_from_slice(frame));
+    let is_request = is_request & 1 == 1;
+    let version = i16::from(*version);
+    let frame = Bytes::copy_from_slice(frame);
     // The broker's own definitions take the place of kafka-protocol's.
     use wire::messages::streams::*;
     use wire::messages::*;

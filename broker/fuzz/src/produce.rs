@@ -25,11 +25,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
 /// A batch that is accepted must read back with consecutive offsets and its largest timestamp.
 pub fn run(input: &[u8]) {
     let Some(((key, value), input)) = super::choose(&CONFIGS, input) else { return };
-    let (scratch, mut config) = (super::scratch(), LogConfig::default());
+    let scratch = super::scratch();
+    let mut config = LogConfig::default();
     assert!(config.set(key, value).unwrap());
     let mut log =
         Log::create(&scratch.path().join("t-0"), TopicId::random(), Offset(0), config, NOW_MS).unwrap();
-    let (sent, reader) = (batches::sealed(input), log.reader());
+    let sent = batches::sealed(input);
+    let reader = log.reader();
     if log.append_leader(sent.clone(), LeaderEpoch(0), Origin::Client, NOW_MS).is_err() {
         return assert_eq!(reader.size_bytes(), 0);
     }

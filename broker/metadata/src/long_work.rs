@@ -51,7 +51,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn other_tasks_run_during_long_work_on_the_only_worker_thread() {
-        let (mut image, topic_id) = (MetadataImage::default(), TopicId::random());
+        let mut image = MetadataImage::default();
+        let topic_id = TopicId::random();
         image.apply(TopicRecord { name: "t".into(), topic_id }.into());
         for partition_id in (0..).take(LONG_PARTITIONS) {
             image.apply(PartitionRecord { topic_id, partition_id, ..Default::default() }.into());

@@ -77,7 +77,8 @@ impl DirectoryLevels {
 
     /// The level of the directory in which a broker would create a replica.
     pub(crate) fn best_of(image: &MetadataImage, broker: &BrokerImage) -> Level {
-        let (levels, cordoned) = (Self::of(image, broker.id), broker.cordoned.as_deref().unwrap_or_default());
+        let levels = Self::of(image, broker.id);
+        let cordoned = broker.cordoned.as_deref().unwrap_or_default();
         let open = broker.directories.iter().filter(|directory| !cordoned.contains(directory));
         open.map(|directory| levels.0.get(directory).copied().unwrap_or_default()).min().unwrap_or_default()
     }
@@ -145,14 +146,17 @@ mod tests {
     use super::*;
 
     fn image(name: &str, value: String) -> MetadataImage {
-        let (mut image, name, value) = (MetadataImage::default(), name.to_owned(), Some(value));
+        let mut image = MetadataImage::default();
+        let name = name.to_owned();
+        let value = Some(value);
         image.apply(ConfigRecord { resource_type: 4, resource_name: "1".to_owned(), name, value }.into());
         image
     }
 
     #[test]
     fn published_values_are_read_back_and_malformed_ones_are_skipped() {
-        let (one, directory) = (BrokerId(1), DirectoryId::random());
+        let one = BrokerId(1);
+        let directory = DirectoryId::random();
         let levels = DirectoryLevels([(directory, Level::High), (DirectoryId::random(), Level::Low)].into());
         let published = image(DirectoryLevels::KEY, format!("{levels},x:low,{directory}:newer,"));
         assert_eq!(DirectoryLevels::of(&published, one), levels);

@@ -39,7 +39,8 @@ pub(super) fn describe(
     request: &DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
     let view = View { node_id, image, levels: Levels::of(file, image, Some(node_id)), request };
-    let (mut topics, mut extra) = (HashSet::new(), 0);
+    let mut topics = HashSet::new();
+    let mut extra = 0;
     let results = request.resources.iter().map(|resource| {
         let described = view.resource(resource, || {
             let is_topic =

@@ -84,6 +84,8 @@ fn print(out: &mut impl Write, report: &CheckReport) -> std::io::Result<()> {
             writeln!(out, ": {}", finding.reason)?;
         }
     }
-    let (partitions, size, errors) = (report.partitions, bytes(report.bytes), report.damage.len());
+    let partitions = report.partitions;
+    let size = bytes(report.bytes);
+    let errors = report.damage.len();
     writeln!(out, "partitions checked: {partitions} ({size}), errors: {errors}")
 }

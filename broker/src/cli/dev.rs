@@ -134,7 +134,8 @@ fn advertised_address(text: &str) -> anyhow::Result<(String, u16)> {
 /// Refuses a directory whose metadata is lost, unless a new quorum is forced. Intact metadata is never
 /// replaced, since the flag is easily repeated from the shell's history.
 fn check_metadata(directory: &Path, is_forced: bool) -> anyhow::Result<()> {
-    let (directories, metadata) = ([directory.to_owned()], directory.join(QUORUM_DIRECTORY));
+    let directories = [directory.to_owned()];
+    let metadata = directory.join(QUORUM_DIRECTORY);
     match lost_metadata(&directories, &metadata)? {
         Some(loss) if !is_forced => bail!("{loss}. {RECOVERY_ADVICE}"),
         _ if !is_forced => Ok(()),

@@ -61,7 +61,8 @@ pub(super) fn describe(directories: &[DirectoryPressure]) -> String {
             let _ = writeln!(text, "{:<10} {growth:>13} {:>13}    topic {}", "", "", growing.topic);
         }
         if !directory.incoming.is_empty() {
-            let (reserved, incoming) = (bytes(directory.reserved_bytes), directory.incoming.join(", "));
+            let reserved = bytes(directory.reserved_bytes);
+            let incoming = directory.incoming.join(", ");
             let _ = writeln!(text, "{:<38}    {reserved} reserved for {incoming}", "");
         }
     }

@@ -395,7 +395,8 @@ mod tests {
     fn a_controller_is_told_who_founds_its_quorum() {
         let folder = tempfile::tempdir().unwrap();
         format(folder.path(), "", &["--standalone"]).unwrap();
-        let (listener, host) = ("CONTROLLER".to_owned(), "127.0.0.1".to_owned());
+        let listener = "CONTROLLER".to_owned();
+        let host = "127.0.0.1".to_owned();
         let alone = Voter { directory: directory(folder.path()), listener, host, port: 9093 };
         assert_eq!(recorded(folder.path()), Some([(BrokerId(1), alone)].into()));
 

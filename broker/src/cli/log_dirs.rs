@@ -145,8 +145,11 @@ fn described(report: &Report, pressure: &PressureReport) -> String {
     );
     for directory in &report.directories {
         let Directory { state, total_bytes, usable_bytes, replicas, records_bytes, path, .. } = directory;
-        let (size, free, records) = (bytes(*total_bytes), bytes(*usable_bytes), bytes(*records_bytes));
-        let (path, cordoned) = (path.display(), if directory.cordoned { " (cordoned)" } else { "" });
+        let size = bytes(*total_bytes);
+        let free = bytes(*usable_bytes);
+        let records = bytes(*records_bytes);
+        let path = path.display();
+        let cordoned = if directory.cordoned { " (cordoned)" } else { "" };
         let _ =
             writeln!(text, "{state:<10} {size:>10} {free:>10} {replicas:>8} {records:>10}  {path}{cordoned}");
     }

@@ -200,7 +200,8 @@ fn raise_file_limit() {
 /// Runs a node until the process is asked to end, and others can do without it. Asked once more it stops
 /// anyway, and asked again while it stops, the process ends at once.
 async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow::Result<()> {
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let mut asked_to_end = async move || {
         tokio::select! {
             _ = interrupt.recv() => {}

@@ -7,7 +7,8 @@ use crate::api::broker::log_dirs::Removal;
 
 /// Confirms each partition's removal in turn, up to the first that fails.
 pub(super) async fn confirm(client: &Client, partitions: &[String], json: bool) -> anyhow::Result<()> {
-    let (mut removals, mut result) = (Vec::new(), Ok(()));
+    let mut removals = Vec::new();
+    let mut result = Ok(());
     for partition in partitions {
         match Removal::confirm(client, partition).await {
             Ok(removal) => removals.push(removal),

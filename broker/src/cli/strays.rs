@@ -69,7 +69,8 @@ pub(super) fn describe(strays: &[StrayLog], connection: &str) -> String {
             .to_owned();
     // Writing to a String cannot fail.
     for stray in strays {
-        let (size, path) = (bytes(stray.size_bytes), quote(&stray.path.to_string_lossy()));
+        let size = bytes(stray.size_bytes);
+        let path = quote(&stray.path.to_string_lossy());
         let _ = writeln!(text, "  {}-{}, {size}. To adopt its topic:", stray.topic, stray.partition);
         let _ = writeln!(text, "    plimsoll log-dirs {connection} --adopt-stray {path}");
     }

@@ -75,7 +75,8 @@ impl Loaded {
         let text = str::from_utf8(content).unwrap_or_default();
         let unescaped: BTreeSet<char> = text.chars().filter(|letter| !letter.is_ascii()).collect();
         for entry in wire::properties::entries(content) {
-            let (key, line) = (entry.key, entry.line);
+            let key = entry.key;
+            let line = entry.line;
             if entry.has_bad_escape {
                 let cause =
                     format!("line {line} has \\u without four hexadecimal digits; write a backslash as \\\\");
@@ -141,7 +142,8 @@ mod tests {
     #[test]
     fn a_directory_that_kafka_created_from_utf8_is_found() {
         let home = tempfile::tempdir().unwrap();
-        let (file, root) = (home.path().join("server.properties"), home.path().display());
+        let file = home.path().join("server.properties");
+        let root = home.path().display();
         std::fs::write(&file, format!("log.dirs={root}/zürich, {root}/genève")).unwrap();
         std::fs::create_dir(home.path().join("zÃ¼rich")).unwrap();
         assert_eq!(load(&file, &[]).unwrap()["log.dirs"], format!("{root}/zÃ¼rich,{root}/genève"));
@@ -150,7 +152,8 @@ mod tests {
     #[test]
     fn each_of_kafkas_providers_is_resolved() {
         let home = tempfile::tempdir().unwrap();
-        let (file, root) = (home.path().join("server.properties"), home.path().display());
+        let file = home.path().join("server.properties");
+        let root = home.path().display();
         std::fs::write(home.path().join("site"), "zone = a\r\n").unwrap();
         std::fs::write(home.path().join("password"), "s3cret\n").unwrap();
         let text = format!(

@@ -87,11 +87,13 @@ fn check_timeouts(
     session_ms: i32,
     heartbeat_ms: i32,
 ) -> Result<(), ConfigError> {
-    let (session_key, heartbeat_key) =
-        (format!("{protocol}.session.timeout.ms"), format!("{protocol}.heartbeat.interval.ms"));
+    let session_key = format!("{protocol}.session.timeout.ms");
+    let heartbeat_key = format!("{protocol}.heartbeat.interval.ms");
     let number = |key: &String| own.get(key).and_then(|value| value.trim().parse::<i32>().ok());
-    let (session, heartbeat) = (number(&session_key), number(&heartbeat_key));
-    let (session_ms, heartbeat_ms) = (session.unwrap_or(session_ms), heartbeat.unwrap_or(heartbeat_ms));
+    let session = number(&session_key);
+    let heartbeat = number(&heartbeat_key);
+    let session_ms = session.unwrap_or(session_ms);
+    let heartbeat_ms = heartbeat.unwrap_or(heartbeat_ms);
     if session.or(heartbeat).is_some() && session_ms <= heartbeat_ms {
         let allowed = format!("it must be greater than {heartbeat_key}, which is {heartbeat_ms}");
         return Err(ConfigError::new(&session_key, &session_ms.to_string(), allowed));

@@ -73,7 +73,8 @@ impl NodeConfig {
     /// When one is missing or contradicts another.
     pub fn read(config: &BrokerConfig) -> Result<Self, ConfigError> {
         let has_role = |role: &str| config.process_roles.iter().any(|given| given == role);
-        let (is_broker, is_controller) = (has_role("broker"), has_role("controller"));
+        let is_broker = has_role("broker");
+        let is_controller = has_role("controller");
         let controller_names = &config.controller_listener_names;
         if controller_names.is_empty() {
             let allowed = "the name of the controller listener is expected";

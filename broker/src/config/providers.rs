@@ -17,7 +17,8 @@ static VARIABLE: LazyLock<Regex> =
 /// error, because its text would otherwise serve as a password.
 pub(super) fn resolve(properties: &Properties, key: &str, value: &str) -> Result<Option<String>, String> {
     let names = properties.get("config.providers").map_or("", String::as_str);
-    let (mut text, mut copied) = (String::new(), 0);
+    let mut text = String::new();
+    let mut copied = 0;
     for found in VARIABLE.captures_iter(value) {
         let part = |group| found.get(group).map_or("", |part| part.as_str());
         let Some(whole) = found.get(0).filter(|_| items(names).any(|name| name == part(1))) else { continue };

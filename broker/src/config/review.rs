@@ -136,7 +136,8 @@ impl Review<'_> {
     }
 
     fn check_identity(&mut self) {
-        let (properties, unreadable) = (&self.loaded.properties, &self.loaded.unreadable);
+        let properties = &self.loaded.properties;
+        let unreadable = &self.loaded.unreadable;
         if self.is_zookeeper_mode() {
             let message = "zookeeper.connect is set and process.roles is not, so this broker runs in ZooKeeper \
                            mode. Migrate the cluster to KRaft with Kafka 3.9 first";

@@ -147,7 +147,8 @@ mod tests {
 
     #[test]
     fn an_unimplemented_key_is_one_of_kafkas_and_has_one_class() {
-        let (keys, mut seen) = (kafkas_keys(), BTreeSet::new());
+        let keys = kafkas_keys();
+        let mut seen = BTreeSet::new();
         for name in unimplemented() {
             assert!(keys.contains_key(name) && seen.insert(name), "{name}");
             assert!(!security::sasl::reads_key(name), "{name}");

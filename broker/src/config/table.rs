@@ -66,7 +66,9 @@ pub(super) fn read<T: Value>(
 pub(super) const fn concat<const N: usize>(tables: &[&[Key]]) -> [Key; N] {
     let unset =
         Key { name: "", kind: Kind::Text, default: None, update: Update::ReadOnly, documentation: "" };
-    let (mut keys, mut filled, mut table) = ([unset; N], 0, 0);
+    let mut keys = [unset; N];
+    let mut filled = 0;
+    let mut table = 0;
     while table < tables.len() {
         let mut row = 0;
         while row < tables[table].len() {

@@ -41,8 +41,10 @@ pub(super) async fn load(
     replica: &Partition,
     clock: Clock,
 ) -> Result<(), LoadError> {
-    let (log, began) = (replica.log(), Instant::now());
-    let (mut next, end) = (log.start_offset(), log.end_offset());
+    let log = replica.log();
+    let began = Instant::now();
+    let mut next = log.start_offset();
+    let end = log.end_offset();
     machine.set_wall_offset(clock.wall_offset());
     while next < end {
         let from = next;

@@ -37,7 +37,8 @@ pub(super) async fn end_transactions(
     let mut endings = FuturesUnordered::new();
     loop {
         for ending in shard.with(|transactions, _| transactions.take_endings()) {
-            let (peers, metadata) = (&peers, &metadata);
+            let peers = &peers;
+            let metadata = &metadata;
             endings.push(async move {
                 mark(&ending, epoch, peers, metadata).await;
                 ending

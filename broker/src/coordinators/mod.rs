@@ -108,18 +108,21 @@ impl Coordinators {
         let transaction_config = Arc::new(config.transactions.clone());
         let features = metadata.clone();
         let version = TransactionVersion::new(move || features.borrow().image.feature("transaction.version"));
-        let (markers_peers, markers_metadata) = (Arc::clone(&peers), metadata.clone());
+        let markers_peers = Arc::clone(&peers);
+        let markers_metadata = metadata.clone();
         let transactions = Shards::new(
             TRANSACTIONS_TOPIC,
             Arc::clone(replicas),
             metadata.clone(),
             move |_| Transactions::new(Arc::clone(&transaction_config)).following(version.clone()),
             Box::new(move |led| {
-                let (peers, metadata) = (Arc::clone(&markers_peers), markers_metadata.clone());
+                let peers = Arc::clone(&markers_peers);
+                let metadata = markers_metadata.clone();
                 markers::end_transactions(led.shard, led.epoch, peers, metadata).boxed()
             }),
         );
-        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let tasks = TaskTracker::new();
+        let stop = CancellationToken::new();
         tasks.spawn(Arc::clone(&groups).run(stop.clone()));
         tasks.spawn(Arc::clone(&transactions).run(stop.clone()));
         tasks.spawn(Arc::clone(&share_states).run(stop.clone()));

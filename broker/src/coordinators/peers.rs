@@ -67,7 +67,8 @@ pub(super) struct Peers {
 
 impl Peers {
     pub(super) fn new(me: BrokerId, listener: String, lifecycle: &Lifecycle) -> Self {
-        let (connector, metadata) = (lifecycle.to_brokers(), lifecycle.metadata());
+        let connector = lifecycle.to_brokers();
+        let metadata = lifecycle.metadata();
         Self {
             listener,
             connector,

@@ -59,7 +59,8 @@ impl<M: CoordinatorShard> Shards<M> {
         make: impl Fn(Millis) -> M + Send + Sync + 'static,
         background_tasks: BackgroundTasks<M>,
     ) -> Arc<Self> {
-        let (clock, states) = (Clock::start(), RwLock::default());
+        let clock = Clock::start();
+        let states = RwLock::default();
         Arc::new(Self { topic, clock, replicas, metadata, make: Box::new(make), background_tasks, states })
     }
 
@@ -97,7 +98,8 @@ impl<M: CoordinatorShard> Shards<M> {
         let (partition, action, error) = failures.iter().min()?;
         let others =
             if failures.len() > 1 { format!(" and {} more", failures.len() - 1) } else { String::new() };
-        let (broker, topic) = (self.replicas.node_id(), self.topic);
+        let broker = self.replicas.node_id();
+        let topic = self.topic;
         Some(format!("broker {broker}'s coordinator cannot {action} {topic}-{partition}{others}: {error}"))
     }
 
@@ -127,7 +129,8 @@ impl<M: CoordinatorShard> Shards<M> {
 
     /// Follows the metadata: this broker coordinates what it leads.
     pub(super) async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let (tasks, mut metadata) = (TaskTracker::new(), self.metadata.clone());
+        let tasks = TaskTracker::new();
+        let mut metadata = self.metadata.clone();
         let mut tenders = BTreeMap::<i32, watch::Sender<Option<LeaderEpoch>>>::new();
         loop {
             let led = self.led(&metadata.borrow_and_update().image);

@@ -73,9 +73,12 @@ impl TopicCreator {
         if topics.is_empty() {
             return Vec::new();
         }
-        let (now, mut attempts) = (Instant::now(), self.attempts.lock());
+        let now = Instant::now();
+        let mut attempts = self.attempts.lock();
         attempts.retain(|_, attempt| attempt.retry_at + TIMEOUT > now);
-        let (mut due, mut partitions, mut failures) = (Vec::new(), 0, Vec::new());
+        let mut due = Vec::new();
+        let mut partitions = 0;
+        let mut failures = Vec::new();
         for topic in topics {
             let known = attempts.get(&topic.name);
             let failure = known.and_then(|attempt| attempt.failure.clone());

@@ -57,7 +57,8 @@ impl Topics for LiveTopics {
     }
 
     fn protocol_settings(&self, group_id: &str) -> ProtocolSettings {
-        let (image, config) = (&self.metadata.borrow().image, &self.config);
+        let image = &self.metadata.borrow().image;
+        let config = &self.config;
         let own = GroupOverrides::new(image, group_id, self.me);
         let mut settings = ProtocolSettings::default();
         settings.has_first_release_brokers = image.brokers().any(is_of_first_release);

@@ -33,8 +33,8 @@ impl TokenOperation {
         if owner.kind.contains(':') || renewers.iter().any(|renewer| &*renewer.kind != "User") {
             return Err(ResponseError::InvalidPrincipalType);
         }
-        let (owner, renewers) =
-            (owner.to_string(), Vec::from_iter(renewers.iter().map(Principal::to_string)));
+        let owner = owner.to_string();
+        let renewers = Vec::from_iter(renewers.iter().map(Principal::to_string));
         if owner.len() + renewers.iter().map(String::len).sum::<usize>() > PRINCIPALS_BYTES_MAX {
             return Err(ResponseError::InvalidRequest);
         }

@@ -102,7 +102,8 @@ impl MetadataFetcher {
     /// Runs until dropped.
     pub(super) async fn run(mut self) {
         let mut others = BTreeSet::new();
-        let (mut next, mut anchor) = (None, None);
+        let mut next = None;
+        let mut anchor = None;
         // Each is said once, not at every one of many attempts.
         let mut said = BTreeSet::new();
         loop {
@@ -201,8 +202,8 @@ impl MetadataFetcher {
                 return Err(FetchError::OtherHistory);
             }
         } else {
-            let (records, committed) =
-                (partition.records.take().unwrap_or_default(), Offset(partition.high_watermark));
+            let records = partition.records.take().unwrap_or_default();
+            let committed = Offset(partition.high_watermark);
             self.take(records.clone(), committed)?;
             *anchor = Anchor::last_in(records, from, committed).or(*anchor);
         }

@@ -63,7 +63,8 @@ impl Placed {
 
 /// Whether a replica is on an active broker, in a directory that takes producers' records.
 pub(crate) fn is_healthy(image: &MetadataImage, partition: &PartitionImage, replica: BrokerId) -> bool {
-    let (broker, directory) = (image.broker(replica), partition.directory_of(replica));
+    let broker = image.broker(replica);
+    let directory = partition.directory_of(replica);
     broker.zip(directory).is_some_and(|(broker, directory)| {
         broker.is_active() && broker.has_directory(directory) && !directory.is_reserve()
     })

@@ -124,7 +124,8 @@ impl Registrar {
 
     /// Runs until the controller lets the broker go.
     pub(super) async fn run(mut self, stop: CancellationToken) {
-        let (mut refused, mut backoff) = (None, Backoff::default());
+        let mut refused = None;
+        let mut backoff = Backoff::default();
         while self.state() != State::Left {
             let asked = self.report().await.inspect(|()| backoff.reset());
             let pause = match asked {
@@ -244,7 +245,8 @@ impl Registrar {
         }
         let reserves = filled.iter().map(|id| id.reserve());
         self.register(&self.registered.iter().copied().chain(reserves).collect()).await?;
-        let (me, image) = (self.config.node_id, Arc::clone(&self.metadata.borrow().image));
+        let me = self.config.node_id;
+        let image = Arc::clone(&self.metadata.borrow().image);
         for moves in Placed::without_successor(&image, me, &filled).chunks(Placed::REQUEST_MAX) {
             let request = Placed::request(me, self.broker_status.borrow().epoch, moves);
             // The replica manager repeats a move that is refused.

@@ -100,7 +100,8 @@ pub(super) struct RepeatFilter;
 
 impl<S: Subscriber> Layer<S> for RepeatFilter {
     fn event_enabled(&self, event: &Event<'_>, _context: Context<'_, S>) -> bool {
-        let (level, target) = (*event.metadata().level(), event.metadata().target());
+        let level = *event.metadata().level();
+        let target = event.metadata().target();
         if level > Level::INFO || [AUDIT, module_path!()].contains(&target) {
             return true;
         }
@@ -153,7 +154,8 @@ mod tests {
 
     #[test]
     fn equal_lines_are_counted_and_written_again_in_the_next_window() {
-        let (mut repeats, began) = (Repeats::default(), Instant::now());
+        let mut repeats = Repeats::default();
+        let began = Instant::now();
         assert_eq!(written(&mut repeats, [7; 500].into_iter(), false, began), EQUAL_MAX);
         assert_eq!(repeats.expire(began + WINDOW / 2), []);
         let window = Window { began, level: Level::WARN, written: EQUAL_MAX, suppressed: 490 };
@@ -163,7 +165,8 @@ mod tests {
 
     #[test]
     fn different_lines_are_limited_only_if_clients_cause_them() {
-        let (mut repeats, now) = (Repeats::default(), Instant::now());
+        let mut repeats = Repeats::default();
+        let now = Instant::now();
         assert_eq!(written(&mut repeats, 0..10_000, true, now), FROM_CLIENTS_MAX);
         assert_eq!(repeats.lines.len() as u64, FROM_CLIENTS_MAX);
         assert_eq!(written(&mut repeats, 0..10_000, false, now), 10_000);

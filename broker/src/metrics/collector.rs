@@ -50,7 +50,8 @@ struct Partitions {
 
 impl Partitions {
     fn count(broker: &Broker) -> Self {
-        let (mut counted, me) = (Self::default(), broker.node_id);
+        let mut counted = Self::default();
+        let me = broker.node_id;
         for partition in broker.image().topics().flat_map(|topic| topic.partitions.values()) {
             let is_leader = partition.leader == Some(me);
             counted.replicas += i64::from(partition.replicas.contains(&me));
@@ -103,7 +104,8 @@ struct MovementLabel {
 }
 
 fn encode_holds(encoder: &mut DescriptorEncoder<'_>, holds: &Holds) -> fmt::Result {
-    let (help, now) = ("1 for a kind of movement that is paused", SystemTime::now());
+    let help = "1 for a kind of movement that is paused";
+    let now = SystemTime::now();
     let mut family = encoder.encode_descriptor("movement_held", help, None, MetricType::Gauge)?;
     for movement in Movement::ALL {
         let label = MovementLabel { movement: movement.name() };

@@ -73,8 +73,9 @@ fn commits(groups: &Groups) -> Vec<Commits> {
 
 /// Sends one request to each leader. `clients` keeps the connections that have worked.
 async fn end_offsets(broker: &Broker, commits: &[Commits], clients: &mut HashMap<BrokerId, Client>) -> Ends {
-    let (image, mut ends, mut wanted) =
-        (broker.image(), Ends::new(), BTreeMap::<BrokerId, Wanted<'_>>::new());
+    let image = broker.image();
+    let mut ends = Ends::new();
+    let mut wanted = BTreeMap::<BrokerId, Wanted<'_>>::new();
     for (name, _) in commits.iter().flat_map(|(_, offsets)| offsets) {
         match image.topic(name.topic.as_str()).and_then(|topic| topic.partitions.get(&name.partition)?.leader)
         {

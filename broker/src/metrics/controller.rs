@@ -36,7 +36,8 @@ impl ControllerCollector {
     /// replaying old ones.
     pub(crate) async fn count_elections(self) {
         let member = self.controller.member();
-        let (mut committed, mut leadership) = (member.log().committed(), member.leadership());
+        let mut committed = member.log().committed();
+        let mut leadership = member.leadership();
         let mut previous: Option<Arc<MetadataImage>> = None;
         loop {
             let is_active = leadership.borrow_and_update().active;
@@ -57,7 +58,8 @@ impl ControllerCollector {
 
     fn encode_quorum(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let member = self.controller.member();
-        let (leadership, voters) = (member.leadership().borrow().clone(), member.voters());
+        let leadership = member.leadership().borrow().clone();
+        let voters = member.voters();
         encoder.gauge("active", "1 on the active controller", leadership.active)?;
         encoder.gauge(
             "has_leader",

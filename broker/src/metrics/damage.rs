@@ -9,8 +9,8 @@ use storage::{Damage, LogManager, PartitionLog};
 pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, logs: &LogManager) -> fmt::Result {
     let partitions = logs.partitions();
     let damaged: Vec<_> = partitions.iter().map(PartitionLog::damage).filter(|it| !it.is_empty()).collect();
-    let (ranges, offsets) =
-        (|| damaged.iter().flatten(), |it: &Damage| it.offsets.end.0 - it.offsets.start.0);
+    let ranges = || damaged.iter().flatten();
+    let offsets = |it: &Damage| it.offsets.end.0 - it.offsets.start.0;
     let unrepairable = ranges().filter(|damage| damage.is_unrepairable).map(offsets).sum();
     let replicas = (damaged.len() + logs.unopenable().len()) as i64;
     for (name, help, value) in [

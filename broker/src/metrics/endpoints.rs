@@ -65,7 +65,8 @@ impl Endpoints {
 
     pub(super) fn health(&self) -> Result<(), String> {
         let health = Arc::clone(&self.checks.lock().health);
-        let (failure, problems) = (health().err(), self.problems());
+        let failure = health().err();
+        let problems = self.problems();
         let failure = failure.filter(|failure| !problems.contains(failure));
         let reasons: Vec<_> = failure.into_iter().chain(problems).collect();
         if reasons.is_empty() { Ok(()) } else { Err(reasons.join("; ")) }
@@ -78,7 +79,8 @@ impl Endpoints {
 
     /// All metrics in the OpenMetrics text format.
     pub(super) fn scrape(&self) -> Result<String, fmt::Error> {
-        let (registries, mut text) = (self.registries.lock().clone(), String::new());
+        let registries = self.registries.lock().clone();
+        let mut text = String::new();
         registries.iter().try_for_each(|registry| encode_registry(&mut text, registry))?;
         encode_eof(&mut text).map(|()| text)
     }

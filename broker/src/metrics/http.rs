@@ -41,7 +41,8 @@ pub(crate) async fn serve_endpoints(
     endpoints: Arc<Endpoints>,
     stop: CancellationToken,
 ) {
-    let (connections, scraping) = (TaskTracker::new(), Arc::default());
+    let connections = TaskTracker::new();
+    let scraping = Arc::default();
     while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
         let Ok((stream, _)) = accepted else {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
@@ -50,7 +51,8 @@ pub(crate) async fn serve_endpoints(
         if !descriptors::may_keep(&stream, Priority::Cluster) {
             continue;
         }
-        let (endpoints, scraping) = (Arc::clone(&endpoints), Arc::clone(&scraping));
+        let endpoints = Arc::clone(&endpoints);
+        let scraping = Arc::clone(&scraping);
         let service =
             service_fn(move |request| respond(request, Arc::clone(&endpoints), Arc::clone(&scraping)));
         let connection = http1::Builder::new()

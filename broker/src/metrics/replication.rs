@@ -18,8 +18,11 @@ struct Lag {
 }
 
 pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, broker: &Broker) -> fmt::Result {
-    let (mut under_min_isr, mut at_min_isr, mut saturated) = (0, 0, 0);
-    let (mut lags, now) = (BTreeMap::<i32, Lag>::new(), Instant::now());
+    let mut under_min_isr = 0;
+    let mut at_min_isr = 0;
+    let mut saturated = 0;
+    let mut lags = BTreeMap::<i32, Lag>::new();
+    let now = Instant::now();
     for partition in broker.replicas.partitions() {
         saturated += i64::from(partition.lacks_space());
         partition.leading(|leader| {

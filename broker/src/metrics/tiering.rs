@@ -30,8 +30,8 @@ pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, broker: &Broker) -> fm
     for (name, help, value) in COUNTERS {
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
         for operation in Operation::ALL {
-            let (labels, value) =
-                ([("operation", operation.name())], value(&tiering.tier().counts(operation)));
+            let labels = [("operation", operation.name())];
+            let value = value(&tiering.tier().counts(operation));
             family
                 .encode_family(&labels)?
                 .encode_counter::<prometheus_client::encoding::NoLabelSet, _, f64>(&value, None)?;

@@ -19,7 +19,8 @@ struct Topic {
 }
 
 pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, replicas: &ReplicaManager) -> fmt::Result {
-    let (partitions, mut topics) = (replicas.partitions(), BTreeMap::<&str, Topic>::new());
+    let partitions = replicas.partitions();
+    let mut topics = BTreeMap::<&str, Topic>::new();
     for partition in &partitions {
         let topic = topics.entry(partition.name().topic.as_str()).or_insert_with(|| Topic {
             size_bytes: 0,

@@ -76,7 +76,8 @@ fn feature(name: &str, level: i16) -> Option<Finding> {
     let Some((_, levels)) = SUPPORTED_FEATURES.iter().find(|(known, _)| *known == name) else {
         return Some(Finding::blocker(name, "Plimsoll does not have this feature"));
     };
-    let (lowest, highest) = (*levels.start(), *levels.end());
+    let lowest = *levels.start();
+    let highest = *levels.end();
     if level > highest {
         return Some(Finding::blocker(
             name,
@@ -128,7 +129,8 @@ pub(crate) fn prepare_export(handover: &mut Handover) -> Vec<Finding> {
     unassign_reserves(&image, handover);
     let topics = image.configured().filter(|it| matches!(it, ConfigResource::Topic(_)));
     let remove = |resource: &ConfigResource| {
-        let (resource_type, resource_name) = (resource.kind(), resource.name());
+        let resource_type = resource.kind();
+        let resource_name = resource.name();
         let finding = Finding::note(
             format!("topic {resource_name}"),
             format!("Kafka has no {OWN_TOPIC_KEY}, so it is removed"),

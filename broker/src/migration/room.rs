@@ -37,11 +37,13 @@ pub(crate) struct Room {
 impl Room {
     /// Changes nothing. Fails if the smallest files would not fit, or a log directory is another node's.
     pub(crate) fn plan(directory: &MetadataDirectory, footprint: Footprint) -> Result<Self, MoveError> {
-        let (path, log_dirs) = (directory.quorum.clone(), directory.verified_log_dirs()?);
+        let path = directory.quorum.clone();
+        let log_dirs = directory.verified_log_dirs()?;
         let own = path.metadata().map_err(FileError::of("stat", &path))?;
         let overhead_bytes = 2 * (own.blocks() * 512).min(own.blksize());
         let mut room = Self { path, footprint, overhead_bytes, steps: Vec::new(), freed_bytes: 0 };
-        let (free_bytes, needed_bytes) = (free_bytes(&room.path), room.needed_bytes());
+        let free_bytes = free_bytes(&room.path);
+        let needed_bytes = room.needed_bytes();
         let ample_bytes = footprint.total_bytes(FILE_BYTES) + RESERVE_BYTES;
         if free_bytes >= ample_bytes {
             return Ok(room);
@@ -83,7 +85,8 @@ impl Room {
     }
 
     fn check(&self, free_bytes: u64, spare_bytes: u64) -> Result<(), MoveError> {
-        let (path, needed_bytes) = (self.path.clone(), self.needed_bytes());
+        let path = self.path.clone();
+        let needed_bytes = self.needed_bytes();
         if free_bytes + spare_bytes < needed_bytes {
             return Err(MoveError::NoRoom { path, needed_bytes, free_bytes, spare_bytes });
         }

@@ -30,7 +30,8 @@ impl MetadataDirectory {
         let listener = node.controller_listeners.first().map(|it| it.listener.clone()).unwrap_or_default();
         let voters = node.voters.iter().filter_map(|voter| {
             let (host, port) = wire::address::split(&voter.address)?;
-            let (listener, host) = (listener.clone(), host.to_owned());
+            let listener = listener.clone();
+            let host = host.to_owned();
             Some((BrokerId(voter.id), Voter { directory: Uuid::nil(), listener, host, port }))
         });
         Self {
@@ -61,7 +62,8 @@ impl MetadataDirectory {
         for path in &self.log_dirs {
             let Ok(Some(identity)) = MetaProperties::read(path) else { continue };
             if identity.cluster_id != expected {
-                let (path, found) = (path.clone(), identity.cluster_id);
+                let path = path.clone();
+                let found = identity.cluster_id;
                 return Err(MoveError::OtherCluster { path, found, expected });
             }
             self.check_node(path, &identity)?;
@@ -79,7 +81,8 @@ impl MetadataDirectory {
 
     fn check_node(&self, path: &Path, identity: &MetaProperties) -> Result<(), MoveError> {
         if identity.node_id != self.node_id {
-            let (path, found) = (path.to_owned(), identity.node_id);
+            let path = path.to_owned();
+            let found = identity.node_id;
             return Err(MoveError::OtherNode { path, found, configured: self.node_id });
         }
         Ok(())

@@ -121,7 +121,8 @@ pub(super) async fn serve<S: Service>(
         () = async { stop.cancelled().await; tokio::time::sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
     sender.close();
-    let (address, listener) = (peer.address, &peer.listener);
+    let address = peer.address;
+    let listener = &peer.listener;
     server.service.left(address);
     match served {
         Ok(()) => {}
@@ -270,7 +271,8 @@ async fn answer<S: Service>(
     context: RequestContext,
     body: Bytes,
 ) -> Result<Reply, ConnectionError> {
-    let (api_key, version) = (context.api_key, context.api_version);
+    let api_key = context.api_key;
+    let version = context.api_version;
     let served = |api: &Api| api.key == api_key && (api.versions.min..=api.versions.max).contains(&version);
     if !service.permits(&context) {
         Err(ConnectionError::Forbidden { principal: context.principal, api_key })

@@ -96,7 +96,8 @@ macro_rules! error_codes {
     (@one $response:ty { $($items:tt)* }) => {
         impl ErrorCodes for $response {
             fn each_error<'a>(&'a self, visit: &mut impl FnMut(i16, Subject<'a>)) {
-                let (response, subject) = (self, Subject::default());
+                let response = self;
+                let subject = Subject::default();
                 walk!(response subject visit; $($items)*);
             }
         }

@@ -41,7 +41,9 @@ impl SaslLogin {
         if response.error_code != 0 {
             return Err(denied(&format!("the listener offers the mechanisms {:?}", response.mechanisms)));
         }
-        let (mut exchange, mut challenge, mut lifetime_ms) = (self.client.begin(&self.host), Bytes::new(), 0);
+        let mut exchange = self.client.begin(&self.host);
+        let mut challenge = Bytes::new();
+        let mut lifetime_ms = 0;
         loop {
             let (next, token) = client_step(exchange, challenge).await.map_err(|error| denied(&error))?;
             let Some(token) = token else {

@@ -30,7 +30,9 @@ impl Peer {
 
     /// Runs the TLS handshake, if the listener has one.
     pub(super) async fn accept(&self, stream: TcpStream, max_wait: Duration) -> Option<(Transport, Session)> {
-        let (address, listener, settings) = (self.address, &self.listener, self.security.current());
+        let address = self.address;
+        let listener = &self.listener;
+        let settings = self.security.current();
         let accepted = match &settings.tls {
             None => Ok(Transport::plaintext(stream)),
             Some(tls) => {

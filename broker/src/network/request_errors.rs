@@ -41,7 +41,9 @@ impl RequestErrors {
 
     /// Counts each error of a response, and logs one of them.
     pub(crate) fn record(&self, context: &RequestContext, response: &impl ErrorCodes) {
-        let (mut counts, mut logged, mut total) = (None, None, 0);
+        let mut counts = None;
+        let mut logged = None;
+        let mut total = 0;
         response.each_error(&mut |code, subject| {
             let counts = counts.get_or_insert_with(|| self.counts.lock());
             *counts.entry((context.api_key, code)).or_default() += 1;

@@ -48,7 +48,8 @@ impl Sender {
             Frame::Whole(bytes) => (Vec::new(), bytes),
             Frame::Spliced { parts, tail } => (parts, tail),
         };
-        let (mut pieces, mut in_memory) = (Vec::new(), Vec::with_capacity(2 * parts.len() + 1));
+        let mut pieces = Vec::new();
+        let mut in_memory = Vec::with_capacity(2 * parts.len() + 1);
         for (before, records) in parts {
             in_memory.push(before);
             match records {

@@ -124,7 +124,8 @@ impl Session {
         body: Bytes,
     ) -> Result<Outcome, CodecError> {
         let Some(header) = &header else { return Ok(self.bare_token(body).await) };
-        let (api_key, version) = (header.api_key, header.api_version);
+        let api_key = header.api_key;
+        let version = header.api_version;
         match SASL_APIS.iter().find(|api| api.key == api_key) {
             None if matches!(self.phase, Phase::Established { .. }) => Ok(fail(format!(
                 "the session of {:?} expired without re-authentication",

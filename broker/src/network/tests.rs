@@ -94,7 +94,8 @@ struct Served {
 
 async fn serve(limits: Limits) -> Served {
     let listener = Listener::bind("PLAINTEXT", "127.0.0.1:0", SocketOptions::default()).await.unwrap();
-    let (address, stop) = (listener.address(), CancellationToken::new());
+    let address = listener.address();
+    let stop = CancellationToken::new();
     let admission = Admission::new(limits);
     let server = Server {
         service: Arc::new(Echo {

@@ -162,7 +162,8 @@ impl RunningController {
             admission: Arc::clone(admission),
             service: Arc::clone(&controller),
         });
-        let (stop, connections) = (CancellationToken::new(), TaskTracker::new());
+        let stop = CancellationToken::new();
+        let connections = TaskTracker::new();
         // In a log directory, the broker does that.
         if let Some(found) = found.filter(|_| !(node.is_broker && log_dirs(config).contains(&directory))) {
             connections.spawn(stop.clone().run_until_cancelled_owned(keep_identity(directory, found)));
@@ -224,7 +225,8 @@ async fn rescue(config: &BrokerConfig, node: &NodeConfig) -> std::io::Result<()>
 /// Rebuilds the missing `meta.properties` of an initial voter that has its metadata. Peers address a voter by
 /// its directory id.
 fn rebuild_identity(config: &BrokerConfig, cluster_id: &str) -> Option<MetaProperties> {
-    let (quorum, node_id) = (quorum_folder(config), BrokerId(config.node_id));
+    let quorum = quorum_folder(config);
+    let node_id = BrokerId(config.node_id);
     let voter = recorded_initial_voters(&quorum).ok()??.remove(&node_id).filter(|_| has_begun(&quorum))?;
     let directory_id = Some(DirectoryId(voter.directory));
     let identity = MetaProperties { cluster_id: cluster_id.to_owned(), node_id, directory_id };
@@ -242,7 +244,8 @@ async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
     const INTERVAL: Duration = Duration::from_secs(1);
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let (directory, identity) = (directory.clone(), identity.clone());
+        let directory = directory.clone();
+        let identity = identity.clone();
         let keep = move || {
             matches!(MetaProperties::read(&directory), Ok(None)) && identity.write(&directory).is_ok()
         };

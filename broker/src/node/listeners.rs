@@ -55,7 +55,8 @@ impl Listeners {
 
     async fn follow(mut self) {
         let broker = Arc::clone(&self.server.service);
-        let (mut metadata, mut applied) = (broker.metadata.clone(), None);
+        let mut metadata = broker.metadata.clone();
+        let mut applied = None;
         loop {
             let levels = broker.levels(&broker.image());
             if applied.as_ref() != Some(&levels) {
@@ -142,7 +143,8 @@ pub(super) async fn ip_limits(config: &BrokerConfig) -> HashMap<IpAddr, usize> {
 }
 
 async fn connection_limits(config: &BrokerConfig, node: &NodeConfig) -> ConnectionLimits {
-    let (limits, overrides) = (settings::limits(config), ip_limits(config).await);
+    let limits = settings::limits(config);
+    let overrides = ip_limits(config).await;
     ConnectionLimits {
         total: limits.connections_max,
         per_ip: limits.connections_per_ip_max,

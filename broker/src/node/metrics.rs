@@ -31,7 +31,9 @@ pub(super) struct ServedMetrics {
 
 impl ServedMetrics {
     pub(super) async fn start(config: &BrokerConfig) -> Result<Self, StartError> {
-        let (endpoints, tasks, stop) = (Endpoints::new(), TaskTracker::new(), CancellationToken::new());
+        let endpoints = Endpoints::new();
+        let tasks = TaskTracker::new();
+        let stop = CancellationToken::new();
         let address = config.metrics_listener.as_deref().filter(|address| !address.is_empty());
         let metrics =
             Self { endpoints, is_served: address.is_some(), tasks, stop: stop.clone().drop_guard() };
@@ -79,7 +81,8 @@ impl ServedMetrics {
 
     /// Adds the metrics that need a broker which has caught up with the metadata.
     pub(super) fn follow_broker(&self, broker: &Arc<Broker>) {
-        let (changes, lag) = (Arc::<IsrChanges>::default(), Arc::<ConsumerLag>::default());
+        let changes = Arc::<IsrChanges>::default();
+        let lag = Arc::<ConsumerLag>::default();
         self.spawn(Arc::clone(&changes).count(broker.node_id, broker.metadata.clone()));
         self.spawn(Arc::clone(&lag).measure(Arc::clone(broker)));
         self.add(changes);

@@ -395,7 +395,8 @@ pub fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
 
 /// The cluster that the log directories were formatted for.
 fn cluster_id(config: &BrokerConfig) -> Result<Option<String>, MetaPropertiesError> {
-    let (mut cluster_id, mut first_error) = (None, None);
+    let mut cluster_id = None;
+    let mut first_error = None;
     for directory in directories(config) {
         match MetaProperties::read(&directory) {
             Ok(Some(identity)) => cluster_id = cluster_id.or(Some(identity.cluster_id)),

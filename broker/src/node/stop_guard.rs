@@ -14,10 +14,12 @@ impl Node {
     /// at the latest after `controlled.shutdown.wait.ms`.
     pub async fn until_safe_to_stop(&self) {
         let Some(broker) = &self.broker else { return };
-        let (since, mut told) = (Instant::now(), None);
+        let since = Instant::now();
+        let mut told = None;
         loop {
             let dependents = broker.replicas.dependents();
-            let (count, max_wait) = (dependents.len(), broker.stop_wait.saturating_sub(since.elapsed()));
+            let count = dependents.len();
+            let max_wait = broker.stop_wait.saturating_sub(since.elapsed());
             if count == 0 {
                 return;
             }

@@ -24,7 +24,8 @@ type Oldest = BTreeMap<(i64, TopicPartition), (PartitionLog, Offset)>;
 
 impl Pressure {
     pub(super) async fn delete_early(&self) {
-        let (mut directories, mut offloaded_at) = (self.directories.subscribe(), None);
+        let mut directories = self.directories.subscribe();
+        let mut offloaded_at = None;
         while directories.changed().await.is_ok() {
             let ids: Vec<_> = directories.borrow_and_update().iter().map(|directory| directory.id).collect();
             let short =
@@ -59,7 +60,8 @@ impl Pressure {
 
     /// Deletes segments, the oldest of all logs first, until the directory's excess is gone.
     async fn delete_oldest(&self, directory: &DirectoryPressure) -> u64 {
-        let (mut oldest, mut freed_bytes) = (Oldest::new(), 0);
+        let mut oldest = Oldest::new();
+        let mut freed_bytes = 0;
         for log in self.logs.partitions().into_iter().filter(|log| log.directory() == directory.id) {
             self.offer_oldest(log, &mut oldest).await;
         }

@@ -86,7 +86,8 @@ impl History {
         topic_bytes: impl FnOnce() -> TopicBytes,
     ) -> DirectoryPressure {
         let DirectoryStatus { total_bytes, usable_bytes, ballast_bytes, .. } = status;
-        let (now, is_saturated) = (Instant::now(), status.state == State::Saturated);
+        let now = Instant::now();
+        let is_saturated = status.state == State::Saturated;
         // The ratios are those that `df` shows.
         let privileged_bytes = logs.privileged_bytes(id);
         let watermarks = Watermarks::new(config, total_bytes.saturating_sub(privileged_bytes));

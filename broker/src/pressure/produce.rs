@@ -58,9 +58,12 @@ impl Pressure {
     }
 
     fn admit(&self, request: &ProduceRequest) -> Throttled {
-        let (image, now, mut throttled) = (self.image(), Instant::now(), Throttled::default());
+        let image = self.image();
+        let now = Instant::now();
+        let mut throttled = Throttled::default();
         for topic in &request.topic_data {
-            let (name, id) = (&*topic.name.0, topic.topic_id);
+            let name = &*topic.name.0;
+            let id = topic.topic_id;
             let found = if id.is_nil() { image.topic(name) } else { image.topic_by_id(TopicId(id)) };
             for data in &topic.partition_data {
                 let partition = found.and_then(|found| found.partitions.get(&data.index));

@@ -42,7 +42,8 @@ impl ChangeError {
 
 impl Pressure {
     pub(super) async fn publish_levels(&self) {
-        let (mut directories, mut has_warned) = (self.directories.subscribe(), false);
+        let mut directories = self.directories.subscribe();
+        let mut has_warned = false;
         while directories.changed().await.is_ok() {
             let levels = {
                 let directories = directories.borrow_and_update();

@@ -74,10 +74,13 @@ mod tests {
 
     #[test]
     fn partitions_that_share_a_directory_share_its_rate_and_others_are_free() {
-        let (mut throttle, now, second) =
-            (ProducerThrottle::default(), Instant::now(), Duration::from_secs(1));
+        let mut throttle = ProducerThrottle::default();
+        let now = Instant::now();
+        let second = Duration::from_secs(1);
         throttle.set_rates([(location(2), 1000)], now);
-        let (led, followed, elsewhere) = ([location(2)], [location(1), location(2)], [location(1)]);
+        let led = [location(2)];
+        let followed = [location(1), location(2)];
+        let elsewhere = [location(1)];
         assert_eq!(throttle.admit(&led, 1000, now), Admission::After(Duration::ZERO));
         assert_eq!(throttle.admit(&followed, 2000, now), Admission::After(second));
         throttle.set_rates([(location(2), 1000)], now);
@@ -94,7 +97,8 @@ mod tests {
 
     #[test]
     fn a_rate_of_zero_refuses_everything() {
-        let (mut throttle, now) = (ProducerThrottle::default(), Instant::now());
+        let mut throttle = ProducerThrottle::default();
+        let now = Instant::now();
         throttle.set_rates([(location(1), 0)], now);
         assert_eq!(throttle.admit(&[location(1)], 1, now), Admission::Refused(location(1)));
     }

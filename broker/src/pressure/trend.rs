@@ -65,7 +65,8 @@ impl Trend {
         window: Duration,
         topic_bytes: impl FnOnce() -> TopicBytes,
     ) -> Forecast {
-        let (step, age) = (window / SAMPLES, |sample: &Sample| usage.at - sample.usage.at);
+        let step = window / SAMPLES;
+        let age = |sample: &Sample| usage.at - sample.usage.at;
         while self.samples.get(1).is_some_and(|second| age(second) >= window) {
             self.samples.pop_front();
         }
@@ -112,11 +113,14 @@ mod tests {
 
     /// Feeds one sample per second, in which topic number `n` of eight has `n` times `size(second)` bytes.
     fn after(seconds: u64, size: impl Fn(u64) -> u64) -> (Trend, Forecast) {
-        let (start, mut trend, mut forecast) = (Instant::now(), Trend::default(), Forecast::default());
+        let start = Instant::now();
+        let mut trend = Trend::default();
+        let mut forecast = Forecast::default();
         for second in 0..=seconds {
             let topic_bytes: HashMap<_, _> =
                 (0..8).map(|n| (format!("t{n}").into(), n * size(second))).collect();
-            let (at, used_bytes) = (start + Duration::from_secs(second), topic_bytes.values().sum());
+            let at = start + Duration::from_secs(second);
+            let used_bytes = topic_bytes.values().sum();
             forecast = trend.observe(Usage { at, used_bytes, usable_bytes: 28_000 }, WINDOW, || topic_bytes);
         }
         (trend, forecast)
@@ -135,7 +139,9 @@ mod tests {
 
     #[test]
     fn the_logs_are_visited_once_for_each_sample_and_the_rate_follows_every_measurement() {
-        let (start, mut trend, mut visits) = (Instant::now(), Trend::default(), 0);
+        let start = Instant::now();
+        let mut trend = Trend::default();
+        let mut visits = 0;
         let mut observe = |second, used_bytes| {
             let usage = Usage { at: start + Duration::from_secs(second), used_bytes, usable_bytes: 1 };
             trend.observe(usage, WINDOW, || {

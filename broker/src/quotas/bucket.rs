@@ -52,7 +52,9 @@ mod tests {
     fn a_client_that_obeys_its_throttle_times_gets_its_quota() {
         for size in [1_u32, 300, 5_000] {
             let start = Instant::now();
-            let (mut bucket, mut now, mut sent) = (Bucket::new(RATE.per_second, start), start, 0);
+            let mut bucket = Bucket::new(RATE.per_second, start);
+            let mut now = start;
+            let mut sent = 0;
             while now < start + Duration::from_secs(100) {
                 now += RATE.throttle_time(bucket.take(size.into(), RATE, now));
                 sent += size;

@@ -90,7 +90,8 @@ impl Meter {
     /// Request time is counted in seconds, mutations in partitions, and the others in bytes.
     pub(crate) fn account(&self, quota: Quota, user: &str, client_id: &str) -> Option<Account> {
         let applicable = self.table.of_client(quota, user, client_id)?;
-        let (key, burst) = ((quota, applicable.shared_by), self.usage.burst);
+        let key = (quota, applicable.shared_by);
+        let burst = self.usage.burst;
         // Bytes and time start with one second's worth, so that a short run keeps to its quota too.
         Some(match quota {
             Quota::Mutations => {

@@ -94,8 +94,10 @@ mod tests {
 
     #[test]
     fn each_of_kafkas_eight_levels_overrides_the_later_ones() {
-        let (named_user, default_user) = (Some(Some("u")), Some(None));
-        let (named_client, default_client) = (Some(Some("c")), Some(None));
+        let named_user = Some(Some("u"));
+        let default_user = Some(None);
+        let named_client = Some(Some("c"));
+        let default_client = Some(None);
         let weakest_first = [
             (None, default_client),
             (None, named_client),

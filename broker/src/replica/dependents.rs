@@ -13,7 +13,8 @@ impl ReplicaManager {
     /// once replicas have come that are on their way. A replica whose broker is fenced is not waited for.
     #[must_use]
     pub fn dependents(&self) -> Vec<TopicPartition> {
-        let (me, image) = (self.node_id(), Arc::clone(&self.metadata.borrow().image));
+        let me = self.node_id();
+        let image = Arc::clone(&self.metadata.borrow().image);
         let mut dependents = Vec::new();
         for topic in image.topics() {
             let min_isr = self.topic_config(topic.name.as_str(), &image).1;

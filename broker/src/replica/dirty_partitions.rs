@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn a_change_is_told_once_and_only_what_is_urgent_rings() {
-        let (dirty_partitions, partition) = (Arc::new(DirtyPartitions::default()), Subscribers::default());
+        let dirty_partitions = Arc::new(DirtyPartitions::default());
+        let partition = Subscribers::default();
         let subscription = dirty_partitions.subscription(7);
         partition.add(Arc::clone(&subscription));
         partition.tell(WakePolicy::Later);

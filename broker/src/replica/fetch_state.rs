@@ -96,11 +96,13 @@ impl PartitionFetchState {
         let diverging = &answer.diverging_epoch;
         let done = match ResponseError::try_from_code(answer.error_code) {
             None if diverging.end_offset >= 0 => {
-                let (epoch, end) = (LeaderEpoch(diverging.epoch), Offset(diverging.end_offset));
+                let epoch = LeaderEpoch(diverging.epoch);
+                let end = Offset(diverging.end_offset);
                 partition.diverged(*following, epoch, end).await
             }
             None => {
-                let (committed, start) = (Offset(answer.high_watermark), Offset(answer.log_start_offset));
+                let committed = Offset(answer.high_watermark);
+                let start = Offset(answer.log_start_offset);
                 let records = answer.records.unwrap_or_default();
                 if partition.throttled().as_follower() {
                     throttle.pass(records.len(), Instant::now());
@@ -130,7 +132,8 @@ impl PartitionFetchState {
                 return false;
             }
             Some(ResponseError::CorruptMessage) if self.backoff.failures().is_power_of_two() => {
-                let (leader, offset) = (following.leader, partition.log().end_offset());
+                let leader = following.leader;
+                let offset = partition.log().end_offset();
                 tracing::warn!(partition = %partition.name(), %leader, %offset, "replication is blocked by damaged records on the leader");
                 return false;
             }

@@ -312,7 +312,8 @@ impl Fetcher {
         let appends = responses.filter_map(|(key, answer)| {
             let mut fetch_state = self.fetch_states.remove(&key)?;
             let log = fetch_state.partition.log().clone();
-            let (leader, throttles) = (Arc::clone(leader), Arc::clone(&self.throttles));
+            let leader = Arc::clone(leader);
+            let throttles = Arc::clone(&self.throttles);
             let mut append = Box::pin(async move {
                 let taken = fetch_state.take(answer, &leader, &throttles.follower).await;
                 (fetch_state, taken)
@@ -326,7 +327,8 @@ impl Fetcher {
             })
         });
         let mut appends = appends.fuse();
-        let (mut running, mut outcomes) = (FuturesUnordered::new(), Vec::new());
+        let mut running = FuturesUnordered::new();
+        let mut outcomes = Vec::new();
         loop {
             running.extend(appends.by_ref().take(APPENDS_MAX - running.len()));
             let Some(outcome) = running.next().await else { break };
@@ -345,7 +347,8 @@ impl Fetcher {
 
     /// Decides when a partition is fetched next, after its response was applied (`taken`) or has failed.
     fn reschedule(&mut self, mut fetch_state: PartitionFetchState, taken: bool) {
-        let (key, now) = (fetch_state.key(), Instant::now());
+        let key = fetch_state.key();
+        let now = Instant::now();
         if !fetch_state.follows() {
             return self.session.forget(key);
         }

@@ -56,7 +56,8 @@ async fn distribute(
     mut count: watch::Receiver<usize>,
     mut added: mpsc::UnboundedReceiver<Arc<Partition>>,
 ) {
-    let (mut unassigned, mut blocked) = (Vec::new(), JoinSet::new());
+    let mut unassigned = Vec::new();
+    let mut blocked = JoinSet::new();
     loop {
         let mut fetchers = JoinSet::new();
         let start = |_| {

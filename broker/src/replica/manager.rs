@@ -91,7 +91,8 @@ impl ReplicaManager {
         let (proposals, proposed) = mpsc::unbounded_channel();
         let (placed, to_tell) = mpsc::unbounded_channel();
         let (to_reconcile, unreconciled) = mpsc::unbounded_channel();
-        let (me, tasks) = (config.node_id, TaskTracker::new());
+        let me = config.node_id;
+        let tasks = TaskTracker::new();
         let broker_status = lifecycle.broker_status();
         let isr_changer = isr_changer::run(me, lifecycle.controllers(), broker_status.clone(), proposed);
         let teller = directories::tell(me, lifecycle.controllers(), broker_status.clone(), to_tell);
@@ -267,7 +268,8 @@ impl ReplicaManager {
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             interval.tick().await;
-            let (now, lag_max) = (Instant::now(), self.config.lag_max);
+            let now = Instant::now();
+            let lag_max = self.config.lag_max;
             for partition in self.partitions() {
                 partition.step(Event::Ticked { now, lag_max });
             }

@@ -153,8 +153,10 @@ impl Partition {
             tracing::info!(partition = %self.name(), %error, "cannot become leader of the partition");
             return false;
         }
-        let (end, high_watermark) = (self.log.end_offset(), self.log.high_watermark());
-        let (me, now) = (self.me, Instant::now());
+        let end = self.log.end_offset();
+        let high_watermark = self.log.high_watermark();
+        let me = self.me;
+        let now = Instant::now();
         self.step(Event::Assigned { me, assignment, end, high_watermark, now })
     }
 
@@ -298,7 +300,8 @@ impl Partition {
         if only.is_some_and(|only| only != epoch) {
             return Err(ReplicaError::NotLeader);
         }
-        let (leader, bytes) = (Arc::clone(self), batches.size_bytes());
+        let leader = Arc::clone(self);
+        let bytes = batches.size_bytes();
         let arrived = move |appended: &Result<Appended, _>| {
             if let Ok(appended) = appended {
                 leader.traffic.add_produced(bytes, appended.last_offset.0 - appended.first_offset.0 + 1);

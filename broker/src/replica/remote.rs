@@ -158,7 +158,8 @@ impl Partition {
         bytes_max: usize,
         with_aborted: bool,
     ) -> Result<Option<CommittedRecords>, ResponseError> {
-        let (log, upto) = (self.log(), offsets.end);
+        let log = self.log();
+        let upto = offsets.end;
         let from = match self.locate(offsets.start, bytes_max)? {
             None => return Ok(None),
             Some(Source::Local(from)) => from,

@@ -23,12 +23,14 @@ fn ids(change: &IsrChange) -> Vec<BrokerId> {
 }
 
 fn fetched(replica: i32, from: i64, now: Instant) -> Event {
-    let (replica, broker_epoch) = (BrokerId(replica), BrokerEpoch(3));
+    let replica = BrokerId(replica);
+    let broker_epoch = BrokerEpoch(3);
     Event::Fetched { replica, broker_epoch, from: Offset(from), start: Offset(0), eligible: true, now }
 }
 
 fn saturated() -> Event {
-    let (path, reason) = ("/d".into(), "full".into());
+    let path = "/d".into();
+    let reason = "full".into();
     Event::Impaired(DirectoryUnavailable { path, state: storage::State::Saturated, reason })
 }
 
@@ -140,8 +142,11 @@ proptest! {
         let mut now = Instant::now();
         let mut role = Role::default();
         role.transition(assigned(0, 1, 1, &[0, 1, 2], now));
-        let (mut end, mut held, mut high_watermark) = (0, [0i64; 3], 0);
-        let (mut isr, mut partition_epoch) = ([0, 1, 2].map(BrokerId).to_vec(), 1);
+        let mut end = 0;
+        let mut held = [0i64; 3];
+        let mut high_watermark = 0;
+        let mut isr = [0, 1, 2].map(BrokerId).to_vec();
+        let mut partition_epoch = 1;
         let mut asked: Option<IsrChange> = None;
         for step in steps {
             let outcome = match step {

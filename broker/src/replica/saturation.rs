@@ -44,7 +44,8 @@ impl ReplicaView<'_> {
     /// Whether the partition needs this saturated replica to have a leader or to commit.
     fn is_needed(&self) -> bool {
         let Self { image, partition, me, .. } = *self;
-        let (healthy, min_isr) = (healthy_in_sync(image, partition, me), self.min_isr());
+        let healthy = healthy_in_sync(image, partition, me);
+        let min_isr = self.min_isr();
         if healthy >= min_isr {
             return false;
         }

@@ -121,7 +121,8 @@ impl World {
 
     fn act(&mut self) {
         self.now += Duration::from_millis(self.random.random_range(0..400));
-        let (id, now) = (self.random.random_range(1..=BROKERS), self.instant());
+        let id = self.random.random_range(1..=BROKERS);
+        let now = self.instant();
         let is_reachable = self.is_reachable(id);
         match self.random.random_range(0..100) {
             0..5 => self.inject_fault(id),
@@ -197,7 +198,8 @@ fn run(seed: u64, is_traced: bool) -> usize {
 }
 
 fn simulate(seeds: std::ops::Range<u64>) {
-    let (mut failed, mut acknowledged) = (Vec::new(), 0);
+    let mut failed = Vec::new();
+    let mut acknowledged = 0;
     for seed in seeds.clone() {
         match std::panic::catch_unwind(|| run(seed, false)) {
             Ok(records) => acknowledged += records,

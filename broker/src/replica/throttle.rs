@@ -139,7 +139,8 @@ mod tests {
     fn image(configs: &[(i8, &str, &str, &str)]) -> MetadataImage {
         let mut image = MetadataImage::default();
         for (resource_type, resource_name, name, value) in configs {
-            let (resource_name, name) = ((*resource_name).to_owned(), (*name).to_owned());
+            let resource_name = (*resource_name).to_owned();
+            let name = (*name).to_owned();
             let value = Some((*value).to_owned());
             image.apply(ConfigRecord { resource_type: *resource_type, resource_name, name, value }.into());
         }
@@ -148,7 +149,8 @@ mod tests {
 
     #[tokio::test]
     async fn what_has_passed_is_waited_for_while_there_is_a_rate() {
-        let (throttles, now) = (Throttles::default(), Instant::now());
+        let throttles = Throttles::default();
+        let now = Instant::now();
         throttles.follower.pass(1 << 30, now);
         assert_eq!(throttles.follower.closed_until(now), None, "there is no rate");
         throttles.configure(&image(&[(4, "1", "follower.replication.throttled.rate", "1000")]), BrokerId(1));

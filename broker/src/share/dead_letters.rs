@@ -52,7 +52,8 @@ struct Queue {
 impl SharePartition {
     /// Runs until the share partition is closed.
     pub(super) async fn write_dead_letters(&self, shares: &Shares) {
-        let (group, partition) = (&self.key.group_id, self.replica.name());
+        let group = &self.key.group_id;
+        let partition = self.replica.name();
         let mut backoff = None;
         while let Ok(next) = self.with(|deliveries| deliveries.next_dead_letters()) {
             let Some(letters) = next else {
@@ -62,7 +63,8 @@ impl SharePartition {
             let last = match self.write_batch(shares, letters).await {
                 Ok(last) => last,
                 Err(DeadLetterError::Refused(reason)) => {
-                    let (first, last) = (letters.first, letters.last);
+                    let first = letters.first;
+                    let last = letters.last;
                     tracing::error!(%group, %partition, %first, %last, reason, "archiving records without a dead letter");
                     last
                 }
@@ -84,7 +86,8 @@ impl SharePartition {
     /// Writes the first of `letters`, as many as one batch takes, and returns the last offset that is done.
     async fn write_batch(&self, shares: &Shares, letters: DeadLetters) -> Result<Offset, DeadLetterError> {
         let queue = self.queue(shares)?;
-        let (source, log) = (self.replica.name(), self.replica.log());
+        let source = self.replica.name();
+        let log = self.replica.log();
         let mut batch = DeadLetterBatch::new(
             &self.key.group_id,
             source,
@@ -110,7 +113,8 @@ impl SharePartition {
     }
 
     fn queue(&self, shares: &Shares) -> Result<Queue, DeadLetterError> {
-        let (image, config) = (shares.metadata.borrow().image.clone(), &shares.config);
+        let image = shares.metadata.borrow().image.clone();
+        let config = &shares.config;
         let own = GroupOverrides::new(&image, &self.key.group_id, shares.replicas.node_id());
         let refuse = |reason: String| Err(DeadLetterError::Refused(reason));
         let name = own.text("errors.deadletterqueue.topic.name").unwrap_or_default();

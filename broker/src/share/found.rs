@@ -18,7 +18,9 @@ pub(super) struct Found {
 impl Found {
     /// Leaves out markers, and what belongs to one of `aborted`.
     pub(super) fn new(bytes: Bytes, aborted: &[AbortedTransaction]) -> Result<Self, BatchError> {
-        let (mut batches, mut end, mut at) = (Vec::new(), Offset(0), 0);
+        let mut batches = Vec::new();
+        let mut end = Offset(0);
+        let mut at = 0;
         for batch in Batches::new(bytes.clone()) {
             let batch = batch?;
             let range = at..at + batch.bytes.len();
@@ -45,7 +47,8 @@ impl Found {
 }
 
 fn is_aborted(batch: &Batch, aborted: &[AbortedTransaction]) -> bool {
-    let (header, at) = (&batch.header, batch.header.base_offset);
+    let header = &batch.header;
+    let at = batch.header.base_offset;
     let covers = |transaction: &AbortedTransaction| {
         transaction.producer_id == header.producer_id
             && (transaction.first_offset..=transaction.last_offset).contains(&at)

@@ -118,7 +118,8 @@ impl Shares {
                 Ok(Some(open)) => Either::Left(ready(Ok(open))),
                 Err(error) => Either::Left(ready(Err(error))),
                 Ok(None) => {
-                    let (shares, group_id) = (Arc::clone(self), owned_text(group_id));
+                    let shares = Arc::clone(self);
+                    let group_id = owned_text(group_id);
                     let task = async move {
                         shares.stop.run_until_cancelled(shares.open(&group_id, partition)).await
                     };
@@ -175,7 +176,8 @@ impl Shares {
             Ok(begun) => {
                 let begun = Arc::new(begun);
                 *open = Some(Arc::clone(&begun));
-                let (shares, running) = (Arc::clone(self), Arc::clone(&begun));
+                let shares = Arc::clone(self);
+                let running = Arc::clone(&begun);
                 self.tasks.spawn(async move {
                     let run = Arc::clone(&running).run(Arc::clone(&shares));
                     let dead_letters = running.write_dead_letters(&shares);

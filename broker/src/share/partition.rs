@@ -159,7 +159,8 @@ impl SharePartition {
             let Some(found) = self.read(from, upto, wanted.bytes_max, settings.committed_only).await? else {
                 return Ok(None);
             };
-            let (offsets, size) = (found.offsets(), wanted.size());
+            let offsets = found.offsets();
+            let size = wanted.size();
             let (acquired, next) = self.with(|deliveries| {
                 let span = (from, found.end);
                 let acquired = deliveries.acquire(member, span, &offsets, size, shares.now());

@@ -150,7 +150,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_session_remembers_partitions_until_it_ends() {
-        let (sessions, one, now) = (ShareSessions::new(1), member("one"), Instant::now());
+        let sessions = ShareSessions::new(1);
+        let one = member("one");
+        let now = Instant::now();
         let next = |epoch, added: &[i32], forgotten: &[i32]| {
             let forgotten: Vec<_> = forgotten.iter().copied().map(shared).collect();
             sessions.next(&one, peer(1), epoch, added.iter().copied().map(shared), &forgotten, now)

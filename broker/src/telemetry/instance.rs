@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn early_requests_are_throttled_except_the_first_and_the_last_push() {
-        let (start, mut instance) = (Instant::now(), Instance::default().under(7));
+        let start = Instant::now();
+        let mut instance = Instance::default().under(7);
         let at = |seconds| start + Duration::from_secs(seconds);
         assert_eq!(instance.subscribe(INTERVAL, at(0)), Ok(()));
         assert_eq!(instance.subscribe(INTERVAL, at(1)), Err(ResponseError::ThrottlingQuotaExceeded));
@@ -84,7 +85,8 @@ mod tests {
 
     #[test]
     fn a_client_with_an_outdated_subscription_may_subscribe_at_once() {
-        let (now, mut instance) = (Instant::now(), Instance::default().under(8));
+        let now = Instant::now();
+        let mut instance = Instance::default().under(8);
         assert_eq!(instance.push(PUSH, INTERVAL, now), Err(ResponseError::UnknownSubscriptionId));
         assert_eq!(instance.subscribe(INTERVAL, now), Ok(()));
     }

@@ -29,7 +29,8 @@ impl RemoteStorageReport {
 
 impl Tiering {
     pub(crate) fn report(&self, replicas: &ReplicaManager) -> RemoteStorageReport {
-        let (url, error) = (self.tier().url().to_owned(), self.tier().failure());
+        let url = self.tier().url().to_owned();
+        let error = self.tier().failure();
         let mut report = RemoteStorageReport { url, error, ..RemoteStorageReport::default() };
         for partition in replicas.partitions() {
             let Some(status) = partition.used_remote_log().map(|remote| remote.status()) else { continue };

@@ -68,8 +68,10 @@ impl Tiering {
         replicas: &ReplicaManager,
         metadata: &watch::Receiver<Metadata>,
     ) {
-        let (me, permits) = (replicas.node_id(), Arc::new(Semaphore::new(ROUNDS_MAX)));
-        let (mut policies, mut rounds) = (Policies::default(), HashMap::<(TopicId, i32), Round>::new());
+        let me = replicas.node_id();
+        let permits = Arc::new(Semaphore::new(ROUNDS_MAX));
+        let mut policies = Policies::default();
+        let mut rounds = HashMap::<(TopicId, i32), Round>::new();
         loop {
             // Read first: a replica exists only once the metadata is complete.
             let partitions = replicas.partitions();
@@ -120,7 +122,8 @@ impl Tiering {
         policies: &Policies,
         me: BrokerId,
     ) -> Option<(Arc<RemoteLog>, Policy, Situation)> {
-        let (topic_id, log) = (partition.id().topic_id, partition.log());
+        let topic_id = partition.id().topic_id;
+        let log = partition.log();
         let without_tiering = || has_remote_records(partition).then(Policy::default);
         let policy = policies.by_topic.get(&topic_id).copied().or_else(without_tiering)?;
         let assigned = policies.image.partition(topic_id, partition.name().partition)?;

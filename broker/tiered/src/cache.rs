@@ -139,7 +139,8 @@ mod tests {
 
     #[tokio::test]
     async fn blocks_that_were_read_make_room() {
-        let (cache, id) = (BlockCache::default(), UploadId::default());
+        let cache = BlockCache::default();
+        let id = UploadId::default();
         for block in 0..100 {
             let download = || std::future::ready(Ok(Bytes::new())).boxed();
             let run = cache.get_or_download(id, (block..block + 1, 4 << 20), Need::Now, download).unwrap();

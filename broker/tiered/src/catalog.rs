@@ -37,8 +37,8 @@ impl Span {
     /// The segment's size, in proportion to the offsets.
     pub(crate) fn size_bytes(&self) -> u64 {
         let count = |base: Offset, end: Offset| u128::from(end.0.abs_diff(base.0));
-        let (own, all) =
-            (count(self.offsets.start, self.offsets.end), count(self.segment.base, self.segment.end));
+        let own = count(self.offsets.start, self.offsets.end);
+        let all = count(self.segment.base, self.segment.end);
         (u128::from(self.segment.size_bytes) * own).checked_div(all).unwrap_or(0) as u64
     }
 }
@@ -119,7 +119,8 @@ impl Catalog {
         if history.ends_with(segment.end, segment.last_epoch) {
             return segment.end;
         }
-        let (base, end) = (segment.base.max(history.start), segment.end.min(history.end));
+        let base = segment.base.max(history.start);
+        let end = segment.end.min(history.end);
         let Some(epochs) = self.epochs.get(&segment.id).filter(|epochs| !epochs.is_empty()) else {
             return segment.base;
         };
@@ -199,7 +200,8 @@ pub(crate) mod tests {
 
     /// A segment of 10 bytes a record, whose latest time is its end.
     pub(crate) fn segment(base: i64, end: i64, last_epoch: i32) -> Segment {
-        let (id, size_bytes) = (UploadId::new(LeaderEpoch(last_epoch)), 10 * base.abs_diff(end));
+        let id = UploadId::new(LeaderEpoch(last_epoch));
+        let size_bytes = 10 * base.abs_diff(end);
         Segment {
             end: Offset(end),
             base: Offset(base),
@@ -245,8 +247,10 @@ pub(crate) mod tests {
 
     #[test]
     fn a_segment_of_a_truncated_leader_is_valid_up_to_the_divergence() {
-        let (old, new) = (segment(0, 150, 1), segment(120, 200, 2));
-        let (mut catalog, history) = (catalog(&[old, new]), history(100, 200, &[(1, 0), (2, 120)]));
+        let old = segment(0, 150, 1);
+        let new = segment(120, 200, 2);
+        let mut catalog = catalog(&[old, new]);
+        let history = history(100, 200, &[(1, 0), (2, 120)]);
         assert_eq!((catalog.doubtful(&history), spans(&catalog, &history)), (vec![old], vec![(120, 200)]));
         catalog.set_epochs(&old, epochs(&[(1, 0)]));
         assert_eq!(
@@ -262,7 +266,8 @@ pub(crate) mod tests {
     #[test]
     fn a_segment_is_valid_only_up_to_the_end_of_a_lagging_log() {
         let whole = segment(0, 100, 1);
-        let (mut catalog, history) = (catalog(&[whole]), history(60, 60, &[(1, 0)]));
+        let mut catalog = catalog(&[whole]);
+        let history = history(60, 60, &[(1, 0)]);
         catalog.set_epochs(&whole, epochs(&[(1, 0)]));
         assert_eq!(spans(&catalog, &history), [(0, 60)]);
         assert!(!catalog.has_restart_point(&history));
@@ -272,8 +277,10 @@ pub(crate) mod tests {
 
     #[test]
     fn a_broken_segment_is_no_copy_but_is_still_tried_last() {
-        let (broken, short) = (segment(0, 20, 1), segment(0, 10, 1));
-        let (mut catalog, history) = (catalog(&[broken, short]), history(0, 50, &[(1, 0)]));
+        let broken = segment(0, 20, 1);
+        let short = segment(0, 10, 1);
+        let mut catalog = catalog(&[broken, short]);
+        let history = history(0, 50, &[(1, 0)]);
         catalog.mark_broken(&broken);
         assert_eq!(catalog.copied_end(Offset(0), &history), Offset(10));
         let tried: Vec<_> = catalog.copies(Offset(5), &history).iter().map(|span| span.segment).collect();

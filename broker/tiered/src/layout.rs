@@ -55,7 +55,8 @@ impl fmt::Display for UploadId {
 }
 
 fn parse_range(base: &str, end: &str) -> Option<(Offset, Offset)> {
-    let (base, end) = (Offset(base.parse().ok()?), Offset(end.parse().ok()?));
+    let base = Offset(base.parse().ok()?);
+    let end = Offset(end.parse().ok()?);
     (Offset(0) <= base && base <= end).then_some((base, end))
 }
 

@@ -108,8 +108,8 @@ mod tests {
 
     #[test]
     fn version_1_is_read_and_written_unchanged() {
-        let (manifest, start) =
-            (include_bytes!("../fixtures/v1/manifest"), include_bytes!("../fixtures/v1/start"));
+        let manifest = include_bytes!("../fixtures/v1/manifest");
+        let start = include_bytes!("../fixtures/v1/start");
         assert_eq!(encode(&decode::<Manifest>(manifest).unwrap()), manifest.as_slice());
         assert_eq!(decode::<Start>(start).unwrap().log_start_offset, 42);
     }

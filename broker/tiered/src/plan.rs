@@ -147,15 +147,15 @@ mod tests {
 
     #[test]
     fn pressure_overrides_local_retention_but_never_the_copied_end() {
-        let (local, policy) =
-            (local(&[0, 10, 20, 25], 25), Policy { local_retention_bytes: Some(100), ..Policy::default() });
+        let local = local(&[0, 10, 20, 25], 25);
+        let policy = Policy { local_retention_bytes: Some(100), ..Policy::default() };
         let end = |situation: Situation, copied| {
             let unwanted = local.unwanted_end(&policy, &situation, Offset(0));
             local.offload_end(Offset(copied), unwanted, situation.is_saturated).map(|offset| offset.0)
         };
         let roomy = Situation::default();
-        let (short, saturated) =
-            (Situation { is_short_of_space: true, ..roomy }, Situation { is_saturated: true, ..roomy });
+        let short = Situation { is_short_of_space: true, ..roomy };
+        let saturated = Situation { is_saturated: true, ..roomy };
         assert_eq!([end(roomy, 25), end(short, 25), end(saturated, 25)], [Some(10), Some(20), Some(25)]);
         assert_eq!(
             [end(roomy, 7), end(short, 17), end(saturated, 17), end(saturated, 0)],
@@ -165,8 +165,8 @@ mod tests {
 
     #[test]
     fn duplicate_and_invalid_copies_do_not_count_towards_retention_bytes() {
-        let (local, mut copies) =
-            (local(&[20, 30, 35], 35), vec![segment(0, 10, 1), segment(10, 20, 1), segment(20, 30, 1)]);
+        let local = local(&[20, 30, 35], 35);
+        let mut copies = vec![segment(0, 10, 1), segment(10, 20, 1), segment(20, 30, 1)];
         copies.extend([segment(0, 10, 1), segment(10, 20, 1), segment(0, 30, 7)]);
         let start = |kept| local.retained_start(&catalog(&copies), None, Some(kept)).0;
         assert_eq!([350, 251, 250, 150].map(start), [0, 0, 10, 20]);

@@ -51,7 +51,8 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: the caller's promises are `System`'s conditions.
             return unsafe { System.alloc(layout) };
         }
-        let (access, flags) = (ProtFlags::READ | ProtFlags::WRITE, MapFlags::PRIVATE | MapFlags::NORESERVE);
+        let access = ProtFlags::READ | ProtFlags::WRITE;
+        let flags = MapFlags::PRIVATE | MapFlags::NORESERVE;
         // SAFETY: a new anonymous mapping, at an address that the kernel chooses, touches no memory in use.
         let mapped = unsafe { mmap_anonymous(ptr::null_mut(), layout.size(), access, flags) };
         mapped.map_or(ptr::null_mut(), <*mut _>::cast)

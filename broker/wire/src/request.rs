@@ -100,7 +100,8 @@ pub fn decode<R: Request>(mut rest: Bytes, version: i16) -> Result<R, CodecError
 /// The number of array elements that [`decode`] will make of `rest`; 0 if it will refuse it.
 #[must_use]
 pub fn count_elements(header: &RequestHeader, rest: &Bytes) -> usize {
-    let (mut body, version) = (rest.clone(), header.api_version);
+    let mut body = rest.clone();
+    let version = header.api_version;
     if shape::is_flexible_request(header.api_key, version) && skip_tagged_fields(&mut body).is_none() {
         return 0;
     }

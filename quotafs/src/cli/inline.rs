@@ -68,7 +68,9 @@ fn value(text: &str) -> Result<Value, String> {
 
 /// Splits at the commas that are outside of quotes and brackets.
 fn split(text: &str) -> Vec<&str> {
-    let (mut depth, mut quote, mut is_escaped) = (0_usize, None, false);
+    let mut depth = 0_usize;
+    let mut quote = None;
+    let mut is_escaped = false;
     let is_separator = |character| {
         match (quote, character) {
             _ if std::mem::take(&mut is_escaped) => {}

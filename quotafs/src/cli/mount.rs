@@ -88,7 +88,8 @@ pub(super) fn directory(path: &Path, what: &str) -> Result<PathBuf, Failure> {
 }
 
 fn check(backing: &Path, mountpoint: &Path) -> Result<(), Failure> {
-    let (b, m) = (backing.display(), mountpoint.display());
+    let b = backing.display();
+    let m = mountpoint.display();
     let is_mounted = mounted()?.iter().any(|(path, _)| path == mountpoint);
     let wrong = if is_mounted {
         format!("{m} is a mount point already: choose another, or unmount it first")
@@ -144,7 +145,8 @@ fn serve(
     control: Option<&Path>,
     detached: bool,
 ) -> Result<(), Failure> {
-    let (backing, limits) = (volume.root().to_owned(), volume.limits());
+    let backing = volume.root().to_owned();
+    let limits = volume.limits();
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
     let ((ended, end), (stop, stops)) = (channel(), channel());
     let mut mount = Mounted::new(volume, faults, mountpoint, ended)

@@ -57,8 +57,9 @@ pub(super) fn prepare_to_mount() {
 /// Let a command, and no other process, see `mountpoint` in the place of `directory`.
 pub(super) fn cover(command: &mut Command, mountpoint: &Path, directory: &Path) -> io::Result<()> {
     let name = |path: &Path| CString::new(path.as_os_str().as_bytes());
-    let (mountpoint, directory, origin) =
-        (name(mountpoint)?, name(directory)?, name(&std::env::current_dir()?)?);
+    let mountpoint = name(mountpoint)?;
+    let directory = name(directory)?;
+    let origin = name(&std::env::current_dir()?)?;
     let maps = IdentityMaps::new();
     let cover = move || {
         // The command's own errors are reported by their number, so this one needs another.

@@ -79,7 +79,8 @@ impl Run {
                 over.display()
             )));
         }
-        let (backing, mountpoint) = (home.join("backing"), home.join("disk"));
+        let backing = home.join("backing");
+        let mountpoint = home.join("disk");
         [&backing, &mountpoint].into_iter().try_for_each(std::fs::create_dir)?;
         let volume = disk.open(over.as_ref().unwrap_or(&backing), &mut |_| ())?;
         let volume = if over.is_some() { volume } else { volume.disposable() };

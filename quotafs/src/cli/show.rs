@@ -133,7 +133,9 @@ pub(super) fn faults(faults: &[RuleStatus]) -> String {
 
 pub(super) fn event(event: &Event) -> String {
     let Event { number, rule, path, offset, length, .. } = event;
-    let (operation, effect, path) = (name(&event.operation), name(&event.effect), path.display());
+    let operation = name(&event.operation);
+    let effect = name(&event.effect);
+    let path = path.display();
     let range = if *length > 0 { format!(" {offset}+{length}") } else { String::new() };
     format!("{number} {rule}: {operation} /{path}{range} → {effect}\n")
 }

@@ -46,7 +46,8 @@ fn parse(line: &[u8]) -> Option<Entry> {
     let mut fields = line.split(|byte| *byte == b' ');
     let mountpoint = path(&unescape(fields.nth(4)?));
     let mut fields = fields.skip_while(|field| *field != b"-").skip(1);
-    let (kind, source) = (String::from_utf8_lossy(fields.next()?).into_owned(), unescape(fields.next()?));
+    let kind = String::from_utf8_lossy(fields.next()?).into_owned();
+    let source = unescape(fields.next()?);
     let mut parts = source.splitn(2, |byte| *byte == b'#');
     Some(match (parts.next(), parts.next()) {
         (Some(subtype), Some(source)) if kind == "fuse" => Entry {
@@ -92,7 +93,9 @@ fn holder<'a>(table: &'a [Entry], path: &'a Path) -> Option<(&'a Entry, &'a Path
 /// Resolves `..` and symbolic links as the kernel does. Links in a mount are read from its backing directory,
 /// because the mount may hang.
 fn resolve(table: &[Entry], path: &Path) -> io::Result<PathBuf> {
-    let (mut resolved, mut rest, mut links) = (PathBuf::new(), path.to_owned(), 0);
+    let mut resolved = PathBuf::new();
+    let mut rest = path.to_owned();
+    let mut links = 0;
     loop {
         let mut components = rest.components();
         let Some(component) = components.next() else { return Ok(resolved) };

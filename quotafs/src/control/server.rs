@@ -79,9 +79,11 @@ impl Server {
             Ok(listener)
         })?;
         let rate = Mutex::new((Instant::now(), 0));
-        let (stop, connections) = (Mutex::new(stop), Mutex::default());
-        let (volume, faults, kernel) =
-            (mount.volume().clone(), mount.faults().clone(), mount.kernel().clone());
+        let stop = Mutex::new(stop);
+        let connections = Mutex::default();
+        let volume = mount.volume().clone();
+        let faults = mount.faults().clone();
+        let kernel = mount.kernel().clone();
         let shared = Arc::new(Shared { listener, volume, faults, kernel, stop, rate, connections });
         let (alive, answering) = channel();
         let listening = {
@@ -132,7 +134,9 @@ impl Shared {
                     continue;
                 }
             };
-            let (shared, alive, handle) = (self.clone(), alive.clone(), stream.try_clone());
+            let shared = self.clone();
+            let alive = alive.clone();
+            let handle = stream.try_clone();
             let answer = move || {
                 // A client that goes away has ended its connection.
                 let _ = shared.answer(stream);
@@ -148,7 +152,8 @@ impl Shared {
     }
 
     fn answer(&self, stream: UnixStream) -> io::Result<()> {
-        let (mut stream, mut trace) = (BufReader::new(stream), None);
+        let mut stream = BufReader::new(stream);
+        let mut trace = None;
         loop {
             let mut line = Vec::new();
             if stream.by_ref().take(REQUEST_BYTES_MAX).read_until(b'\n', &mut line)? == 0 {

@@ -136,7 +136,8 @@ impl Known {
         let path = by_descriptor(inode);
         let now = Self::of(inode)?;
         if !now.is_like(self) {
-            let (uid, gid) = (Uid::from_raw(self.stat.st_uid), Gid::from_raw(self.stat.st_gid));
+            let uid = Uid::from_raw(self.stat.st_uid);
+            let gid = Gid::from_raw(self.stat.st_gid);
             chownat(inode, OsStr::new(""), Some(uid), Some(gid), AtFlags::EMPTY_PATH)?;
             if FileType::from_raw_mode(self.stat.st_mode) != FileType::Symlink {
                 // After the owner, for a change of that takes bits away.

@@ -206,7 +206,8 @@ impl Files {
         fate: impl Fn(&OwnedFd) -> Fate<'static>,
         mut each: impl FnMut(InodeId, &OwnedFd, &Undo<'_>) -> Result<(), Errno>,
     ) -> Result<(), Errno> {
-        let (unsynced, written_off) = (self.unsynced.lock(), self.written_off.lock());
+        let unsynced = self.unsynced.lock();
+        let written_off = self.written_off.lock();
         let only_written_off = written_off.iter().filter(|(id, _)| !unsynced.contains_key(id));
         for (id, Unsynced { file, .. }) in unsynced.iter().chain(only_written_off) {
             let file = file.file()?;

@@ -203,7 +203,8 @@ impl All {
         let mut seen = HashSet::new();
         let mut groups = Vec::new();
         for name in names {
-            let (mut group, mut pending) = (Vec::new(), vec![name]);
+            let mut group = Vec::new();
+            let mut pending = vec![name];
             while let Some(name) = pending.pop() {
                 if let Some(changed) = self.changed.get(&name)
                     && seen.insert(name.clone())

@@ -170,7 +170,8 @@ impl Active {
 
     fn delay_ms(&self, hit: u64) -> Option<f64> {
         // Two draws for each hit.
-        let (first, second) = (random::share(self.seed, 2 * hit), random::share(self.seed, 2 * hit + 1));
+        let first = random::share(self.seed, 2 * hit);
+        let second = random::share(self.seed, 2 * hit + 1);
         match self.rule.effect {
             Effect::DelayMs(delay_ms) => Some(delay_ms as f64),
             Effect::DelayUniformMs(least, most) => Some(least + first * (most - least)),

@@ -168,7 +168,9 @@ impl Rule {
         if let Some(operation) = self.operations.iter().find(is_wrong) {
             let allowed = Operation::ALL.iter().filter(|operation| self.effect.suits(**operation));
             let allowed: Vec<_> = allowed.map(ToString::to_string).collect();
-            let (name, operation, allowed) = (self.name.clone(), *operation, allowed.join(", "));
+            let name = self.name.clone();
+            let operation = *operation;
+            let allowed = allowed.join(", ");
             return Err(RuleError::Effect { name, operation, allowed });
         }
         self.globs(&[]).map(drop)

@@ -32,7 +32,8 @@ pub(super) fn write(
     write: impl Fn(u64, &[u8]) -> Result<usize>,
 ) -> Result<usize> {
     let length = data.len();
-    let (old, past) = (|| volume.peek(id, offset, length), || volume.past(id, offset, length));
+    let old = || volume.peek(id, offset, length);
+    let past = || volume.past(id, offset, length);
     let damaged = plan.damage_write(data, old, past)?;
     let mut believed = damaged.length;
     for (offset, part) in damaged.parts.iter().filter(|(_, part)| !part.is_empty()) {

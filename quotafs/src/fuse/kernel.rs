@@ -55,7 +55,9 @@ impl Kernel {
         let (done, ended) = channel();
         let mut running = 0;
         loop {
-            let (kernel, left_to_do, done) = (self.clone(), left.clone(), done.clone());
+            let kernel = self.clone();
+            let left_to_do = left.clone();
+            let done = done.clone();
             let forget = move || {
                 let next = || left_to_do.lock().next();
                 std::iter::from_fn(next).for_each(|inode| kernel.forget(inode));
@@ -118,7 +120,8 @@ impl Kernel {
     /// Make it ask again for the pages of a file that these bytes are in.
     pub(super) fn forget_range(&self, inode: InodeId, bytes: Range<u64>) {
         if let Some(notifier) = self.notifier.get().filter(|_| !bytes.is_empty()) {
-            let (offset, length) = (bytes.start.cast_signed(), (bytes.end - bytes.start).cast_signed());
+            let offset = bytes.start.cast_signed();
+            let length = (bytes.end - bytes.start).cast_signed();
             // ENOENT: it has forgotten the inode by itself.
             let _ = notifier.inval_inode(INodeNo(inode.0), offset, length);
         }

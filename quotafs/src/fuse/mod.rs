@@ -232,7 +232,8 @@ impl Server {
 
     /// Find a call's faults, and announce it to the observers.
     fn plan(&self, call: Call, subjects: Subjects<'_>, is_paging: bool) -> Planned {
-        let (id, look) = (subjects.0.0, Look { volume: &self.volume, subjects, is_paging });
+        let id = subjects.0.0;
+        let look = Look { volume: &self.volume, subjects, is_paging };
         let (plan, caching) = self.faults.plan(&call, &look);
         let mut planned = Planned { call, id, plan, caching, observation: None };
         if self.kernel.observers.is_observed() {
@@ -262,7 +263,8 @@ impl Server {
         if !needs_thread && let Some(_leave) = self.workers.leave(waits) {
             return serve_now(&self.kernel, &self.faults, planned, reply, operation);
         }
-        let (kernel, faults) = (self.kernel.clone(), self.faults.clone());
+        let kernel = self.kernel.clone();
+        let faults = self.faults.clone();
         self.workers.run(move || serve_now(&kernel, &faults, planned, reply, operation));
     }
 }

@@ -52,7 +52,8 @@ impl Filesystem for Server {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let (parent, wanted) = (inode(parent), name.to_owned());
+        let parent = inode(parent);
+        let wanted = name.to_owned();
         self.fill(call(Operation::Lookup, request), (parent, Some(name)), reply, move |volume, _, plan| {
             let mut found = volume.lookup(parent, &wanted)?;
             pretend(plan, &mut found.attributes);
@@ -110,9 +111,11 @@ impl Filesystem for Server {
         kills_privileges: bool,
         reply: ReplyAttr,
     ) {
-        let (accessed, modified) = (atime.map(time), mtime.map(time));
+        let accessed = atime.map(time);
+        let modified = mtime.map(time);
         let change = Change { mode, uid, gid, size, accessed, modified, kills_privileges };
-        let (id, open) = (inode(number), fh.map(handle));
+        let id = inode(number);
+        let open = fh.map(handle);
         let call = match size {
             Some(size) => ranged(Operation::Truncate, request, size, 0),
             None => call(Operation::Setattr, request),
@@ -136,7 +139,8 @@ impl Filesystem for Server {
         whose: fuser::Owner,
         reply: ReplyEntry,
     ) {
-        let (parent, new) = (inode(parent), name.to_owned());
+        let parent = inode(parent);
+        let new = name.to_owned();
         self.change_name(call(Operation::Mknod, request), (parent, Some(name)), reply, move |volume| {
             volume.make(parent, &new, &New::Node(mode, rdev.into()), owner(whose, umask))
         });
@@ -152,21 +156,24 @@ impl Filesystem for Server {
         whose: fuser::Owner,
         reply: ReplyEntry,
     ) {
-        let (parent, new) = (inode(parent), name.to_owned());
+        let parent = inode(parent);
+        let new = name.to_owned();
         self.change_name(call(Operation::Mkdir, request), (parent, Some(name)), reply, move |volume| {
             volume.make(parent, &new, &New::Directory(mode), owner(whose, umask))
         });
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let (parent, gone) = (inode(parent), name.to_owned());
+        let parent = inode(parent);
+        let gone = name.to_owned();
         self.change_name(call(Operation::Unlink, request), (parent, Some(name)), reply, move |volume| {
             volume.unlink(parent, &gone)
         });
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let (parent, gone) = (inode(parent), name.to_owned());
+        let parent = inode(parent);
+        let gone = name.to_owned();
         self.change_name(call(Operation::Rmdir, request), (parent, Some(name)), reply, move |volume| {
             volume.rmdir(parent, &gone)
         });
@@ -181,7 +188,9 @@ impl Filesystem for Server {
         whose: fuser::Owner,
         reply: ReplyEntry,
     ) {
-        let (parent, new, target) = (inode(parent), name.to_owned(), target.to_owned());
+        let parent = inode(parent);
+        let new = name.to_owned();
+        let target = target.to_owned();
         self.change_name(call(Operation::Symlink, request), (parent, Some(name)), reply, move |volume| {
             volume.make(parent, &new, &New::Symlink(target), owner(whose, 0))
         });
@@ -198,7 +207,8 @@ impl Filesystem for Server {
         _: Option<fuser::Owner>,
         reply: ReplyEmpty,
     ) {
-        let (from, to) = ((inode(parent), name.to_owned()), (inode(newparent), newname.to_owned()));
+        let from = (inode(parent), name.to_owned());
+        let to = (inode(newparent), newname.to_owned());
         let flags = rustix::fs::RenameFlags::from_bits_retain(flags.bits());
         let subjects = Subjects((from.0, Some(name)), Some((to.0, Some(newname))));
         self.change_name(call(Operation::Rename, request), subjects, reply, move |volume| {
@@ -207,7 +217,9 @@ impl Filesystem for Server {
     }
 
     fn link(&self, request: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let (id, parent, new) = (inode(number), inode(parent), name.to_owned());
+        let id = inode(number);
+        let parent = inode(parent);
+        let new = name.to_owned();
         let subjects = Subjects((parent, Some(name)), Some((id, None)));
         self.change_name(call(Operation::Link, request), subjects, reply, move |volume| {
             volume.link(id, parent, &new)
@@ -246,7 +258,8 @@ impl Filesystem for Server {
         whose: fuser::Owner,
         reply: ReplyCreate,
     ) {
-        let (parent, new) = (inode(parent), name.to_owned());
+        let parent = inode(parent);
+        let new = name.to_owned();
         self.change_name(call(Operation::Create, request), (parent, Some(name)), reply, move |volume| {
             let (entry, open) = volume.create(parent, &new, mode, flags, owner(whose, umask))?;
             Ok((entry, open, OpenFlags(flags).acc_mode()))
@@ -282,7 +295,9 @@ impl Filesystem for Server {
         lock_owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let (id, open, size) = (inode(number), handle(fh), size as usize);
+        let id = inode(number);
+        let open = handle(fh);
+        let size = size as usize;
         let call = ranged(Operation::Read, request, offset, size as u64);
         let _turn = self.turns.take();
         // Only a read that bypasses the page cache has an owner.
@@ -309,7 +324,9 @@ impl Filesystem for Server {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let (id, open, privileged) = (inode(number), handle(fh), is_privileged(request));
+        let id = inode(number);
+        let open = handle(fh);
+        let privileged = is_privileged(request);
         let kills_privileges = write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
         let _turn = self.turns.take();
         // Pages written back from a mapping stay in the cache.
@@ -392,7 +409,8 @@ impl Filesystem for Server {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let (open, privileged) = (handle(fh), is_privileged(request));
+        let open = handle(fh);
+        let privileged = is_privileged(request);
         let call = ranged(Operation::Fallocate, request, offset, length);
         self.fill(call, (inode(number), None), reply, move |volume, _, plan| {
             refuse_if_full(plan, volume, (open, offset, length))?;
@@ -428,8 +446,9 @@ impl Filesystem for Server {
         _: CopyFileRangeFlags,
         reply: ReplyWrite,
     ) {
-        let (from, to, privileged) =
-            ((handle(fh_in), offset_in), (handle(fh_out), offset_out), is_privileged(request));
+        let from = (handle(fh_in), offset_in);
+        let to = (handle(fh_out), offset_out);
+        let privileged = is_privileged(request);
         let call = ranged(Operation::CopyFileRange, request, offset_out, length);
         let subjects = Subjects((inode(ino_out), None), Some((inode(ino_in), None)));
         let is_split = self.faults.splits_copies();
@@ -477,7 +496,8 @@ impl Filesystem for Server {
     ) {
         // A rule can be about an entry and not about its directory.
         let caching = if self.faults.in_force() { Caching::Nothing } else { Caching::Everything };
-        let (id, open) = (inode(number), handle(fh));
+        let id = inode(number);
+        let open = handle(fh);
         self.fill(call(Operation::Readdir, request), (id, None), reply, move |volume, reply, _| {
             listing::entries(volume, (id, open), offset, caching, reply)
         });
@@ -506,7 +526,8 @@ impl Filesystem for Server {
 
     fn syncfs(&self, request: &Request, _: INodeNo, reply: ReplyEmpty) {
         // Linux sends this only to some FUSE mounts. It takes the volume's lock itself.
-        let (volume, call) = (self.volume.clone(), call(Operation::Fsyncdir, request));
+        let volume = self.volume.clone();
+        let call = call(Operation::Fsyncdir, request);
         let has_power = !self.faults.has_no_power(&call);
         self.workers.run(move || {
             reply.answer(if has_power { volume.sync_all() } else { Err(Errno::IO) }, Caching::Everything);
@@ -534,14 +555,17 @@ impl Filesystem for Server {
         _: u32,
         reply: ReplyEmpty,
     ) {
-        let (id, name, value) = (inode(number), name.to_owned(), value.to_vec());
+        let id = inode(number);
+        let name = name.to_owned();
+        let value = value.to_vec();
         self.serve(call(Operation::Setxattr, request), (id, None), reply, move |volume| {
             volume.set_extended(id, &name, &value, flags)
         });
     }
 
     fn getxattr(&self, request: &Request, number: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
-        let (id, name) = (inode(number), name.to_owned());
+        let id = inode(number);
+        let name = name.to_owned();
         self.serve(call(Operation::Getxattr, request), (id, None), reply, move |volume| {
             Ok((volume.extended(id, &name)?, size))
         });
@@ -555,7 +579,8 @@ impl Filesystem for Server {
     }
 
     fn removexattr(&self, request: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let (id, name) = (inode(number), name.to_owned());
+        let id = inode(number);
+        let name = name.to_owned();
         self.serve(call(Operation::Removexattr, request), (id, None), reply, move |volume| {
             volume.remove_extended(id, &name)
         });

@@ -168,7 +168,8 @@ impl Turns {
     /// anything was.
     fn park(&self) -> bool {
         let mut aside = self.aside.lock();
-        let (calls, first) = (aside.calls, self.served.load(Ordering::Relaxed));
+        let calls = aside.calls;
+        let first = self.served.load(Ordering::Relaxed);
         while aside.has_watch {
             self.called.wait(&mut aside);
             if aside.calls != calls {

@@ -66,7 +66,8 @@ impl Extents {
         }
         let first = self.runs.partition_point(|run| run.end < blocks.start);
         let last = self.runs.partition_point(|run| run.start <= blocks.end);
-        let (mut merged, mut held) = (blocks, 0);
+        let mut merged = blocks;
+        let mut held = 0;
         for run in self.runs.get(first..last).unwrap_or_default() {
             held += run.end - run.start;
             merged = merged.start.min(run.start)..merged.end.max(run.end);
@@ -125,7 +126,8 @@ mod tests {
     proptest! {
         #[test]
         fn extents_are_a_set_of_blocks(steps in prop::collection::vec((any::<bool>(), 0..64_u64, 0..16_u64), 0..64)) {
-            let (mut extents, mut model) = (Extents::default(), BTreeSet::new());
+            let mut extents = Extents::default();
+            let mut model = BTreeSet::new();
             for (insert, start, length) in steps {
                 let range = start..start + length;
                 let missing: Vec<u64> = extents.missing(range.clone()).flatten().collect();

@@ -119,7 +119,9 @@ fn unsynced_data<'a>(done: &[&Traced], lost: impl Iterator<Item = &'a PathBuf>) 
 /// Follows a file back to its last sync. Returns whether it was renamed after an unsynced change, and the
 /// number of its oldest one.
 fn history_of(done: &[&Traced], path: &Path) -> (bool, u64) {
-    let (mut path, mut has_moved, mut found) = (path.to_owned(), false, (false, u64::MAX));
+    let mut path = path.to_owned();
+    let mut has_moved = false;
+    let mut found = (false, u64::MAX);
     for call in done.iter().rev() {
         let inside = call.other_path.as_ref().and_then(|target| path.strip_prefix(target).ok());
         if let (Operation::Rename, Some(inside)) = (call.operation, inside) {

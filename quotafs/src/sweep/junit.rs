@@ -35,8 +35,9 @@ impl Report {
                 "<testcase classname=\"quotafs\" name=\"sweep\"><error message=\"{message}\"/></testcase>\n"
             );
         }
-        let (errors, failed, skipped) =
-            (usize::from(has_error), self.count(Outcome::Failed), self.count(Outcome::NotReached));
+        let errors = usize::from(has_error);
+        let failed = self.count(Outcome::Failed);
+        let skipped = self.count(Outcome::NotReached);
         format!(
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"quotafs sweep\" \
              tests=\"{}\" failures=\"{failed}\" errors=\"{errors}\" skipped=\"{skipped}\" time=\"{:.3}\">\n\

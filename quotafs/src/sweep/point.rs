@@ -106,7 +106,8 @@ impl Observed {
     /// POSIX lets an append stop at any byte.
     pub(super) fn torn_length(&self, model: Model) -> Option<u64> {
         let Traced { operation: Operation::Write, offset, length, .. } = self.traced else { return None };
-        let (middle, end) = (offset + length / 2, offset + length);
+        let middle = offset + length / 2;
+        let end = offset + length;
         let is_append = model == Model::Posix && middle > self.file_bytes;
         let cuts = [middle / SECTOR_BYTES * SECTOR_BYTES, (middle + 1).next_multiple_of(SECTOR_BYTES)];
         let mut cuts = cuts.into_iter().chain(is_append.then_some(middle));

@@ -93,7 +93,8 @@ impl Volume {
             chmod(by_descriptor(&descriptor), Mode::from_raw_mode(mode))?;
         }
         if change.uid.is_some() || change.gid.is_some() {
-            let (uid, gid) = (change.uid.map(Uid::from_raw), change.gid.map(Gid::from_raw));
+            let uid = change.uid.map(Uid::from_raw);
+            let gid = change.gid.map(Gid::from_raw);
             chownat(&*descriptor, OsString::new(), uid, gid, AtFlags::EMPTY_PATH)?;
         }
         if let Some(size) = change.size {
@@ -148,8 +149,8 @@ fn timespec(time: Option<Time>) -> Timespec {
             }
             Err(before) => {
                 let before = before.duration();
-                let (seconds, nanoseconds) =
-                    (before.as_secs().cast_signed(), i64::from(before.subsec_nanos()));
+                let seconds = before.as_secs().cast_signed();
+                let nanoseconds = i64::from(before.subsec_nanos());
                 match nanoseconds {
                     0 => Timespec { tv_sec: -seconds, tv_nsec: 0 },
                     _ => Timespec { tv_sec: -seconds - 1, tv_nsec: 1_000_000_000 - nanoseconds },

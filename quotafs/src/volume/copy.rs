@@ -15,7 +15,8 @@ pub(crate) fn copy_sparse(mut from: &File, mut to: &File) -> io::Result<()> {
     let size = from.metadata()?.len();
     to.set_len(size)?;
     for run in measure::extents(from)?.runs() {
-        let (start, end) = (run.start * BLOCK_BYTES, run.end * BLOCK_BYTES);
+        let start = run.start * BLOCK_BYTES;
+        let end = run.end * BLOCK_BYTES;
         from.seek(SeekFrom::Start(start))?;
         to.seek(SeekFrom::Start(start))?;
         io::copy(&mut from.take(end.min(size).saturating_sub(start)), &mut to)?;

@@ -60,8 +60,8 @@ impl Volume {
                 Ok((Arc::new(made), stat))
             });
             let (made, stat) = made.inspect_err(|_| unmake(&directory, name, new))?;
-            let (id, account) =
-                (self.backing.id(&stat), Account::new(parent.account.quota(), Extents::default()));
+            let id = self.backing.id(&stat);
+            let account = Account::new(parent.account.quota(), Extents::default());
             let account = self.accounts.insert(id, account);
             self.made_name(&parent, &directory, name, id);
             Ok(self.remember(&parent, name, Some(&made), &stat, account))
@@ -137,7 +137,8 @@ impl Volume {
 
     /// Give an inode a further name.
     pub fn link(&self, id: InodeId, parent: InodeId, name: &OsStr) -> Result<Entry> {
-        let (inode, parent) = (self.inode(id)?, self.inode(parent)?);
+        let inode = self.inode(id)?;
+        let parent = self.inode(parent)?;
         if inode.account.quota() != parent.account.quota() {
             return Err(Errno::XDEV);
         }

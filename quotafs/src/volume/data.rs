@@ -54,7 +54,8 @@ pub(crate) fn reopen_as_owner(descriptor: &OwnedFd, flags: OFlags) -> Result<Own
         Err(Errno::ACCESS) => {}
         opened => return opened,
     }
-    let (path, mode) = (by_descriptor(descriptor), Mode::from_raw_mode(fstat(descriptor)?.st_mode));
+    let path = by_descriptor(descriptor);
+    let mode = Mode::from_raw_mode(fstat(descriptor)?.st_mode);
     chmod(&path, mode | Mode::RUSR | Mode::WUSR).map_err(|_| Errno::ACCESS)?;
     let opened = reopen(descriptor, flags);
     chmod(&path, mode).and(opened)
@@ -274,7 +275,8 @@ impl Volume {
             let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
             fallocate(file, flags, whole.start * BLOCK_BYTES, (whole.end - whole.start) * BLOCK_BYTES)?;
         }
-        let (head, tail) = (whole.start * BLOCK_BYTES, whole.end * BLOCK_BYTES);
+        let head = whole.start * BLOCK_BYTES;
+        let tail = whole.end * BLOCK_BYTES;
         let edges =
             if whole.is_empty() { [offset..end, end..end] } else { [offset..head.min(end), tail..end] };
         for edge in edges.into_iter().filter(|edge| !edge.is_empty()) {

@@ -62,12 +62,13 @@ impl Volume {
         if flags.contains(RenameFlags::WHITEOUT) {
             return Err(Errno::INVAL);
         }
-        let (source, target) = (self.inode(from.0)?, self.inode(to.0)?);
+        let source = self.inode(from.0)?;
+        let target = self.inode(to.0)?;
         if source.account.quota() != target.account.quota() {
             return Err(Errno::XDEV);
         }
-        let (source_directory, target_directory) =
-            (source.descriptor(&self.backing)?, target.descriptor(&self.backing)?);
+        let source_directory = source.descriptor(&self.backing)?;
+        let target_directory = target.descriptor(&self.backing)?;
         let moved = self.named(&source_directory, from.1)?;
         let replaced = match self.named(&target_directory, to.1) {
             Err(Errno::NOENT) => None,
@@ -111,7 +112,8 @@ impl Volume {
             if replaced.is_some() && exchanged.is_none() {
                 record.replaced_with(moved.id);
             }
-            let (from_now, to_now) = (exchanged.map(|named| named.id), Some(moved.id));
+            let from_now = exchanged.map(|named| named.id);
+            let to_now = Some(moved.id);
             record.names.rename(
                 ((source.id, from.1.to_owned()), before(source_directory, Some(moved)), from_now),
                 ((target.id, to.1.to_owned()), before(target_directory, replaced), to_now),

@@ -66,7 +66,8 @@ pub(super) fn walk<C: Copy>(
         move |errno| WalkError { path, errno }
     };
     let stat = fstat(root).map_err(at(Path::new("")))?;
-    let (here, nowhere) = (OsStr::new("."), PathBuf::new());
+    let here = OsStr::new(".");
+    let nowhere = PathBuf::new();
     let found = Found { id: backing.id(&stat), stat: &stat, path: &nowhere, directory: root, name: here };
     let context = visit(&found, context).map_err(at(&nowhere))?;
     let root = Arc::new(openat(root, ".", READ_DIRECTORY, Mode::empty()).map_err(at(&nowhere))?);

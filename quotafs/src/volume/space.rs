@@ -102,7 +102,8 @@ impl Volume {
     }
 
     fn directory(&self, path: PathBuf, quota: QuotaId) -> Result<Directory> {
-        let (space, filesystem) = (self.tree.space(quota), self.filesystem(quota)?);
+        let space = self.tree.space(quota);
+        let filesystem = self.filesystem(quota)?;
         Ok(Directory {
             path,
             limits: self.tree.limits(quota),

@@ -91,7 +91,8 @@ impl Volume {
 impl Verification {
     fn compare(&mut self, path: PathBuf, charged: u64, allocated: u64) {
         if charged != allocated {
-            let (charged_bytes, allocated_bytes) = (charged * BLOCK_BYTES, allocated * BLOCK_BYTES);
+            let charged_bytes = charged * BLOCK_BYTES;
+            let allocated_bytes = allocated * BLOCK_BYTES;
             self.drifts.push(Drift { path, charged_bytes, allocated_bytes });
         }
     }

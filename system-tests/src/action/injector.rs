@@ -168,7 +168,8 @@ impl<'a> Injector<'a> {
         let Some((id, status, log)) = exited else { return Ok(None) };
         self.accept_exit(id)?;
         if !self.state(id).may_exit && !expected.contains(&id) {
-            let (last, end) = (tail(&log, 1), tail(&log, LOG_TAIL_LINES));
+            let last = tail(&log, 1);
+            let end = tail(&log, LOG_TAIL_LINES);
             bail!("node {id} exited unexpectedly ({status}): {last}\nthe end of its log:\n{end}");
         }
         Ok(Some(format!("node {id} exited ({status}): {}", tail(&log, 1))))

@@ -26,7 +26,8 @@ pub(super) struct ControlledMount {
 impl ControlledMount {
     pub(super) fn new(home: &Path, name: &str, bytes: u64, power_loss: bool) -> anyhow::Result<Self> {
         let home = home.canonicalize()?;
-        let (backing, mountpoint) = (home.join("backing").join(name), home.join(name));
+        let backing = home.join("backing").join(name);
+        let mountpoint = home.join(name);
         for path in [&backing, &mountpoint] {
             fs::create_dir_all(path).with_context(|| format!("creating {}", path.display()))?;
         }

@@ -44,7 +44,8 @@ impl Claim {
     fn new() -> io::Result<Self> {
         let mut last = None;
         for _ in 0..100 {
-            let (second, third) = (rand::random_range(1..=254), rand::random_range(0..=254));
+            let second = rand::random_range(1..=254);
+            let third = rand::random_range(0..=254);
             match TcpListener::bind((Ipv4Addr::new(127, second, third, 254), CLAIM_PORT)) {
                 Ok(claim) => return Ok(Self { second, third, _claim: claim }),
                 Err(error) => last = Some(error),

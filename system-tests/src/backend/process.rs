@@ -43,7 +43,8 @@ impl LocalProcess {
         // SAFETY: between fork and exec only system calls are made, nothing is allocated or locked.
         unsafe { command.pre_exec(become_ours) };
         let child = command.spawn()?;
-        let (id, group) = (child.id(), Pid::from_child(&child));
+        let id = child.id();
+        let group = Pid::from_child(&child);
         Ok(Self { child: Mutex::new(child), id, group })
     }
 }

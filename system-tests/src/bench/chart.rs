@@ -68,7 +68,8 @@ pub(crate) fn chart(figures: &[Stored]) -> String {
 }
 
 fn bar(ratio: f64, y: f64, color: &str) -> Markup {
-    let (from, to) = (x(ratio).min(PARITY_X), x(ratio).max(PARITY_X));
+    let from = x(ratio).min(PARITY_X);
+    let to = x(ratio).max(PARITY_X);
     html! {
         rect x=(from) y=(y) width=(to - from) height=(BAR - 1.0) fill=(color) {}
         text x=(to + 4.0) y=(y + BAR - 2.0) font-size="10" { (rounded(ratio)) }

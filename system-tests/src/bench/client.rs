@@ -99,7 +99,8 @@ pub(super) fn consume(bootstrap: &str, topic: &str, partitions: i32) -> anyhow::
     }
     consumer.assign(&assignment)?;
     let started = Instant::now();
-    let (mut bytes, mut unfinished) = (0, partitions);
+    let mut bytes = 0;
+    let mut unfinished = partitions;
     while unfinished > 0 {
         match consumer.poll(Duration::from_millis(100)) {
             Some(Ok(message)) => bytes += message.payload().map_or(0, <[u8]>::len) as u64,

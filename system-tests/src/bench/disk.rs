@@ -28,17 +28,20 @@ pub(super) fn flush(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<
 
 /// The latency of a live topic alone, and while a consumer reads another topic from the disk at full speed.
 pub(super) fn cold_reads(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
-    let (live, backlog) = (&round.topic, &format!("backlog-{}", round.topic));
+    let live = &round.topic;
+    let backlog = &format!("backlog-{}", round.topic);
     [live, backlog].into_iter().try_for_each(|topic| subject.create(&subject.topic(topic)))?;
     Load::idempotent(round.plan.shape()).fill(subject.leader, backlog, round.plan.round_bytes)?;
     evict(&segments(subject.cluster.nodes(), backlog)?)?;
     let files = segments(subject.cluster.nodes().get(..1).unwrap_or_default(), backlog)?;
-    let (leader, is_over) = (subject.leader, AtomicBool::new(false));
+    let leader = subject.leader;
+    let is_over = AtomicBool::new(false);
     let mut alone = latency::steady(leader, live, round)?;
     let (mut beside, cold_mib_per_s) = std::thread::scope(|scope| {
         let reader = scope.spawn(|| {
             let mut consumer = Consumer::open(&leader.into(), backlog, PARTITIONS)?;
-            let (started, mut total) = (Instant::now(), 0);
+            let started = Instant::now();
+            let mut total = 0;
             while !is_over.load(Ordering::Relaxed) {
                 let (bytes, is_at_end) = consumer.fetch()?;
                 total += bytes;
@@ -67,7 +70,8 @@ pub(super) fn cold_reads(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
 /// replica have about one record for each key.
 pub(super) fn compaction(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     const BATCH: Shape = Shape::new(500, 100);
-    let (topic, bytes) = (&round.topic, (round.plan.round_bytes / 4).max(4 * MIB));
+    let topic = &round.topic;
+    let bytes = (round.plan.round_bytes / 4).max(4 * MIB);
     let mut new = subject.topic(topic).config("segment.bytes", (bytes / 16).max(MIB));
     new.replicas.truncate(1);
     subject.create(&new)?;

@@ -40,7 +40,9 @@ pub(super) fn measure(round: &Round<'_>) -> anyhow::Result<Measured> {
         let took = started.elapsed();
         // The leader waits for one connection: this is it if the client has made none.
         drop(TcpStream::connect(leader));
-        let (served, bytes, mut cpu_s) = (servers.join().ok().context("the floor panicked")??, bytes?, 0.0);
+        let served = servers.join().ok().context("the floor panicked")??;
+        let bytes = bytes?;
+        let mut cpu_s = 0.0;
         for (used_s, path) in served {
             ensure!(fs::metadata(&path)?.len() >= bytes, "{} is incomplete", path.display());
             fs::remove_file(path)?;
@@ -55,7 +57,9 @@ pub(super) fn measure(round: &Round<'_>) -> anyhow::Result<Measured> {
 /// Handles frames until the peer leaves, and returns the thread's CPU seconds. A follower's `response` is empty.
 fn serve(stream: TcpStream, path: &Path, mut followers: Vec<TcpStream>, response: &[u8]) -> io::Result<f64> {
     stream.set_nodelay(true)?;
-    let (mut reader, mut file, mut frame) = (BufReader::new(&stream), File::create(path)?, Vec::new());
+    let mut reader = BufReader::new(&stream);
+    let mut file = File::create(path)?;
+    let mut frame = Vec::new();
     loop {
         let mut length = [0; 4];
         match reader.read_exact(&mut length) {

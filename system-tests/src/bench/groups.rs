@@ -180,7 +180,8 @@ impl Crew {
     /// Has one group after the other commit, each member an offset; how long each group waited, in
     /// milliseconds.
     fn commit(mut self, offsets_per_second: f64, time: Duration) -> anyhow::Result<Vec<f64>> {
-        let (began, pause) = (Instant::now(), Duration::from_secs_f64(MEMBERS as f64 / offsets_per_second));
+        let began = Instant::now();
+        let pause = Duration::from_secs_f64(MEMBERS as f64 / offsets_per_second);
         let mut latencies = Vec::new();
         for (turn, at) in (0..self.groups.len()).cycle().enumerate() {
             let due = began + pause * u32::try_from(turn)?;
@@ -191,7 +192,8 @@ impl Crew {
             if self.groups.get(at).is_some_and(|group| group.heard_at.elapsed() >= HEARTBEAT) {
                 self.heartbeat(at)?;
             }
-            let (group, asked) = (self.groups.get(at).context("no such group")?, Instant::now());
+            let group = self.groups.get(at).context("no such group")?;
+            let asked = Instant::now();
             for member in &group.members {
                 let partitions = member.partitions.iter().flat_map(|topic| &topic.partitions);
                 let offset = |partition: &i32| {

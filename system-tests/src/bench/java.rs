@@ -11,7 +11,8 @@ use super::subject::Subject;
 use crate::target::ApacheKafka;
 
 pub(super) fn measure(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
-    let (kafka, plan) = (ApacheKafka::prepare(|_| {})?, round.plan);
+    let kafka = ApacheKafka::prepare(|_| {})?;
+    let plan = round.plan;
     subject.create(&subject.topic(&round.topic))?;
     let records = plan.round_bytes / 2 / plan.record_bytes.max(1) as u64;
     let tool = |name: &str| {
@@ -49,7 +50,8 @@ fn producer_rate(output: &str, records: u64) -> Option<f64> {
 /// The rate without the time to join the group, if all records were read.
 fn consumer_rate(output: &str, records: u64) -> Option<f64> {
     let mut lines = output.lines().rev();
-    let (values, names) = (lines.next()?, lines.next()?);
+    let values = lines.next()?;
+    let names = lines.next()?;
     let field = |wanted| names.split(", ").zip(values.split(", ")).find(|(name, _)| *name == wanted);
     let count: u64 = field("data.consumed.in.nMsg")?.1.parse().ok()?;
     field("fetch.MB.sec").filter(|_| count >= records)?.1.parse().ok()

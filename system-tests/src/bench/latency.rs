@@ -52,7 +52,8 @@ pub(super) fn measure(
     let scheduled = |partition: u32, number: u32| start + interval * (number * partitions + partition);
     std::thread::scope(|scope| {
         let consumed = scope.spawn(|| {
-            let (first_offsets, mut latencies) = (consumer.offsets.clone(), Vec::new());
+            let first_offsets = consumer.offsets.clone();
+            let mut latencies = Vec::new();
             while latencies.len() < (each * partitions) as usize {
                 ensure!(start.elapsed() < interval * records + 3 * TIMEOUT, "not every record was consumed");
                 let before = consumer.offsets.clone();

@@ -25,8 +25,10 @@ pub(super) fn measure(
     partitions: u32,
     rounds: u32,
 ) -> anyhow::Result<Vec<(&'static str, f64)>> {
-    let (empty_processors, empty_mib) = (idle_processors(cluster)?, resident_mib(cluster)?);
-    let (began, before_s) = (Instant::now(), cpu_s(cluster)?);
+    let empty_processors = idle_processors(cluster)?;
+    let empty_mib = resident_mib(cluster)?;
+    let began = Instant::now();
+    let before_s = cpu_s(cluster)?;
     let topics = create(cluster, partitions)?;
     let mut figures = vec![
         ("all replicas made and in sync, s", began.elapsed().as_secs_f64()),
@@ -41,7 +43,8 @@ pub(super) fn measure(
         ("resident for each replica, KiB", (resident_mib(cluster)? - empty_mib) * 1024.0 / replicas),
     ]);
     for (_, id) in (0..rounds).zip((1..=NODES.into()).cycle()) {
-        let (node, asked) = (cluster.node(id)?, Instant::now());
+        let node = cluster.node(id)?;
+        let asked = Instant::now();
         node.stop(TIMEOUT)?;
         figures.push(("a broker stops, s", asked.elapsed().as_secs_f64()));
         let started = Instant::now();
@@ -55,7 +58,8 @@ pub(super) fn measure(
 
 /// Makes topics with so many partitions together, and waits until every broker has their logs.
 fn create(cluster: &Cluster, partitions: u32) -> anyhow::Result<Vec<String>> {
-    let (operator, mut topics) = (cluster.operator(), Vec::new());
+    let operator = cluster.operator();
+    let mut topics = Vec::new();
     for first in (0..partitions).step_by(TOPIC_PARTITIONS_MAX.into()) {
         let count = (partitions - first).min(TOPIC_PARTITIONS_MAX.into()).cast_signed();
         let topic = NewTopic::spread(format!("from-{first}"), count, NODES.into());

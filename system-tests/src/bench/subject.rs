@@ -56,7 +56,8 @@ impl Subject {
         let home = folder.join(target.replace(' ', "-"));
         let mut cluster = Cluster::start(&home, &layout, cast)?;
         let node = first_node(&mut cluster)?;
-        let (leader, tls) = (node.address, has_tls.then(|| tls::add_listener(node, &home)).transpose()?);
+        let leader = node.address;
+        let tls = has_tls.then(|| tls::add_listener(node, &home)).transpose()?;
         cluster.wait_until_ready()?;
         Ok(Self { target, cluster, leader, tls })
     }
@@ -76,7 +77,9 @@ impl Subject {
     }
 
     pub(super) fn warm_up(&self, plan: Plan) -> anyhow::Result<()> {
-        let (topic, bootstrap, half) = ("warm-up", self.cluster.bootstrap(), plan.warm_up_bytes / 2);
+        let topic = "warm-up";
+        let bootstrap = self.cluster.bootstrap();
+        let half = plan.warm_up_bytes / 2;
         self.create(&self.topic(topic))?;
         client::produce(&bootstrap, topic, PARTITIONS, half, plan.record_bytes)?;
         client::consume(&bootstrap, topic, PARTITIONS)?;
@@ -84,7 +87,8 @@ impl Subject {
         raw::consume(&self.leader.into(), topic)?;
         self.delete_topic(topic)?;
         // A JIT compiler counts calls, so it also needs many small requests, and fetches that wait.
-        let (topic, records) = ("small-warm-up", plan.warm_up_bytes / (128 << 10));
+        let topic = "small-warm-up";
+        let records = plan.warm_up_bytes / (128 << 10);
         self.create(&self.topic(topic))?;
         latency::measure(self.leader, topic, plan, (Duration::ZERO, records.try_into()?))?;
         self.delete_topic(topic)

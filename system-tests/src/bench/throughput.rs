@@ -31,7 +31,9 @@ pub(super) fn raw(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Me
 }
 
 pub(super) fn librdkafka(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
-    let (bootstrap, topic, bytes) = (subject.cluster.bootstrap(), &round.topic, round.plan.round_bytes);
+    let bootstrap = subject.cluster.bootstrap();
+    let topic = &round.topic;
+    let bytes = round.plan.round_bytes;
     subject.create(&subject.topic(topic))?;
     let produced = subject.timed_rate(|| {
         Ok((bytes, client::produce(&bootstrap, topic, PARTITIONS, bytes, round.plan.record_bytes)?))
@@ -76,8 +78,9 @@ pub(super) fn tls(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Me
 pub(super) fn transactions(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     const PRODUCERS: u64 = 4;
     const RECORDS: usize = 100;
-    let (bootstrap, topic, value) =
-        (subject.cluster.bootstrap(), &round.topic, vec![b'v'; round.plan.record_bytes]);
+    let bootstrap = subject.cluster.bootstrap();
+    let topic = &round.topic;
+    let value = vec![b'v'; round.plan.record_bytes];
     subject.create(&subject.topic(topic))?;
     let producers = in_parallel(0..PRODUCERS, |number| {
         let producer = Transactional::open(&bootstrap, topic, &format!("{topic}-{number}"))?;
@@ -96,7 +99,9 @@ pub(super) fn transactions(subject: &mut Subject, round: &Round<'_>) -> anyhow::
 
 /// Each group is one raw consumer that reads the backlog and then commits.
 pub(super) fn five_groups(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
-    let (topic, broker, operator) = (&round.topic, subject.leader.into(), subject.cluster.operator());
+    let topic = &round.topic;
+    let broker = subject.leader.into();
+    let operator = subject.cluster.operator();
     subject.create(&subject.topic(topic))?;
     Load::idempotent(round.plan.shape()).fill(subject.leader, topic, round.plan.round_bytes)?;
     let groups = [1, 2, 3, 4, 5].map(|number| format!("group-{number}"));
@@ -124,7 +129,8 @@ pub(super) fn five_groups(subject: &mut Subject, round: &Round<'_>) -> anyhow::R
 pub(super) fn connections(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     const CONNECTIONS: i32 = 500;
     const BATCH: Shape = Shape::new(10, 100);
-    let (topic, nodes) = (&round.topic, subject.cluster.nodes());
+    let topic = &round.topic;
+    let nodes = subject.cluster.nodes();
     if subject.cluster.operator().partitions(topic)?.is_none() {
         let half = NewTopic::spread(topic, CONNECTIONS, round.plan.nodes.into()).replicas;
         subject.create(&NewTopic::new(topic, [half.clone(), half].concat()))?;

@@ -104,7 +104,8 @@ impl Worker<'_, '_> {
     }
 
     fn perform(&mut self, action: Action) {
-        let (at, name) = (self.session.elapsed(), action.to_string());
+        let at = self.session.elapsed();
+        let name = action.to_string();
         self.console.lock().begin(name.clone(), Instant::now());
         self.session.injector.timeout = REFUSAL_TIMEOUT;
         let result = self.context.recorder().attempt_silently(&name, || self.session.injector.apply(&action));
@@ -142,7 +143,8 @@ impl Worker<'_, '_> {
             state: injector.process_state(node),
             directories: node.directories.len(),
         });
-        let (nodes, faults) = (nodes.collect(), injector.active_faults());
+        let nodes = nodes.collect();
+        let faults = injector.active_faults();
         let mut console = self.console.lock();
         (console.nodes, console.faults) = (nodes, faults);
     }

@@ -41,7 +41,8 @@ impl Recording {
         action: Action,
         failed_within: Option<Duration>,
     ) -> anyhow::Result<()> {
-        let (timeout, may_fail) = (failed_within, failed_within.is_some());
+        let timeout = failed_within;
+        let may_fail = failed_within.is_some();
         self.plan.steps.push(PlanStep { start: Start::At(at), task: Task::Do(action), timeout, may_fail });
         self.write()
     }

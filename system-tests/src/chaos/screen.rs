@@ -15,7 +15,8 @@ const TABLE_LINES_MIN: usize = 3;
 const EVENT_LINES_MIN: usize = 3;
 
 pub(super) fn draw(frame: &mut Frame<'_>, console: &Console) {
-    let (width, height) = (usize::from(frame.area().width), usize::from(frame.area().height));
+    let width = usize::from(frame.area().width);
+    let height = usize::from(frame.area().height);
     let mut head = wrap("bootstrap ", console.bootstrap.split(','), ",", width);
     // Any of the addresses is enough for a client.
     head.truncate(2);
@@ -65,7 +66,8 @@ fn wrap<'a>(
     separator: &str,
     width: usize,
 ) -> Vec<String> {
-    let (mut lines, mut line) = (Vec::new(), prefix.to_owned());
+    let mut lines = Vec::new();
+    let mut line = prefix.to_owned();
     for (index, item) in items.enumerate() {
         if index > 0 && line.chars().count() + separator.len() + item.chars().count() > width {
             lines.push(std::mem::take(&mut line));

@@ -143,7 +143,9 @@ fn misplaced(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
 /// A record that should not be readable: damaged, never sent, or of an aborted transaction.
 fn unaccounted(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     let judge = |read: &Read| {
-        let (partition, offset, read_at) = (read.partition, read.offset, read.read_at);
+        let partition = read.partition;
+        let offset = read.offset;
+        let read_at = read.read_at;
         let Some(stamp) = &read.stamp else { return Some(Anomaly::Damaged { partition, offset, read_at }) };
         if index.sent(stamp.id).is_none() {
             return Some(Anomaly::NeverSent { record: stamp.id, partition, offset });
@@ -243,7 +245,8 @@ fn skipped(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     }
     let mut anomalies = Vec::new();
     for (before, read) in successive(history).filter(|(before, read)| before + 1 < read.offset) {
-        let (partition, offset) = (read.partition, read.offset);
+        let partition = read.partition;
+        let offset = read.offset;
         // Records before the start were read earlier by others. If nothing explains their removal, they are lost.
         let before = before.max(history.starts.get(&partition).map_or(-1, |start| start - 1));
         if let Some((place, record)) =

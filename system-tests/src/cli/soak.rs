@@ -106,7 +106,8 @@ impl Arguments {
         };
         report::write(&self.report, suite.record())?;
         ensure!(!wait::is_interrupted(), "interrupted; the report is in {}", self.report.display());
-        let (verdict, runs) = (if passed { "passed" } else { "FAILED" }, suite.record().scenarios.len());
+        let verdict = if passed { "passed" } else { "FAILED" };
+        let runs = suite.record().scenarios.len();
         println!("{verdict} in {runs} runs; the report is in {}", self.report.display());
         verdict::notes(suite.record()).iter().for_each(|note| println!("{note}"));
         Ok(passed)

@@ -197,7 +197,8 @@ impl Node {
         if status.is_none() && wait::is_interrupted() {
             return Err(WaitError::Interrupted.into());
         }
-        let (id, timeout_s) = (self.id, timeout.as_secs());
+        let id = self.id;
+        let timeout_s = timeout.as_secs();
         ensure!(status.is_some(), "node {id} did not exit within {timeout_s} s of SIGTERM, and was killed");
         Ok(status)
     }

@@ -48,7 +48,8 @@ impl RemoteStore {
             store.disk.shell(&format!("mkdir {BUCKET} && sync ."))?;
             return Ok(store);
         }
-        let (address, mut minio) = (SocketAddr::new(host.address(), S3_PORT), Command::new("minio"));
+        let address = SocketAddr::new(host.address(), S3_PORT);
+        let mut minio = Command::new("minio");
         minio.envs([("MINIO_ROOT_USER", ACCESS_KEY), ("MINIO_ROOT_PASSWORD", SECRET_KEY)]);
         minio.envs(["MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"].map(|name| (name, "off")));
         minio.args(["server", "--quiet", "--address", &address.to_string(), "--certs-dir"]);

@@ -92,7 +92,8 @@ mod tests {
 
     #[test]
     fn a_rule_must_fire_on_one_filesystem_each_time_that_it_is_set() {
-        let (idle, busy) = (Path::new("idle"), Path::new("busy"));
+        let idle = Path::new("idle");
+        let busy = Path::new("busy");
         let rules = [Rule::new("hangs", Effect::Hang)];
         let mut injections = Injections::default();
         injections.set(idle, &rules);

@@ -113,8 +113,8 @@ mod tests {
     #[test]
     fn a_dead_runs_folder_is_removed_and_a_living_ones_is_not() {
         let parent = tempfile::tempdir().unwrap();
-        let (dead, living) =
-            (parent.path().join("plimsoll-run-dead"), parent.path().join("plimsoll-run-living"));
+        let dead = parent.path().join("plimsoll-run-dead");
+        let living = parent.path().join("plimsoll-run-living");
         fs::create_dir_all(dead.join("node-1")).unwrap();
         fs::create_dir(&living).unwrap();
         let lock = File::open(&living).unwrap();

@@ -35,16 +35,20 @@ impl Watch {
                 disks.map(move |disk| (format!("{}/{}", node.id, disk.name), disk.volume()))
             })
             .collect();
-        let (stopped, recording) = (Arc::clone(&stop), Arc::clone(recorder));
+        let stopped = Arc::clone(&stop);
+        let recording = Arc::clone(recorder);
         let disks = std::thread::spawn(move || watch_disks(&disks, &stopped, &recording));
-        let (stopped, recording) = (Arc::clone(&stop), Arc::clone(recorder));
+        let stopped = Arc::clone(&stop);
+        let recording = Arc::clone(recorder);
         // Not waited for: a broker that hangs may hold it up, and it touches none of the disks.
         std::thread::spawn(move || watch_leaders(&operator, &stopped, &recording));
         for node in nodes {
-            let (stopped, recording) = (Arc::clone(&stop), Arc::clone(recorder));
+            let stopped = Arc::clone(&stop);
+            let recording = Arc::clone(recorder);
             let disks = node.directories.iter();
             let names = disks.map(|disk| (disk.path().to_owned(), format!("{}/{}", node.id, disk.name)));
-            let (address, names) = (node.address.ip(), names.collect());
+            let address = node.address.ip();
+            let names = names.collect();
             let id = node.id;
             std::thread::spawn(move || watch_metrics(id, address, &names, &stopped, &recording));
         }

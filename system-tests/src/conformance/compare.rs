@@ -98,7 +98,8 @@ fn join_redeliveries(value: &mut Value) {
     if let Some(Value::Array(ranges)) = value.get_mut("AcquiredRecords") {
         let number = |range: &Value, name: &str| range.get(name).and_then(Value::as_i64).unwrap_or(0);
         ranges.dedup_by(|next, range| {
-            let (count, last) = (number(range, "DeliveryCount"), number(range, "LastOffset"));
+            let count = number(range, "DeliveryCount");
+            let last = number(range, "LastOffset");
             let joins = count > 1
                 && number(next, "DeliveryCount") == count
                 && number(next, "FirstOffset") == last + 1;

@@ -76,7 +76,8 @@ impl Lists {
         kafka: &Value,
         plimsoll: &Value,
     ) -> (Vec<Difference>, bool) {
-        let (mut has_listed_error, earlier) = (false, sequence.steps.get(..index).unwrap_or_default());
+        let mut has_listed_error = false;
+        let earlier = sequence.steps.get(..index).unwrap_or_default();
         let mut differences = compare::differences(kafka, plimsoll);
         differences.retain(|difference| {
             let signature = format!("{}: {step} => {difference}", sequence.name);

@@ -5,7 +5,9 @@ use serde_json::{Map, Value};
 
 /// The bracket depth before each character, or `None` within quotes. A bracket has the depth outside it.
 pub(super) fn depths(text: &str) -> impl Iterator<Item = (usize, char, Option<i32>)> {
-    let (mut depth, mut quoted, mut escaped) = (0, false, false);
+    let mut depth = 0;
+    let mut quoted = false;
+    let mut escaped = false;
     text.char_indices().map(move |(at, character)| {
         if quoted || character == '"' {
             quoted ^= character == '"' && !escaped;

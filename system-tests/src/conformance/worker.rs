@@ -102,7 +102,8 @@ pub(super) fn for_each<'a, State, T: Send>(
         let queue: Vec<_> = sequences.iter().filter(|sequence| sequence.scope == scope).collect();
         let next = AtomicUsize::new(0);
         let drain = || {
-            let (mut state, mut done) = (new_state(), Vec::new());
+            let mut state = new_state();
+            let mut done = Vec::new();
             while let Some(sequence) = queue.get(next.fetch_add(1, Ordering::Relaxed)) {
                 let result =
                     work(&mut state, sequence).inspect_err(|_| next.store(queue.len(), Ordering::Relaxed));

@@ -105,7 +105,8 @@ impl Operator {
         request: &R,
         version: i16,
     ) -> Result<(R::Response, bool), OperatorError> {
-        let (mut last, mut is_repeated) = (OperatorError::Unknown(0), false);
+        let mut last = OperatorError::Unknown(0);
+        let mut is_repeated = false;
         let first = self.answering.load(Ordering::Relaxed);
         let from_there = self.brokers.iter().enumerate().cycle().skip(first).take(self.brokers.len());
         for (place, (node, _)) in from_there {

@@ -305,7 +305,8 @@ impl Recorder {
 
     /// Takes down what producers got through.
     pub fn load(&self, written: &Written) {
-        let (topic, wait_s) = (&written.load.topic, written.longest_wait().as_secs_f64());
+        let topic = &written.load.topic;
+        let wait_s = written.longest_wait().as_secs_f64();
         if wait_s > 0.0 {
             self.view.say(&format!("  longest wait for an acknowledgement in {topic}: {wait_s:.2} s"));
         }

@@ -51,8 +51,10 @@ fn pass_on(client: &TcpStream, broker: &TcpStream, bug: Bug, lost: &Lost) -> io:
     client.set_nodelay(true)?;
     broker.set_nodelay(true)?;
     let expected = Arc::new(Mutex::new(VecDeque::new()));
-    let (answers, receivers) = (broker.try_clone()?, client.try_clone()?);
-    let (coming, lost) = (Arc::clone(&expected), Arc::clone(lost));
+    let answers = broker.try_clone()?;
+    let receivers = client.try_clone()?;
+    let coming = Arc::clone(&expected);
+    let lost = Arc::clone(lost);
     std::thread::spawn(move || {
         let _ = answer(&answers, &receivers, &coming, bug, &lost);
         let _ = receivers.shutdown(Shutdown::Both);
@@ -61,7 +63,8 @@ fn pass_on(client: &TcpStream, broker: &TcpStream, bug: Bug, lost: &Lost) -> io:
     let mut producing = Producing::new(bug);
     let result = loop {
         let Ok(request) = read_frame(client) else { break Ok(()) };
-        let (key, version) = (field(&request, 0), field(&request, 2));
+        let key = field(&request, 0);
+        let version = field(&request, 2);
         let frames = match ApiKey::try_from(key) {
             Ok(ApiKey::Produce) => producing.pass(request, version),
             Ok(ApiKey::OffsetCommit) if bug == Bug::RewindsOffsets => {

@@ -64,7 +64,8 @@ impl Producing {
             return [(frame, Expected::AsItIs)].into_iter().chain(deletion).collect();
         }
         let mut frames = Vec::new();
-        let (is_due, place) = (self.count.is_multiple_of(EVERY), place(&request));
+        let is_due = self.count.is_multiple_of(EVERY);
+        let place = place(&request);
         if is_due && self.bug != Bug::Repeats {
             // The broker is asked something else, so that responses stay in order.
             frames.extend(acknowledged(&header, &request, version, NO_OFFSET));

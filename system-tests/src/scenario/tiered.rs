@@ -49,7 +49,8 @@ impl TestContext {
         name: &str,
         value: u64,
     ) -> anyhow::Result<()> {
-        let (address, line) = (cluster.find(node)?.address.ip(), format!("plimsoll_{name} {value}"));
+        let address = cluster.find(node)?.address.ip();
+        let line = format!("plimsoll_{name} {value}");
         self.until(&format!("node {node} reports {line}"), || {
             let metrics = Cluster::metrics_at(address)?;
             let found = metrics.lines().find(|it| it.starts_with(&format!("plimsoll_{name} ")));

@@ -21,7 +21,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::new(ORDERS, vec![vec![1, 2, 3]]))?;
     let written = context.write(&cluster, ORDERS, 800)?;
     let disk = cluster.disk(1, 0)?;
-    let (checksum, segment) = (disk.output(CHECKSUM)?, disk.output("ls orders-0/*.log | sed -n 2p")?);
+    let checksum = disk.output(CHECKSUM)?;
+    let segment = disk.output("ls orders-0/*.log | sed -n 2p")?;
     context.step("zero a block of the second segment", || {
         disk.shell(&format!("dd if=/dev/zero of={segment} bs=4096 count=1 conv=notrunc"))
     })?;

@@ -36,7 +36,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.partitions("node 1 is in sync again", &cluster, "orders", PartitionView::is_whole)?;
     context.partitions("the other topic has a leader again", &cluster, "notes", PartitionView::is_whole)?;
     context.progress("its producer continues", &notes, 100)?;
-    let (orders, notes) = (orders.stop(), notes.stop());
+    let orders = orders.stop();
+    let notes = notes.stop();
     context.verify(&cluster, orders, Vec::new())?;
     context.verify(&cluster, notes, Vec::new())?;
     context.finish(&cluster)

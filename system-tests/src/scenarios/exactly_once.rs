@@ -81,7 +81,8 @@ fn invoices(orders: &History) -> Written {
     let copy = |read: &Read| {
         let outcome = Outcome::Acknowledged { offset: None };
         // Nobody has timed these.
-        let (sent_at, done_at) = (read.read_at, read.read_at);
+        let sent_at = read.read_at;
+        let done_at = read.read_at;
         Some(Sent { stamp: read.stamp?, partition: read.partition, outcome, sent_at, done_at })
     };
     let sent: Vec<_> = orders.read.iter().filter_map(copy).collect();

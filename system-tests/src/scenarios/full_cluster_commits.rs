@@ -69,7 +69,9 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
 /// Commits each offset in turn, and retries as a client does.
 fn commit(context: &TestContext, cluster: &Cluster, offsets: Range<i64>) -> anyhow::Result<()> {
-    let (operator, metadata, mut next) = (cluster.operator(), "m".repeat(METADATA_BYTES), offsets.start);
+    let operator = cluster.operator();
+    let metadata = "m".repeat(METADATA_BYTES);
+    let mut next = offsets.start;
     context.until(&format!("commit the offsets {offsets:?}"), || {
         while next < offsets.end {
             operator.commit_offsets("audit", ("orders", PARTITIONS), next, &metadata)?;

@@ -28,7 +28,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let group = Group::start(&cluster.bootstrap(), "billing", "orders", 2, context.clock())?;
     let committed = context.until("the group has read and committed every acknowledged record", || {
         let committed = operator.committed_offsets("billing", "orders")?;
-        let (consumed, acknowledged) = (committed.values().sum::<i64>(), orders.acknowledged());
+        let consumed = committed.values().sum::<i64>();
+        let acknowledged = orders.acknowledged();
         Ok(if u64::try_from(consumed)? >= acknowledged {
             Probe::Ready(committed)
         } else {

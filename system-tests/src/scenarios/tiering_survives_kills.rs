@@ -71,8 +71,9 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     context.progress("transactions go through", &producers, 200)?;
     context.verify_from_zero(cluster, producers.stop())?;
     context.until("no unfinished upload is left", || {
-        let (left, manifests, data) =
-            (store.objects(UNFINISHED)?, store.objects("*/segments/*")?, store.objects("*/data/*")?);
+        let left = store.objects(UNFINISHED)?;
+        let manifests = store.objects("*/segments/*")?;
+        let data = store.objects("*/data/*")?;
         Ok(Probe::holds(left.is_empty() && manifests.len() == data.len(), || {
             format!("{left:?} {manifests:?} {data:?}")
         }))

@@ -93,7 +93,8 @@ impl<'a> Session<'a> {
     }
 
     fn start_workloads(&mut self) -> anyhow::Result<()> {
-        let (context, plan) = (self.context, self.plan);
+        let context = self.context;
+        let plan = self.plan;
         for topic in &plan.topics {
             context.step(&format!("create topic {}", topic.name), || self.injector.create_topic(topic))?;
         }
@@ -130,7 +131,8 @@ impl<'a> Session<'a> {
     }
 
     fn run_step(&mut self, step: &PlanStep) -> anyhow::Result<()> {
-        let (context, name) = (self.context, step.task.to_string());
+        let context = self.context;
+        let name = step.task.to_string();
         self.expected_exits.clear();
         let delay = match step.start {
             Start::At(time) => time.saturating_sub(self.elapsed()),

@@ -67,7 +67,9 @@ impl Session<'_> {
     }
 
     fn heal(&mut self) -> anyhow::Result<()> {
-        let (context, plan, timeout) = (self.context, self.plan, self.timeout());
+        let context = self.context;
+        let plan = self.plan;
+        let timeout = self.timeout();
         context.step("remove all faults", || {
             self.injector.enlarge_disks()?;
             self.perform(&Task::Do(Action::Node(NodeAction::Heal, Nodes::All)), timeout)
@@ -91,7 +93,9 @@ impl Session<'_> {
     }
 
     fn verify(&mut self, producer: &Producer, written: Written) -> anyhow::Result<()> {
-        let (context, plan, topic) = (self.context, self.plan, &producer.load.topic);
+        let context = self.context;
+        let plan = self.plan;
+        let topic = &producer.load.topic;
         let longest_wait = written.longest_wait();
         let consumers = plan.consumers.iter().filter(|consumer| consumer.topic == *topic);
         let groups = consumers.filter_map(|consumer| self.groups.remove(&consumer.group)).collect();

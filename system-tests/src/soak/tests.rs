@@ -11,7 +11,9 @@ use crate::step::FLOOD;
 fn assert_tolerable(plan: &Plan) {
     let all = Vec::from_iter(1..=i32::from(plan.cluster.nodes));
     let has_one_replica = plan.topics[0].replicas[0].len() == 1;
-    let (mut away, mut touched, mut has_loss) = (None, BTreeSet::<i32>::new(), false);
+    let mut away = None;
+    let mut touched = BTreeSet::<i32>::new();
+    let mut has_loss = false;
     for step in &plan.steps {
         match &step.task {
             Task::Wait(Condition::InSync(None)) => (touched, has_loss) = (BTreeSet::new(), false),
@@ -59,7 +61,8 @@ fn every_seed_is_tolerable_also_with_events_left_out() {
 fn seeds_repeat_and_together_use_every_feature_and_action() {
     assert_eq!(Draw::new(7, 5).events, Draw::new(7, EVENTS).events[..5]);
     assert_ne!(Draw::new(7, EVENTS), Draw::new(8, EVENTS));
-    let (mut features, mut names) = (BTreeSet::new(), BTreeSet::new());
+    let mut features = BTreeSet::new();
+    let mut names = BTreeSet::new();
     for draw in (0..200).map(|seed| Draw::new(seed, EVENTS)) {
         let plan = schedule("soak", &draw);
         let read = parse_strictly(&plan.to_toml().unwrap(), Path::new("soak.toml")).unwrap();

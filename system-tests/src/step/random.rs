@@ -121,7 +121,8 @@ mod tests {
         let steps: Vec<_> = Steps::new(7, &layout).take(500).collect();
         assert_eq!(steps, Steps::new(7, &layout).take(500).collect::<Vec<_>>());
         assert_ne!(steps, Steps::new(8, &layout).take(500).collect::<Vec<_>>());
-        let (mut away, mut hanging) = (std::collections::BTreeSet::new(), None);
+        let mut away = std::collections::BTreeSet::new();
+        let mut hanging = None;
         for step in steps {
             match step {
                 Step::Kill(node) => _ = away.insert(node),

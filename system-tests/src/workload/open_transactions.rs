@@ -45,7 +45,8 @@ impl OpenTransactions {
 
     /// Notes the record as acknowledged. If it is not, its transaction cannot be committed.
     fn send(&mut self, producer: &BaseProducer, id: RecordId, now: Duration) -> anyhow::Result<()> {
-        let (stamp, mut value) = (Stamp { id, transaction: Some(0) }, Vec::new());
+        let stamp = Stamp { id, transaction: Some(0) };
+        let mut value = Vec::new();
         stamp.encode(RECORD_BYTES, &mut value);
         let record = BaseRecord::<(), _>::to(&self.written.load.topic).partition(0).payload(&value);
         producer.send(record).map_err(|(error, _)| error)?;

@@ -39,7 +39,8 @@ impl Pipeline {
     /// # Errors
     /// When a thread cannot be started.
     pub fn start(bootstrap: &str, from: &str, to: &str, workers: u32) -> anyhow::Result<Self> {
-        let (stop, copied) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let copied = Arc::new(AtomicU64::new(0));
         let worker = |number| {
             let worker = Worker {
                 bootstrap: bootstrap.to_owned(),

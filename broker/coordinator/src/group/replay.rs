@@ -27,7 +27,8 @@ impl Groups {
         producer: Option<ProducerId>,
         now: Millis,
     ) -> Result<(), SchemaError> {
-        let (key, value) = (&record.key, record.value.as_deref());
+        let key = &record.key;
+        let value = record.value.as_deref();
         if let Some(record) = GroupRecord::decode(key, value)? {
             self.replay_record(record, at, producer, now);
         } else if let Some(record) = StreamsGroupRecord::decode(key, value)? {

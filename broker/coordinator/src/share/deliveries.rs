@@ -167,7 +167,9 @@ impl Deliveries {
             records.set(first, batch.last_offset.0, delivery(state, batch.delivery_count));
         }
         let start_written = (!is_new).then_some(start.0);
-        let (start, writing, replies) = (start.0, None, Vec::new());
+        let start = start.0;
+        let writing = None;
+        let replies = Vec::new();
         let mut new = Self {
             limits,
             start,
@@ -244,7 +246,9 @@ impl Deliveries {
         now: Millis,
     ) -> Vec<Acquired> {
         let lock = Lock { member: owned_text(member), until: now + self.limits.lock_ms };
-        let (mut acquired, mut count, mut next) = (Vec::new(), 0, from.0);
+        let mut acquired = Vec::new();
+        let mut count = 0;
+        let mut next = from.0;
         for (first, last) in batches {
             let is_full = last.0 >= self.end && self.end - self.start >= self.limits.in_flight_max;
             // After a restart the end offset can be inside a batch. The records before it are in flight already,

@@ -111,7 +111,8 @@ impl Delivery {
             }
             RecordState::Waiting | RecordState::Acquired(_) | RecordState::Released { .. } => WAITING,
         };
-        let (first_offset, last_offset) = (Offset(first), Offset(last));
+        let first_offset = Offset(first);
+        let last_offset = Offset(last);
         StateBatch { first_offset, last_offset, delivery_state, delivery_count: self.count }
     }
 

@@ -112,7 +112,8 @@ mod tests {
     proptest! {
         #[test]
         fn ranges_say_what_single_offsets_do(steps in prop::collection::vec(step(), 0..30)) {
-            let (mut ranges, mut model) = (Ranges::default(), [None::<u8>; 40]);
+            let mut ranges = Ranges::default();
+            let mut model = [None::<u8>; 40];
             for step in steps {
                 match step {
                     Step::Set(first, last, value) => {

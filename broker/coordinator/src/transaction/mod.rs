@@ -106,7 +106,8 @@ impl Transactions {
     /// Without transactions: the log is to be replayed.
     #[must_use]
     pub fn new(config: Arc<TransactionConfig>) -> Self {
-        let (slots, timers) = (BTreeMap::new(), Timers::default());
+        let slots = BTreeMap::new();
+        let timers = Timers::default();
         let version = TransactionVersion::default();
         Self { config, version, slots, timers, endings: Vec::new(), entries: Vec::new(), wall_offset_ms: 0 }
     }

@@ -58,7 +58,8 @@ impl Transactions {
             self.set_alarm(&id);
         }
         if !self.slots.is_empty() {
-            let (transactional_ids, endings) = (self.slots.len(), self.endings.len());
+            let transactional_ids = self.slots.len();
+            let endings = self.endings.len();
             tracing::info!(transactional_ids, endings, "transactions loaded");
         }
     }

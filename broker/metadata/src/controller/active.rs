@@ -82,7 +82,8 @@ impl Controller {
             followed: Arc::clone(&followed),
             began: Instant::now(),
         };
-        let (stop, task) = (CancellationToken::new(), TaskTracker::new());
+        let stop = CancellationToken::new();
+        let task = TaskTracker::new();
         task.spawn(stop.clone().run_until_cancelled_owned(active.run()));
         Self { requests, followed, stop, task }
     }
@@ -212,7 +213,8 @@ impl Active {
             };
             let followed = std::mem::take(&mut *self.followed.lock());
             followed.into_iter().for_each(|(broker, applied)| self.sessions.note_applied(broker, applied));
-            let (mut replies, now) = (Vec::new(), self.began.elapsed());
+            let mut replies = Vec::new();
+            let now = self.began.elapsed();
             let (proposal, end) = long_work::over_partitions(&image, || {
                 let mut draft =
                     Draft::new(image.as_ref().clone(), base, &mut self.sessions, &*self.rules, now);

@@ -31,7 +31,8 @@ impl Draft<'_> {
         // Leaders and the controller must read the same number, whether or not they trim it.
         let value = value.map(|value| if key == MIN_ISR { value.trim().to_owned() } else { value });
         if self.image().config(resource, key) != value.as_deref() {
-            let (resource_type, resource_name) = (resource.kind(), resource.name());
+            let resource_type = resource.kind();
+            let resource_name = resource.name();
             self.push(ConfigRecord { resource_type, resource_name, name: key.to_owned(), value });
         }
         Ok(())

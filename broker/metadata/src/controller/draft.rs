@@ -179,7 +179,8 @@ impl<'a> Draft<'a> {
 
     /// Tries something whose records count together or, after an error, not at all.
     pub(super) fn attempt<T, E>(&mut self, action: impl FnOnce(&mut Self) -> Result<T, E>) -> Result<T, E> {
-        let (image, length) = (self.image.clone(), self.records.len());
+        let image = self.image.clone();
+        let length = self.records.len();
         let result = action(self);
         if result.is_err() {
             self.image = image;
@@ -190,7 +191,8 @@ impl<'a> Draft<'a> {
 
     /// Decides on something only to see what the response would be, if `only` says so.
     pub(super) fn validate_only<T>(&mut self, only: bool, action: impl FnOnce(&mut Self) -> T) -> T {
-        let (image, length) = (self.image.clone(), self.records.len());
+        let image = self.image.clone();
+        let length = self.records.len();
         let answer = action(self);
         if only {
             self.image = image;

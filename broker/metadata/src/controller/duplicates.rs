@@ -11,7 +11,8 @@ pub fn duplicates<T: Eq + Hash>(items: impl IntoIterator<Item = T>) -> HashSet<T
 
 /// Keeps the first entry with each key, and tells whether the key occurs again.
 pub(super) fn distinct<T, K: Eq + Hash>(entries: Vec<T>, key: impl Fn(&T) -> K) -> Vec<(T, bool)> {
-    let (repeated, mut seen) = (duplicates(entries.iter().map(&key)), HashSet::new());
+    let repeated = duplicates(entries.iter().map(&key));
+    let mut seen = HashSet::new();
     let first = entries.into_iter().filter(|entry| seen.insert(key(entry)));
     let flagged = first.map(|entry| {
         let is_repeated = repeated.contains(&key(&entry));

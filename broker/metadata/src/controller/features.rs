@@ -82,7 +82,8 @@ pub fn update_features_of(
 }
 
 fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey, voters: &[BrokerId]) -> Result<(), ApiError> {
-    let (name, level) = (&*update.feature, update.max_version_level);
+    let name = &*update.feature;
+    let level = update.max_version_level;
     // The quorum can always change its voters.
     let current = if name == KRAFT_VERSION { 1 } else { draft.image().feature(name) };
     let unregistered = voters.iter().find(|id| level > current && draft.image().controller(**id).is_none());
@@ -131,7 +132,8 @@ fn check_support(draft: &Draft<'_>, name: &str, level: i16) -> Result<(), String
 }
 
 fn check_direction(update: &FeatureUpdateKey, current: i16) -> Result<(), String> {
-    let (name, level) = (&*update.feature, update.max_version_level);
+    let name = &*update.feature;
+    let level = update.max_version_level;
     let is_downgrade = update.allow_downgrade || DOWNGRADES.contains(&update.upgrade_type);
     let loses_records = || RECORD_CHANGES.iter().any(|change| (level + 1..=current).contains(change));
     let reason = match level.cmp(&current) {

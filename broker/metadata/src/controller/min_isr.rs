@@ -26,7 +26,8 @@ pub(super) fn min_isr(image: &MetadataImage, topic: &str, replicas: &[BrokerId])
         return 1;
     }
     let value = |resource| image.config(&resource, MIN_ISR);
-    let (own, cluster) = (value(ConfigResource::Topic(topic.into())), value(CLUSTER));
+    let own = value(ConfigResource::Topic(topic.into()));
+    let cluster = value(CLUSTER);
     let of_broker = |broker: &BrokerId| {
         let value = own.or_else(|| value(ConfigResource::Broker(Some(*broker)))).or(cluster);
         value.and_then(|value| value.parse().ok()).unwrap_or(1)

@@ -144,7 +144,8 @@ impl Draft<'_> {
         partition: &mut PartitionImage,
         election: Election,
     ) -> Option<BrokerId> {
-        let (topic, index) = (self.topic_name(id.0), id.1);
+        let topic = self.topic_name(id.0);
+        let index = id.1;
         let recovery = Recovery { draft: self, id, partition };
         if let Some(leader) = recovery.winner() {
             if partition.replicas.len() > 1 {

@@ -21,7 +21,8 @@ impl Draft<'_> {
             let message = format!("replica placement is paused by {}", Holds::KEY);
             return Err(ApiError::new(ResponseError::PolicyViolation, message));
         }
-        let (up, down) = (self.stripe(BrokerImage::is_active), self.stripe(|broker| !broker.is_active()));
+        let up = self.stripe(BrokerImage::is_active);
+        let down = self.stripe(|broker| !broker.is_active());
         let available = if up.is_empty() { 0 } else { up.len() + down.len() };
         if replicas == 0 || available < replicas {
             let message = format!("replication factor {replicas} exceeds the {available} available brokers");
@@ -63,8 +64,8 @@ impl Draft<'_> {
     /// The replicas of one partition: its leader alternately, then others, new racks first. Each full turn of
     /// leaders pairs them with other followers.
     fn replicas(&self, brokers: &[BrokerId], turn: usize, count: usize) -> Vec<BrokerId> {
-        let (first, shift) =
-            (turn % brokers.len(), turn / brokers.len() % brokers.len().max(2).saturating_sub(1));
+        let first = turn % brokers.len();
+        let shift = turn / brokers.len() % brokers.len().max(2).saturating_sub(1);
         let rack = |broker: BrokerId| self.image().broker(broker).and_then(|broker| broker.rack.clone());
         let mut chosen: Vec<BrokerId> = brokers.get(first).copied().into_iter().collect();
         let mut others: Vec<BrokerId> =
@@ -81,7 +82,8 @@ impl Draft<'_> {
 
     /// Those of some brokers that can take replicas, racks alternating.
     fn stripe(&self, is_meant: fn(&BrokerImage) -> bool) -> Vec<BrokerId> {
-        let (holds, now) = (Holds::of(self.image()), self.rules.time());
+        let holds = Holds::of(self.image());
+        let now = self.rules.time();
         let takes = |broker: &&BrokerImage| {
             let cordoned = broker.cordoned.as_deref().unwrap_or_default();
             let all_cordoned = !broker.directories.is_empty()

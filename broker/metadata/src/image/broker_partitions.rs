@@ -84,7 +84,8 @@ mod tests {
     fn record() -> impl Strategy<Value = MetadataRecord> {
         let brokers = || prop::collection::vec((0..5).prop_map(BrokerId), 0..3);
         (0..14, 1..4_u128, 0..3, brokers(), brokers()).prop_map(|(kind, id, partition_id, replicas, isr)| {
-            let (topic_id, name) = (TopicId(Uuid::from_u128(id)), TopicName::from(&*format!("t{id}")));
+            let topic_id = TopicId(Uuid::from_u128(id));
+            let name = TopicName::from(&*format!("t{id}"));
             let change = PartitionChangeRecord { topic_id, partition_id, ..Default::default() };
             match kind {
                 0 => RemoveTopicRecord { topic_id }.into(),

@@ -56,15 +56,20 @@ mod tests {
 
     #[test]
     fn credentials_tokens_and_config_values_are_left_out() {
-        let (mut image, secret) = (MetadataImage::default(), "hunter2");
-        let (salt, stored_key, server_key) = (secret.into(), secret.into(), secret.into());
+        let mut image = MetadataImage::default();
+        let secret = "hunter2";
+        let salt = secret.into();
+        let stored_key = secret.into();
+        let server_key = secret.into();
         let name = "alice".to_owned();
         image.apply(
             UserScramCredentialRecord { name, salt, stored_key, server_key, ..Default::default() }.into(),
         );
-        let (owner, token_id) = ("User:bob".to_owned(), secret.to_owned());
+        let owner = "User:bob".to_owned();
+        let token_id = secret.to_owned();
         image.apply(DelegationTokenRecord { owner, token_id, ..Default::default() }.into());
-        let (name, value) = ("ssl.key.password".to_owned(), Some(secret.to_owned()));
+        let name = "ssl.key.password".to_owned();
+        let value = Some(secret.to_owned());
         image.apply(ConfigRecord { resource_type: 4, resource_name: "1".to_owned(), name, value }.into());
         for text in [format!("{image:?}"), format!("{image:#?}")] {
             assert!(!text.contains(secret), "{text}");

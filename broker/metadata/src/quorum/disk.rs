@@ -274,7 +274,8 @@ mod tests {
         let path = above.path().join("quorum");
         std::fs::create_dir(&path).unwrap();
         let folder = Folder::new(&path);
-        let (vote, log) = (folder.open("vote").unwrap(), folder.open("log").unwrap());
+        let vote = folder.open("vote").unwrap();
+        let log = folder.open("log").unwrap();
         vote.write_at(b"mine", 0).unwrap();
         log.write_at(b"entries", 0).unwrap();
         assert_eq!(folder.restore().unwrap(), [""; 0].map(PathBuf::from));

@@ -17,7 +17,8 @@ pub(super) async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
     let Some(instance) = member.instance() else {
         let state = member.storage_state();
         let is_joining = matches!(state, StorageState::Bootstrapping | StorageState::Repairing);
-        let (last, is_repairing) = (*member.import.lock(), state == StorageState::Repairing);
+        let last = *member.import.lock();
+        let is_repairing = state == StorageState::Repairing;
         let status = Status { last, is_repairing, ..blank_status(member) };
         return (is_joining && matches!(request, Request::Status))
             .then(|| rpc::encode(version, &Response::Ok(status)));

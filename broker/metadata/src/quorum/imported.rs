@@ -22,7 +22,8 @@ impl<T: Transport> Supervisor<T> {
         own: LogId,
         members: &mut BTreeMap<u64, Voter>,
     ) -> Result<Option<Arc<Instance>>, StartError> {
-        let (voters, mut reported) = (members.keys().copied().collect(), Instant::now());
+        let voters = members.keys().copied().collect();
+        let mut reported = Instant::now();
         *self.member.import.lock() = Some(own);
         let instance = loop {
             let poll = self.poll(members).await;

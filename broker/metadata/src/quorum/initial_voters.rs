@@ -62,7 +62,9 @@ pub(super) fn voters_of(record: VotersRecord) -> Option<BTreeMap<BrokerId, Voter
     let voters = record.voters.into_iter().map(|voter| {
         let endpoint = voter.endpoints.into_iter().next()?;
         let directory = voter.voter_directory_id.0;
-        let (listener, host, port) = (endpoint.name, endpoint.host, endpoint.port);
+        let listener = endpoint.name;
+        let host = endpoint.host;
+        let port = endpoint.port;
         Some((voter.voter_id, Voter { directory, listener, host, port }))
     });
     voters.collect()
@@ -118,7 +120,8 @@ mod tests {
         let mut bytes: Vec<u8> = bytes.collect();
         fs::write(folder.path().join(FILE), &bytes).unwrap();
         let voter = |directory, host: &str, port| {
-            let (directory, listener) = (Uuid::from_u128(directory), "CONTROLLER".to_owned());
+            let directory = Uuid::from_u128(directory);
+            let listener = "CONTROLLER".to_owned();
             Voter { directory, listener, host: host.to_owned(), port }
         };
         let expected: BTreeMap<_, _> = [

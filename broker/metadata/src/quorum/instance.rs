@@ -162,7 +162,8 @@ impl Instance {
 
     /// Keeps the log short until openraft stops.
     pub(super) async fn take_snapshots(&self, is_disk_slow: bool) {
-        let (mut metrics, mut requested) = (self.raft.metrics(), None);
+        let mut metrics = self.raft.metrics();
+        let mut requested = None;
         loop {
             // A request changes the metrics: one for each state of the log is enough.
             let due = metrics.wait_for(|seen| {
@@ -176,7 +177,8 @@ impl Instance {
 
     /// Has a snapshot take the log's place, as long as there is room for one.
     async fn take_snapshot(&self, is_disk_slow: bool) {
-        let (machine, logged_bytes) = (self.machine.clone(), self.store.used_bytes());
+        let machine = self.machine.clone();
+        let logged_bytes = self.store.used_bytes();
         match unblock(is_disk_slow, move || machine.reserve(logged_bytes)).await {
             Ok(Ok(snapshot_bytes)) => {
                 // When a broker is fenced, every partition on it changes at once.

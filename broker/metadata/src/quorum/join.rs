@@ -101,7 +101,8 @@ impl<T: Transport> Supervisor<T> {
             Opened::Stateless { loss, members } => (loss, members),
         };
         let presumed_voters = members.keys().copied().collect();
-        let (since, mut reported) = (Instant::now(), Instant::now());
+        let since = Instant::now();
+        let mut reported = Instant::now();
         let mut may_be_new = loss.is_none();
         loop {
             let old_requests_expired = since.elapsed() > self.rpc_timeout();
@@ -174,7 +175,8 @@ impl<T: Transport> Supervisor<T> {
     }
 
     async fn load(&self, found: Inspection) -> Result<(LogStore, StateMachine), StartError> {
-        let (found, log) = (found.intact()?, self.member.log().clone());
+        let found = found.intact()?;
+        let log = self.member.log().clone();
         self.on_disk(move |disk, file_bytes| {
             Ok((
                 LogStore::load(disk, file_bytes, &found)?,
@@ -188,7 +190,8 @@ impl<T: Transport> Supervisor<T> {
         &self,
         work: impl FnOnce(&dyn Disk, u64) -> Result<R, SlotError> + Send + 'static,
     ) -> Result<R, StartError> {
-        let (disk, file_bytes) = (self.member.disk.clone(), self.member.config.file_bytes);
+        let disk = self.member.disk.clone();
+        let file_bytes = self.member.config.file_bytes;
         let done = unblock(disk.is_slow(), move || work(&disk, file_bytes)).await;
         Ok(done.map_err(|_| Box::new(Fatal::Panicked))??)
     }

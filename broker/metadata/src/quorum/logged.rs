@@ -21,7 +21,8 @@ impl Member {
             Some(instance) => instance.store.clone().try_get_log_entries(..).await.unwrap_or_default(),
             None => Vec::new(),
         };
-        let (mut image, mut end) = (MetadataImage::clone(&start.image), start.end.0);
+        let mut image = MetadataImage::clone(&start.image);
+        let mut end = start.end.0;
         for entry in entries {
             // A proposal for an earlier offset is void, or is in the snapshot.
             if let EntryPayload::Normal(mut proposal) = entry.payload

@@ -232,8 +232,8 @@ impl Member {
     /// naming a dead leader until an election can be won.
     #[must_use]
     pub fn has_leader(&self) -> bool {
-        let (leadership, lease) =
-            (self.leadership.borrow().clone(), self.config.heartbeat * RPC_TIMEOUT_HEARTBEATS);
+        let leadership = self.leadership.borrow().clone();
+        let lease = self.config.heartbeat * RPC_TIMEOUT_HEARTBEATS;
         let follows = leadership.leader.is_some_and(|(leader, _)| leader != self.id());
         leadership.active
             || (follows && self.instance().is_some_and(|instance| instance.had_contact_within(lease)))

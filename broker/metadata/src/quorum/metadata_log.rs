@@ -136,7 +136,8 @@ impl MetadataLog {
     pub(super) fn push(&self, header: BatchHeader, batch: Bytes, image: Arc<MetadataImage>) {
         let mut parts = self.parts();
         parts.kept_bytes += batch.len();
-        let (end, epoch) = (header.next_offset(), header.leader_epoch);
+        let end = header.next_offset();
+        let epoch = header.leader_epoch;
         parts.batches.push_back((header, batch));
         parts.trim();
         drop(parts);

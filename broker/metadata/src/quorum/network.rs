@@ -123,7 +123,8 @@ impl<T: Transport> RaftNetworkFactory<Types> for Network<T> {
     type Network = Peer<T>;
 
     async fn new_client(&mut self, target: u64, node: &Voter) -> Peer<T> {
-        let (transport, reversions) = (Arc::clone(&self.transport), Arc::clone(&self.reversions));
+        let transport = Arc::clone(&self.transport);
+        let reversions = Arc::clone(&self.reversions);
         Peer { transport, reversions, target, voter: node.clone(), matched: None }
     }
 }

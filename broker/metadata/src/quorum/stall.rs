@@ -56,7 +56,8 @@ impl MonitoredDisk {
     pub(super) async fn monitor(&self, timeout: Option<Duration>) -> Infallible {
         let Some(timeout) = timeout else { return std::future::pending().await };
         let directory = self.path("").display().to_string();
-        let (mut suspect, mut checks) = (None, 0);
+        let mut suspect = None;
+        let mut checks = 0;
         loop {
             tokio::time::sleep(timeout / CHECKS).await;
             self.operations.send_if_modified(|operations| {

@@ -212,7 +212,8 @@ impl StateMachine {
             last_membership: self.state.membership.clone(),
             snapshot_id: self.state.last.map_or_else(String::new, |applied| applied.to_string()),
         };
-        let (end, epoch) = (self.state.end.end.0, self.state.end.epoch.0);
+        let end = self.state.end.end.0;
+        let epoch = self.state.end.epoch.0;
         let stored = StoredSnapshot { meta: (&meta).into(), end, epoch, bytes: snapshot.bytes.clone() };
         self.store(stored.clone())?;
         self.log.set_snapshot(snapshot);

@@ -68,7 +68,9 @@ impl<T: Transport> Supervisor<T> {
     async fn supervise(&self, opened: Opened) {
         let Member { config, stop, .. } = &*self.member;
         let mut random = StdRng::seed_from_u64(config.seed);
-        let (mut opened, mut backoff, mut has_resigned) = (Some(opened), BACKOFF_MIN, false);
+        let mut opened = Some(opened);
+        let mut backoff = BACKOFF_MIN;
+        let mut has_resigned = false;
         while let Some(instance) =
             stop.run_until_cancelled(self.enter(opened.take(), &mut backoff, has_resigned)).await
         {
@@ -158,7 +160,8 @@ impl<T: Transport> Supervisor<T> {
         limit: Duration,
     ) -> JoinSet<Option<Status>> {
         let request = |(id, voter): (BrokerId, &Voter)| {
-            let (member, transport) = (Arc::clone(&self.member), Arc::clone(&self.transport));
+            let member = Arc::clone(&self.member);
+            let transport = Arc::clone(&self.transport);
             let voter = voter.clone();
             async move {
                 let status = timeout(limit, network::status(&*transport, id, &voter)).await.ok()??;

@@ -180,7 +180,7 @@ fn parse(acl: &AccessControlEntryRecord) -> Option<(ResourceType, PatternType, P
         operation: Operation::from_code(acl.operation)?,
         permission: Permission::from_code(acl.permission_type)?,
     };
-    let (kind, pattern) =
-        (ResourceType::from_code(acl.resource_type)?, PatternType::from_code(acl.pattern_type)?);
+    let kind = ResourceType::from_code(acl.resource_type)?;
+    let pattern = PatternType::from_code(acl.pattern_type)?;
     Some((kind, pattern, parse_principal(&acl.principal)?, rule))
 }

@@ -23,7 +23,8 @@ pub(super) struct SyntaxError {
 
 /// Parses the value of `sasl.jaas.config`.
 pub(super) fn parse_entries(text: &str) -> Result<Vec<Entry>, SyntaxError> {
-    let (mut parser, mut entries) = (Parser { text, rest: text }, Vec::new());
+    let mut parser = Parser { text, rest: text };
+    let mut entries = Vec::new();
     while !parser.is_at_end() {
         entries.push(parser.entry()?);
     }
@@ -32,7 +33,8 @@ pub(super) fn parse_entries(text: &str) -> Result<Vec<Entry>, SyntaxError> {
 
 /// Parses a file of `name { entries };` sections.
 pub(super) fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<Entry>>, SyntaxError> {
-    let (mut parser, mut sections) = (Parser { text, rest: text }, BTreeMap::new());
+    let mut parser = Parser { text, rest: text };
+    let mut sections = BTreeMap::new();
     while !parser.is_at_end() {
         let name = parser.word("a section name")?;
         if sections.contains_key(&name) {

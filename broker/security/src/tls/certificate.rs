@@ -42,7 +42,8 @@ impl Certificate {
     }
 
     pub(super) fn check_validity(&self, now_s: u64) -> Result<(), Fault> {
-        let (now_s, subject) = (i64::try_from(now_s).unwrap_or(i64::MAX), &self.subject);
+        let now_s = i64::try_from(now_s).unwrap_or(i64::MAX);
+        let subject = &self.subject;
         if now_s > self.expiry_s() {
             let cause = format!("the certificate of {subject} expired on {}", self.not_after);
             Err(Fault::new(cause, "Replace it with a renewed one"))

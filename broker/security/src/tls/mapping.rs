@@ -19,7 +19,8 @@ impl MappingRules {
     /// # Errors
     /// When a rule is malformed, or its pattern is not valid in Java.
     pub fn parse(text: &str) -> Result<Self, TlsError> {
-        let (mut rules, mut rest) = (Vec::new(), text.trim());
+        let mut rules = Vec::new();
+        let mut rest = text.trim();
         while !rest.is_empty() {
             rules.push(take_rule(&mut rest).map_err(|fault| fault.at("ssl.principal.mapping.rules"))?);
             rest = rest.trim_start_matches(|next: char| next == ',' || next.is_whitespace());

@@ -26,7 +26,8 @@ pub(super) async fn handle(
     _context: &RequestContext,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    let (mut results, mut moving) = (Vec::new(), HashSet::new());
+    let mut results = Vec::new();
+    let mut moving = HashSet::new();
     for asked in request.dirs {
         let directory = find_directory(broker, Path::new(asked.path.as_str()));
         for topic in asked.topics {

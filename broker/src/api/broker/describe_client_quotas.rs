@@ -30,7 +30,8 @@ pub(super) async fn handle(
             .with_error_message(refusal.text())
             .with_entries(None);
     }
-    let (image, text) = (broker.image(), |text: &String| StrBytes::from_string(text.clone()));
+    let image = broker.image();
+    let text = |text: &String| StrBytes::from_string(text.clone());
     let mut values: BTreeMap<&QuotaTarget, Vec<ValueData>> = BTreeMap::new();
     for ((target, key), value) in
         image.access().quotas.iter().filter(|((target, _), _)| matches(&request, target))

@@ -25,7 +25,8 @@ pub(super) async fn handle(
     _context: &RequestContext,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
-    let (mut seen, mut repeats) = (HashSet::new(), 0..REPEATS_MAX);
+    let mut seen = HashSet::new();
+    let mut repeats = 0..REPEATS_MAX;
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());

@@ -58,7 +58,8 @@ pub(super) async fn handle(
         Ok(context) => context,
         Err(error) => return FetchResponse::default().with_error_code(error.code()).into(),
     };
-    let (broker, asked) = (Arc::clone(broker), asked.clone());
+    let broker = Arc::clone(broker);
+    let asked = asked.clone();
     let frame = async move {
         let refused = remove_denied(&broker.authorization.access(&asked), fetch.reader, &mut context.wanted);
         let mut responses = fetch.run(&broker.replicas, &context.wanted).await;
@@ -107,7 +108,8 @@ fn follow(
     follower: Follower,
     request: FetchRequest,
 ) -> Answer<FetchResponse> {
-    let (broker, asked) = (Arc::clone(broker), asked.clone());
+    let broker = Arc::clone(broker);
+    let asked = asked.clone();
     let frame = async move {
         let answered = broker.follower_sessions.answer(&broker.replicas, &fetch, follower, request).await;
         let (response, mut responses) = match answered {
@@ -146,7 +148,8 @@ fn name_leaders(broker: &Broker, version: i16, responses: &mut Responses) -> BTr
 fn endpoints(broker: &Broker, listener: &str, leaders: BTreeSet<BrokerId>) -> Vec<NodeEndpoint> {
     let endpoint = |leader: BrokerId| {
         let image = broker.image();
-        let (endpoint, rack) = (image.endpoint(leader, listener)?, image.broker(leader)?.rack.as_ref());
+        let endpoint = image.endpoint(leader, listener)?;
+        let rack = image.broker(leader)?.rack.as_ref();
         let node = NodeEndpoint::default().with_node_id(leader.0.into()).with_port(endpoint.port.into());
         Some(node.with_host(endpoint.host.clone().into()).with_rack(rack.map(|rack| rack.to_string().into())))
     };

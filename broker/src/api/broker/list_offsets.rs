@@ -42,7 +42,8 @@ pub(super) async fn handle(
         .topics
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|asked| (&topic.name, asked.partition_index)));
-    let (repeated, mut answered) = (duplicates(named), HashSet::new());
+    let repeated = duplicates(named);
+    let mut answered = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -101,12 +102,14 @@ async fn find(
     topic: &TopicName,
     asked: &ListOffsetsPartition,
 ) -> Result<(i64, Offset, LeaderEpoch), ResponseError> {
-    let (consumer, committed) = (request.replica_id == BrokerId::NONE, request.isolation_level == 1);
+    let consumer = request.replica_id == BrokerId::NONE;
+    let committed = request.isolation_level == 1;
     let partition = broker.replicas.find(topic.as_str(), Uuid::nil(), asked.partition_index);
     let partition = partition.map_err(|error| error.response_error())?;
     let checked = partition.check_epoch(asked.current_leader_epoch, request.replica_id != ANY_REPLICA);
     checked.map_err(|error| error.response_error())?;
-    let (log, reached) = (partition.log(), partition.reached());
+    let log = partition.log();
+    let reached = partition.reached();
     let end = match (consumer, committed) {
         (false, _) => reached.end,
         (true, false) => reached.high_watermark,

@@ -24,7 +24,8 @@ impl View<'_> {
         let own = levels.into_iter().filter(|_| name != key.name).filter_map(|(level, source)| {
             Some(Setting { key: key.name, value: Some(level.get(name)?.clone()), source })
         });
-        let (own, mut entry) = (own.collect::<Vec<_>>(), self.levels.broker_entry(key));
+        let own = own.collect::<Vec<_>>();
+        let mut entry = self.levels.broker_entry(key);
         let prefixed = own.len();
         entry.settings.splice(0..0, own);
         // A URL may hold a password.

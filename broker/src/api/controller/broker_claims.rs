@@ -64,7 +64,9 @@ mod tests {
     #[test]
     fn only_a_later_heartbeat_shows_that_both_processes_run() {
         let claims = BrokerClaims::default();
-        let (id, incarnation, start) = (BrokerId(2), Uuid::from_u128(7), Instant::now());
+        let id = BrokerId(2);
+        let incarnation = Uuid::from_u128(7);
+        let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         assert!(!claims.refused(id, incarnation, start));
         claims.heartbeat(id, at(500));

@@ -13,7 +13,8 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 pub(super) async fn maintain(member: Arc<Member>, checkpoint: Checkpoint) {
     let mut applied = member.applied_index();
     loop {
-        let (index, checkpoint) = (*applied.borrow_and_update(), checkpoint.clone());
+        let index = *applied.borrow_and_update();
+        let checkpoint = checkpoint.clone();
         if let Some(index) = index
             && let Ok(Err(error)) = spawn_blocking(move || checkpoint.write(index)).await
         {

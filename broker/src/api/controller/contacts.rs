@@ -23,7 +23,8 @@ struct Contact {
 
 impl Contacts {
     pub(super) fn responded(&self, voter: &Voter) {
-        let (address, contact) = (address(voter), Contact { responded_at: Instant::now(), is_lost: false });
+        let address = address(voter);
+        let contact = Contact { responded_at: Instant::now(), is_lost: false };
         let previous = self.0.lock().insert(address.clone(), contact);
         if previous.is_some_and(|previous| previous.is_lost) {
             tracing::info!(address, "a controller responds again");

@@ -23,7 +23,8 @@ pub(super) async fn handle(
             .with_host(StrBytes::from_string(state.voter.host))
             .with_port(state.voter.port.into())
     });
-    let (controller, nodes) = (leader.0.into(), controllers.collect());
+    let controller = leader.0.into();
+    let nodes = controllers.collect();
     describe(
         context,
         &request,

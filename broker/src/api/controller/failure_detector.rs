@@ -40,7 +40,8 @@ async fn look(node: &ControllerNode, since: Instant) {
     };
     join_all(image.brokers().filter(is_silent).map(|broker| async {
         if is_dead(broker).await {
-            let (id, epoch) = (broker.id, broker.epoch);
+            let id = broker.id;
+            let epoch = broker.epoch;
             // Another controller leads by now: then it finds out by itself.
             let _ = node.controller.decide(move |draft| draft.fence_dead(id, epoch)).await;
         }

@@ -79,7 +79,8 @@ fn endpoints(node: &ControllerNode, leadership: &Leadership) -> Vec<NodeEndpoint
 impl ControllerNode {
     /// Until there is something behind the offset, or someone else leads.
     async fn wait_for_news(&self, partition: &FetchPartition, wait: Duration) {
-        let (mut committed, mut leadership) = (self.member.log().committed(), self.member.leadership());
+        let mut committed = self.member.log().committed();
+        let mut leadership = self.member.leadership();
         let known = (Offset(partition.fetch_offset), Offset(partition.high_watermark));
         let epoch = LeaderEpoch(partition.current_leader_epoch);
         // An error means that the controller is stopping, which also ends the wait.

@@ -46,7 +46,8 @@ fn part(node: &ControllerNode, wanted: &Wanted, bytes_max: usize) -> PartitionSn
     let answer = PartitionSnapshot::default().with_index(wanted.partition).with_current_leader(leader);
     let refused = |error: ResponseError| answer.clone().with_error_code(error.code());
     let snapshot = node.member.log().snapshot();
-    let (end, epoch) = (snapshot.id.end.0, snapshot.id.epoch.0);
+    let end = snapshot.id.end.0;
+    let epoch = snapshot.id.epoch.0;
     if !leadership.active {
         return refused(ResponseError::NotLeaderOrFollower);
     }

@@ -251,7 +251,8 @@ impl ControllerNode {
             first_levels.into_iter().map(Into::into).chain(first_users.into_iter().map(Into::into)).collect();
         let controller =
             Controller::start_with(Arc::clone(&member), Arc::new(rules), controller, first_records);
-        let (cluster_id, observers) = (settings.cluster_id, Mutex::default());
+        let cluster_id = settings.cluster_id;
+        let observers = Mutex::default();
         let stop = CancellationToken::new();
         tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder, disk)));
         tokio::spawn(

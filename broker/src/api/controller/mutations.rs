@@ -41,7 +41,8 @@ where
     let Some(account) = context.account(Quota::Mutations) else {
         return decisions::handle(node, context, request).await;
     };
-    let (is_strict, throttle) = (context.api_version >= R::STRICT_FROM, context.throttle.clone());
+    let is_strict = context.api_version >= R::STRICT_FROM;
+    let throttle = context.throttle.clone();
     let decide = decisions::handle_with(node, request, move |request, draft| {
         let budget = MutationBudget { partitions: account.available(), is_strict };
         let (response, used) = draft.with_budget(budget, |draft| request.decide(draft));

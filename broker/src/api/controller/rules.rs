@@ -186,7 +186,8 @@ impl Rules for ConfigRules {
     }
 
     fn effective_topic_configs(&self, image: &MetadataImage, topic: &str) -> Vec<EffectiveConfig> {
-        let (levels, resource) = (Levels::of(&self.file, image, None), ConfigResource::Topic(topic.into()));
+        let levels = Levels::of(&self.file, image, None);
+        let resource = ConfigResource::Topic(topic.into());
         let configs = TOPIC.iter().map(|key| {
             let entry = levels.topic_entry(key, image.config(&resource, key.key.name));
             let source = entry.settings.first().map_or(Source::Default, |setting| setting.source);

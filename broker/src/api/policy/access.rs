@@ -39,7 +39,8 @@ impl Access {
         context: &RequestContext,
     ) -> Self {
         let is_decidable = is_loaded || enforcer.index.read().authorizer.is_super_user(&context.principal);
-        let (context, denials) = (context.clone(), AtomicU32::new(0));
+        let context = context.clone();
+        let denials = AtomicU32::new(0);
         Self(Some(Arc::new(Subject { enforcer, image, is_decidable, context, denials })))
     }
 

@@ -198,8 +198,10 @@ impl fmt::Display for BrokerAdvice {
             return writeln!(f, "every log directory of broker {} has space", self.broker);
         }
         for directory in &self.directories {
-            let (path, state) = (directory.path.display(), &directory.state);
-            let (usable, total) = (bytes(directory.usable_bytes), bytes(directory.total_bytes));
+            let path = directory.path.display();
+            let state = &directory.state;
+            let usable = bytes(directory.usable_bytes);
+            let total = bytes(directory.total_bytes);
             writeln!(f, "{path} of broker {} is {state}: {usable} of {total} are free.", self.broker)?;
             if let Some(excess) = directory.excess_bytes.filter(|bytes| *bytes > 0) {
                 writeln!(f, "With {} more it is online and below its high watermark.", bytes(excess))?;

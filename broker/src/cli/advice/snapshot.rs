@@ -71,7 +71,8 @@ pub(super) async fn take(
 
 /// The controller refuses moves to these brokers.
 fn remove_held_targets(snapshot: &mut Snapshot, holds: &Holds) {
-    let (source, now) = (snapshot.targets.source, SystemTime::now());
+    let source = snapshot.targets.source;
+    let now = SystemTime::now();
     let is_held = |broker| holds.has(Movement::Reassignment, now) || holds.keeps_from(broker, now);
     snapshot.targets.directories.retain(|target| target.broker == source || !is_held(target.broker));
 }

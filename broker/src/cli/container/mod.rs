@@ -134,7 +134,8 @@ async fn check_ready(config: &BrokerConfig) -> anyhow::Result<()> {
     let (host, port) = address.context("metrics.listener is not set to HOST:PORT")?;
     let host = if ["", "0.0.0.0", "::"].contains(&host) { "localhost" } else { host };
     let request = async {
-        let (mut stream, mut response) = (TcpStream::connect((host, port)).await?, String::new());
+        let mut stream = TcpStream::connect((host, port)).await?;
+        let mut response = String::new();
         stream.write_all(b"GET /health/ready HTTP/1.0\r\n\r\n").await?;
         stream.read_to_string(&mut response).await.map(|_| response)
     };

@@ -108,7 +108,8 @@ impl Transfer {
         let log_dirs = directory.verified_log_dirs()?;
         let needed_bytes =
             files.iter().map(|(_, content)| content.len() as u64).sum::<u64>() + EXPORT_OVERHEAD_BYTES;
-        let (path, free_bytes) = (directory.quorum.clone(), free_bytes(&directory.quorum));
+        let path = directory.quorum.clone();
+        let free_bytes = free_bytes(&directory.quorum);
         let spare_bytes = log_dirs.iter().map(|log_dir| storage::ballast_bytes(log_dir, &path)).sum();
         ensure!(
             free_bytes.saturating_add(spare_bytes) >= needed_bytes,
@@ -126,7 +127,8 @@ impl Transfer {
 }
 
 fn describe(handover: &Handover) {
-    let (image, id) = (handover.image(), handover.id());
+    let image = handover.image();
+    let id = handover.id();
     let partitions: usize = image.topics().map(|topic| topic.partitions.len()).sum();
     let voters: Vec<_> = handover.voters().keys().map(ToString::to_string).collect();
     println!(

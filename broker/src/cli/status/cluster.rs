@@ -57,8 +57,8 @@ async fn quorum(config: &CommandConfig, address: &str) -> anyhow::Result<Quorum>
     let log = TopicData::default()
         .with_topic_name(TopicName("__cluster_metadata".into()))
         .with_partitions(vec![PartitionData::default()]);
-    let (client, request) =
-        (connect(config, address).await?, DescribeQuorumRequest::default().with_topics(vec![log]));
+    let client = connect(config, address).await?;
+    let request = DescribeQuorumRequest::default().with_topics(vec![log]);
     let response = in_time(address, async { Ok(client.call(request).await?) }).await;
     let response = response.ok().context("no active controller responds")?;
     let log = response.topics.first().and_then(|topic| topic.partitions.first());

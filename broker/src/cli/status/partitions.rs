@@ -30,7 +30,8 @@ struct State {
 /// Metadata would not do: for a partition without a leader, it names a broker that can explain why.
 pub(super) async fn list(client: &Client, address: &str) -> anyhow::Result<Listed> {
     let ids = |brokers: Vec<BrokerId>| brokers.into_iter().map(|id| id.0).collect();
-    let (mut states, mut cursor) = (Vec::new(), None);
+    let mut states = Vec::new();
+    let mut cursor = None;
     loop {
         let request = DescribeTopicPartitionsRequest::default().with_cursor(cursor);
         let page = in_time(address, async { Ok(client.call(request).await?) }).await?;
@@ -64,7 +65,8 @@ impl Listed {
         address: &str,
         saturated: &HashSet<Replica>,
     ) -> Partitions {
-        let (total, topics) = (self.0.len(), self.0.chunk_by(|a, b| a.topic == b.topic).count());
+        let total = self.0.len();
+        let topics = self.0.chunk_by(|a, b| a.topic == b.topic).count();
         // Only these need their topic's config.
         let degraded = self.0.into_iter().filter(|state| {
             state.leader.is_none() || state.with_space(saturated).count() < state.replicas.len()
@@ -127,7 +129,8 @@ mod tests {
     #[test]
     fn the_risk_follows_from_the_in_sync_replicas_with_space() {
         let risk = |isr: &[i32], saturated: &[i32]| {
-            let (leader, replicas) = (isr.first().copied(), vec![1, 2, 3, 4]);
+            let leader = isr.first().copied();
+            let replicas = vec![1, 2, 3, 4];
             let state = State { topic: "t".to_owned(), partition: 0, leader, replicas, isr: isr.to_vec() };
             state.risk(2, &saturated.iter().map(|id| ("t".to_owned(), 0, *id)).collect())
         };

@@ -54,7 +54,8 @@ fn fitted(line: &str, columns: usize) -> String {
     if letters.len() <= columns {
         return String::from_iter(letters);
     }
-    let (start, end) = (letters.iter().take(columns - END - 3), letters.iter().skip(letters.len() - END));
+    let start = letters.iter().take(columns - END - 3);
+    let end = letters.iter().skip(letters.len() - END);
     start.chain(&['.'; 3]).chain(end).collect()
 }
 
@@ -112,8 +113,9 @@ fn brokers(brokers: &[Broker]) -> Table {
         let rack = broker.rack.as_ref().map(|rack| format!(" in rack {rack}"));
         let error = broker.error.as_ref().filter(|_| !broker.fenced).map(|error| format!(": {error}"));
         let address = format!("{}{}", broker.address, error.or(rack).unwrap_or_default());
-        let (id, leaders, replicas) =
-            (broker.id.to_string(), broker.leaders.to_string(), broker.replicas.to_string());
+        let id = broker.id.to_string();
+        let leaders = broker.leaders.to_string();
+        let replicas = broker.replicas.to_string();
         line([&id, broker.problem().unwrap_or("serving"), &leaders, &replicas, &address])
     });
     Table { header: line(["broker", "state", "leaders", "replicas", "address"]), rows: rows.collect() }
@@ -133,7 +135,8 @@ fn directories(brokers: &[Broker]) -> Table {
         let percent = total_bytes.saturating_sub(usable_bytes).saturating_mul(100).checked_div(total_bytes);
         let used = percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent}%"));
         let left = directory.seconds_to_full.filter(|_| directory.state == "online");
-        let (left, path) = (left.map_or_else(|| "-".to_owned(), time), directory.path.to_string_lossy());
+        let left = left.map_or_else(|| "-".to_owned(), time);
+        let path = directory.path.to_string_lossy();
         let short = directory.inodes.filter(|inodes| inodes.is_short);
         let free = short.map_or_else(|| bytes(usable_bytes), |inodes| format!("{} inodes", inodes.free));
         line([&id.to_string(), directory.problem().unwrap_or("online"), &used, &free, &left, &path])

@@ -137,7 +137,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_end_of_a_transaction_waits_for_who_may_write() {
-        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
+        let admitted = Admitted::default();
+        let partition = TopicPartition::new("t", 0);
         let state = admitted.entry(&partition, PRODUCER, None);
         note_admitted(&state).await;
         let guard = enter(state).await.unwrap();
@@ -151,7 +152,8 @@ mod tests {
 
     #[tokio::test]
     async fn who_was_admitted_while_the_transaction_ended_cannot_write() {
-        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
+        let admitted = Admitted::default();
+        let partition = TopicPartition::new("t", 0);
         let asking = admitted.entry(&partition, PRODUCER, None);
         admitted.end(&partition, PRODUCER.id).await;
         note_admitted(&asking).await;
@@ -160,7 +162,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_new_leader_epoch_needs_a_new_verification() {
-        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
+        let admitted = Admitted::default();
+        let partition = TopicPartition::new("t", 0);
         let in_epoch = |epoch| {
             admitted.entry(&partition, PRODUCER, Some((TopicId(uuid::Uuid::max()), LeaderEpoch(epoch))))
         };
@@ -171,7 +174,8 @@ mod tests {
 
     #[tokio::test]
     async fn another_producer_epoch_does_not_release_the_marker_early() {
-        let (admitted, partition) = (Admitted::default(), TopicPartition::new("t", 0));
+        let admitted = Admitted::default();
+        let partition = TopicPartition::new("t", 0);
         let state = admitted.entry(&partition, PRODUCER, None);
         note_admitted(&state).await;
         let _guard = enter(state).await.unwrap();

@@ -83,7 +83,8 @@ impl ListenerSecurity {
         properties: &Properties,
         store: &Arc<CredentialStore>,
     ) -> Result<Loaded, SecurityError> {
-        let (mut loaded, usage) = (self.current(), self.usage.clone());
+        let mut loaded = self.current();
+        let usage = self.usage.clone();
         if usage.protocol == SecurityProtocol::Plaintext {
             return Ok(loaded);
         }

@@ -128,7 +128,8 @@ impl NodeSecurity {
     /// Validates this node's configs as they would be after a dynamic change, by loading them. It reads the
     /// files that they name, so the sender must be authorized first.
     pub(crate) async fn check(&self, levels: &Levels) -> Result<(), ConfigError> {
-        let (config, properties) = (levels.effective()?, security_properties(levels));
+        let config = levels.effective()?;
+        let properties = security_properties(levels);
         check_enforced(&levels.broker)?;
         self.check_protocols(&config)?;
         let node = NodeConfig::read(&config)?;
@@ -189,7 +190,8 @@ impl NodeSecurity {
             tokio::time::sleep(POLL_INTERVAL).await;
             failed.retain(|_, (_, since): &mut (_, Instant)| since.elapsed() < RETRY_INTERVAL);
             for listener in self.all().into_iter().filter(|it| it.protocol() != SecurityProtocol::Plaintext) {
-                let (levels, name) = (levels(), &listener.usage.name);
+                let levels = levels();
+                let name = &listener.usage.name;
                 let Ok(sources) = listener.sources(&security_properties(&levels)).await else { return };
                 let has_failed = failed.get(name).is_some_and(|(known, _)| *known == sources);
                 if !has_failed && !self.reload_one(&listener, &levels).await {

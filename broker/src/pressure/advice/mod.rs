@@ -181,7 +181,8 @@ impl Snapshot {
 
     /// The largest replicas that fit elsewhere, all together.
     fn moves(&self, directory: &Path, mut here: Vec<&ReplicaUsage>) -> Vec<Remedy> {
-        let (source, mut targets) = (self.targets.source, self.targets.leaving(directory));
+        let source = self.targets.source;
+        let mut targets = self.targets.leaving(directory);
         here.retain(|replica| {
             !replica.is_detached()
                 && (replica.segments.is_empty() || replica.size_bytes() > 0)
@@ -206,7 +207,8 @@ impl Snapshot {
 
 impl Remedy {
     pub(crate) fn new(risk: Risk, topic: &str, action: Action, freed: Freed) -> Self {
-        let (topic, unread) = (topic.to_owned(), Vec::new());
+        let topic = topic.to_owned();
+        let unread = Vec::new();
         Self { risk, topic, action, freed, is_lower_bound: false, unread, is_unread_incomplete: false }
     }
 }

@@ -68,7 +68,8 @@ mod tests {
 
     #[test]
     fn only_records_with_a_later_one_of_their_key_count() {
-        let (mut superseded, mut batch_bytes) = (Superseded::default(), 0);
+        let mut superseded = Superseded::default();
+        let mut batch_bytes = 0;
         for key in [b"a", b"b", b"a", b"a", b"c"] {
             let mut builder = BatchBuilder::new(Offset(0));
             builder.append(0, Some(key), Some(&[0; 100]));

@@ -22,7 +22,8 @@ const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 impl Mover<'_> {
     pub(super) async fn propose(&mut self, config: &PressureConfig) -> Result<(), ChangeError> {
         self.current = None;
-        let (image, now) = (self.pressure.image(), Instant::now());
+        let image = self.pressure.image();
+        let now = Instant::now();
         self.leaving.retain(|leaving| leaving.removed_at > now);
         let is_held = Holds::of(&image).has(Movement::Reassignment, SystemTime::now());
         if config.move_scope == "none" || is_held || now < self.not_before {
@@ -56,7 +57,8 @@ impl Mover<'_> {
     }
 
     async fn targets(&self, config: &PressureConfig, image: &MetadataImage) -> Targets {
-        let (me, holds) = (self.pressure.node_id, Holds::of(image));
+        let me = self.pressure.node_id;
+        let holds = Holds::of(image);
         let brokers = image.brokers().filter(|broker| {
             let is_in_scope = broker.id == me || (config.move_scope == "cluster" && broker.is_active());
             is_in_scope && !holds.keeps_from(broker.id, SystemTime::now())

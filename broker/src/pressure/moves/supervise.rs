@@ -38,7 +38,8 @@ impl Mover<'_> {
         config: &PressureConfig,
         planned: PlannedMove,
     ) -> Result<(), ChangeError> {
-        let (pressure, image) = (self.pressure, self.pressure.image());
+        let pressure = self.pressure;
+        let image = self.pressure.image();
         let topic = image.topic_by_id(planned.topic_id);
         let Some((topic, partition)) = topic.zip(image.partition(planned.topic_id, planned.partition)) else {
             return pressure.publish(PlannedMove::KEY, None).await;
@@ -47,7 +48,8 @@ impl Mover<'_> {
         let current = self.current.take().filter(|current| current.planned == planned);
         let current = self.current.insert(current.unwrap_or_else(|| Supervised::new(planned)));
         let conditions = current.observe(pressure, config, &name, partition).await;
-        let (broker, directory) = (planned.broker, planned.directory);
+        let broker = planned.broker;
+        let directory = planned.directory;
         match conditions.next_step() {
             Step::Wait => Ok(()),
             Step::Begin => {
@@ -94,7 +96,8 @@ impl Supervised {
         name: &TopicPartition,
         partition: &PartitionImage,
     ) -> Conditions {
-        let (me, target) = (pressure.node_id, self.planned.broker);
+        let me = pressure.node_id;
+        let target = self.planned.broker;
         let report = pressure.report_of(target, &mut self.connection).await;
         let directory =
             report.iter().flat_map(|report| &report.directories).find(|it| it.id == self.planned.directory);
@@ -102,7 +105,8 @@ impl Supervised {
         if is_reserved == Some(true) {
             self.confirmed_at = Instant::now();
         }
-        let (holds, now) = (Holds::of(&pressure.image()), SystemTime::now());
+        let holds = Holds::of(&pressure.image());
+        let now = SystemTime::now();
         let is_paused = holds.has(Movement::Reassignment, now);
         let is_running = if target == me {
             pressure.logs.pace_relocation(name, if is_paused { Pace::Paused } else { pace(config) })

@@ -121,7 +121,8 @@ impl FollowerSessions {
 
     fn session(&self, follower: BrokerId, id: i32, epoch: i32) -> Result<Arc<Session>, ResponseError> {
         let begin = |id| {
-            let (used, state) = (Mutex::new(Instant::now()), tokio::sync::Mutex::default());
+            let used = Mutex::new(Instant::now());
+            let state = tokio::sync::Mutex::default();
             Arc::new(Session { id, follower, used, dirty_partitions: Arc::default(), state })
         };
         let mut sessions = self.0.lock();
@@ -230,7 +231,8 @@ impl State {
     /// Reads what the pending partitions have for the follower. Those that have nothing are pending no
     /// longer.
     async fn look(&mut self, replicas: &ReplicaManager, fetch: &Fetch, follower: Follower) -> Responses {
-        let (mut responses, mut total) = (Responses::new(), 0);
+        let mut responses = Responses::new();
+        let mut total = 0;
         for place in &self.pending {
             let Some(wanted) = self.wanted.get_mut(place) else { continue };
             if wanted.is_throttled(replicas, follower) {
@@ -296,7 +298,8 @@ impl Wanted {
     }
 
     fn note(&self, follower: Follower, eligible: bool) {
-        let (asked, from) = (&self.asked, Offset(self.asked.fetch_offset));
+        let asked = &self.asked;
+        let from = Offset(self.asked.fetch_offset);
         if let Some(Watched { partition, .. }) = &self.replica
             && partition.check_epoch(known_epoch(asked), true).is_ok()
             && from <= partition.log().end_offset()

@@ -256,7 +256,8 @@ impl Fetch {
         bytes_max: usize,
         at_least_one: bool,
     ) -> Result<Option<(StoredRecords, Vec<storage::AbortedTransaction>)>, ResponseError> {
-        let (log, upto) = (partition.log(), offsets.end);
+        let log = partition.log();
+        let upto = offsets.end;
         let from = match partition.locate(offsets.start, bytes_max)? {
             None => return Ok(None),
             Some(Source::Local(from)) => from,
@@ -307,7 +308,8 @@ pub(super) fn diverging(
     if asked.last_fetched_epoch < 0 {
         return Ok(None);
     }
-    let (last, log) = (LeaderEpoch(asked.last_fetched_epoch), partition.log());
+    let last = LeaderEpoch(asked.last_fetched_epoch);
+    let log = partition.log();
     let (epoch, end) = match log.end_offset_for_epoch(last) {
         Some(found) => found,
         // No record here is of that epoch or a later one.

@@ -94,7 +94,8 @@ impl Sessions {
         uses_topic_ids: bool,
         now: Instant,
     ) -> Result<Context, ResponseError> {
-        let (id, epoch) = (request.session_id, request.session_epoch);
+        let id = request.session_id;
+        let epoch = request.session_epoch;
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
             if id != 0 {
                 self.lock().remove(&id);
@@ -164,7 +165,8 @@ impl Sessions {
 
 /// Of a partition that is named more than once, the last request counts, in the place of the first.
 fn distinct(all: impl Iterator<Item = Wanted>) -> Vec<Wanted> {
-    let (mut places, mut wanted) = (HashMap::new(), Vec::<Wanted>::new());
+    let mut places = HashMap::new();
+    let mut wanted = Vec::<Wanted>::new();
     for (key, partition) in all {
         let place = *places.entry(key.clone()).or_insert(wanted.len());
         match wanted.get_mut(place) {
@@ -181,7 +183,8 @@ pub(super) fn next_epoch(epoch: i32) -> i32 {
 
 pub(super) fn named(request: FetchRequest) -> impl Iterator<Item = Wanted> {
     request.topics.into_iter().flat_map(|topic| {
-        let (name, topic_id) = (topic.topic.0, topic.topic_id);
+        let name = topic.topic.0;
+        let topic_id = topic.topic_id;
         topic.partitions.into_iter().map(move |partition| {
             (Key { topic: name.clone(), topic_id, partition: partition.partition }, partition)
         })
@@ -190,7 +193,8 @@ pub(super) fn named(request: FetchRequest) -> impl Iterator<Item = Wanted> {
 
 pub(super) fn forgotten(request: &mut FetchRequest) -> impl Iterator<Item = Key> + use<> {
     std::mem::take(&mut request.forgotten_topics_data).into_iter().flat_map(|topic| {
-        let (name, topic_id) = (topic.topic.0, topic.topic_id);
+        let name = topic.topic.0;
+        let topic_id = topic.topic_id;
         topic.partitions.into_iter().map(move |partition| Key { topic: name.clone(), topic_id, partition })
     })
 }
@@ -284,7 +288,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_session_remembers_what_was_asked_and_what_was_told() {
-        let (sessions, now) = (Sessions::new(SESSIONS_MAX), Instant::now());
+        let sessions = Sessions::new(SESSIONS_MAX);
+        let now = Instant::now();
         let first = sessions.begin(request(0, 0, &[(0, 5), (1, 6)]), false, now).unwrap();
         assert_eq!(answer(&sessions, &first, 7, [1, 0]), [0, 1], "the first answer is whole");
         let id = first.session_id;
@@ -302,7 +307,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_wrong_epoch_or_an_ended_session_is_refused() {
-        let (sessions, now) = (Sessions::new(SESSIONS_MAX), Instant::now());
+        let sessions = Sessions::new(SESSIONS_MAX);
+        let now = Instant::now();
         let id = sessions.begin(request(0, 0, &[(0, 0)]), false, now).unwrap().session_id;
         let error = sessions.begin(request(id, 2, &[]), false, now).unwrap_err();
         assert_eq!(error, ResponseError::InvalidFetchSessionEpoch);
@@ -313,7 +319,8 @@ mod tests {
 
     #[tokio::test]
     async fn idle_sessions_make_room_for_new_ones() {
-        let (sessions, now) = (Sessions::new(SESSIONS_MAX), Instant::now());
+        let sessions = Sessions::new(SESSIONS_MAX);
+        let now = Instant::now();
         for _ in 0..SESSIONS_MAX {
             assert_ne!(sessions.begin(request(0, 0, &[]), false, now).unwrap().session_id, 0);
         }

@@ -32,7 +32,8 @@ impl ReplicaManager {
         wanted: &PartitionImage,
         image: &MetadataImage,
     ) -> Fitness {
-        let (me, log) = (self.config.node_id, partition.log());
+        let me = self.config.node_id;
+        let log = partition.log();
         let is_idle = partition.following().is_none() && partition.leading(|_| ()).is_none();
         if is_idle
             && wanted.replicas == [me]

@@ -65,7 +65,8 @@ mod tests {
     fn create(image: &mut MetadataImage, broker: i32) -> TopicId {
         let topic_id = TopicId::random();
         image.apply(TopicRecord { name: "t".into(), topic_id }.into());
-        let (replicas, leader_epoch) = (vec![BrokerId(broker)], LeaderEpoch(3));
+        let replicas = vec![BrokerId(broker)];
+        let leader_epoch = LeaderEpoch(3);
         image.apply(
             PartitionRecord { topic_id, partition_id: 0, replicas, leader_epoch, ..Default::default() }
                 .into(),

@@ -78,7 +78,8 @@ impl ReplicaManager {
         wanted: &PartitionImage,
         image: &MetadataImage,
     ) -> bool {
-        let (me, name) = (self.config.node_id, &id.topic_partition);
+        let me = self.config.node_id;
+        let name = &id.topic_partition;
         // A stray from an earlier assignment may belong to another history. The leader has the right one.
         if wanted.adding.contains(&me) {
             return true;

@@ -95,7 +95,8 @@ impl<'a> StoredLogs<'a> {
 
     /// Whether the log is this broker's replica, even if its `partition.metadata` needs repair.
     fn is_replica(&self, log: &PartitionLog) -> bool {
-        let (image, me) = (&self.manager.metadata.borrow().image, self.manager.node_id());
+        let image = &self.manager.metadata.borrow().image;
+        let me = self.manager.node_id();
         let disposition = decide(image, me, log.topic_partition(), log.into());
         matches!(disposition, Disposition::Keep | Disposition::RepairTopicId(_))
     }
@@ -200,8 +201,10 @@ impl LogReporter {
 
     /// Reports log ends for as long as a partition has no leader.
     pub(super) async fn run(self) {
-        let (mut metadata, me) = (self.manager.metadata.clone(), self.manager.node_id());
-        let (mut sent, mut sent_at) = (Vec::new(), Instant::now());
+        let mut metadata = self.manager.metadata.clone();
+        let me = self.manager.node_id();
+        let mut sent = Vec::new();
+        let mut sent_at = Instant::now();
         loop {
             let image = Arc::clone(&metadata.borrow_and_update().image);
             if needing_reports(&image, me).next().is_some() {

@@ -41,7 +41,8 @@ impl ReplicaManager {
         for partition in
             self.partitions().into_iter().filter(|it| it.log().is_saturated() && it.is_impaired())
         {
-            let (topic, index) = (partition.name().topic.to_string(), partition.name().partition);
+            let topic = partition.name().topic.to_string();
+            let index = partition.name().partition;
             if let Some((leader, epoch)) = self.leader_elsewhere(&topic, partition.id().topic_id.0, index) {
                 leaders
                     .entry(leader)

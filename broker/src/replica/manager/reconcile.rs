@@ -102,7 +102,8 @@ impl ReplicaManager {
     pub(super) async fn start_reconciliations(self: Arc<Self>, mut queue: UnboundedReceiver<TopicPartition>) {
         let unstarted = Arc::new(Semaphore::new(UNSTARTED_MAX));
         while let Some(partition) = queue.recv().await {
-            let (permit, manager) = (Arc::clone(&unstarted).acquire_owned().await, Arc::clone(&self));
+            let permit = Arc::clone(&unstarted).acquire_owned().await;
+            let manager = Arc::clone(&self);
             self.spawn(async move {
                 drop(permit);
                 manager.reconcile_until_done(partition).await;
@@ -144,7 +145,8 @@ impl ReplicaManager {
     }
 
     async fn host(self: &Arc<Self>, id: TopicIdPartition, wanted: &PartitionImage, image: &MetadataImage) {
-        let (me, name) = (self.config.node_id, &id.topic_partition);
+        let me = self.config.node_id;
+        let name = &id.topic_partition;
         let (config, min_isr) = self.topic_config(name.topic.as_str(), image);
         let partition = match self.get(name.topic.as_str(), name.partition) {
             Some(partition) => {
@@ -160,7 +162,8 @@ impl ReplicaManager {
         partition.throttled().configure(image, name, me);
         let view =
             ReplicaView { image, partition: wanted, me, min_isr, is_internal: name.topic.is_internal() };
-        let (log, is_saturated) = (partition.log(), partition.log().is_saturated());
+        let log = partition.log();
+        let is_saturated = partition.log().is_saturated();
         let directory = match log.dependable_directory() {
             own if fitness == Fitness::Any && own != DirectoryId::LOST => view.directory(own, is_saturated),
             _ => DirectoryId::LOST,
@@ -201,7 +204,8 @@ impl ReplicaManager {
         wanted: &PartitionImage,
         config: LogConfig,
     ) -> Option<Arc<Partition>> {
-        let (name, assigned) = (&id.topic_partition, wanted.directory_of(self.config.node_id));
+        let name = &id.topic_partition;
+        let assigned = wanted.directory_of(self.config.node_id);
         let log = match self.logs.create(id, self.placement(assigned), config).await {
             Ok(log) => log,
             Err(error) => {
@@ -267,7 +271,8 @@ impl ReplicaManager {
     }
 
     pub(crate) fn topic_config(&self, topic: &str, image: &MetadataImage) -> (LogConfig, usize) {
-        let (mut config, mut min_isr) = (self.config.log_defaults.clone(), self.config.min_isr);
+        let mut config = self.config.log_defaults.clone();
+        let mut min_isr = self.config.min_isr;
         // Dynamic broker configs override the file, and topic configs override both.
         let dynamic = |key: &str| {
             let mine = ConfigResource::Broker(Some(self.config.node_id));

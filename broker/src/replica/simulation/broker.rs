@@ -128,7 +128,8 @@ impl World {
             broker.log.high_watermark = broker.log.high_watermark.max(moved as usize);
         }
         if let Some(change) = propose {
-            let (incarnation, broker_epoch) = (broker.incarnation, broker.epoch);
+            let incarnation = broker.incarnation;
+            let broker_epoch = broker.epoch;
             self.messages.push(Message::Alter { from: id, incarnation, broker_epoch, change });
         }
         self.acknowledge();
@@ -138,7 +139,9 @@ impl World {
         if self.brokers[&id].has_stale_metadata {
             return;
         }
-        let (me, now, image) = (BrokerId(id), self.instant(), self.versions[version].0.clone());
+        let me = BrokerId(id);
+        let now = self.instant();
+        let image = self.versions[version].0.clone();
         self.broker(id).version = version;
         if !self.brokers[&id].is_ready {
             let missing = log_report::missing(&image, me, &self.brokers[&id]);
@@ -149,7 +152,8 @@ impl World {
         let Some(partition) = image.partition(self.topic, 0) else { return };
         let Some(assigned) = partition.directory_of(me) else { return self.broker(id).remove_log() };
         let Broker { disk, directory, has_log, .. } = self.brokers[&id];
-        let (min_isr, is_internal) = (self.brokers[&id].min_isr(me, &image), self.is_internal);
+        let min_isr = self.brokers[&id].min_isr(me, &image);
+        let is_internal = self.is_internal;
         let view = ReplicaView { image: &image, partition, me, min_isr, is_internal };
         // A saturated disk makes no log for a producer's topic.
         let lacks_log = disk == Disk::Saturated && !has_log && !is_internal;
@@ -174,7 +178,8 @@ impl World {
         if partition.leader == Some(me) && epoch.is_none_or(|epoch| epoch < partition.leader_epoch) {
             broker.log.begin_epoch(partition.leader_epoch, broker.log.records.len());
         }
-        let (end, high_watermark) = (broker.log.end(), Offset(broker.log.high_watermark as i64));
+        let end = broker.log.end();
+        let high_watermark = Offset(broker.log.high_watermark as i64);
         self.step(id, Event::Assigned { me, assignment: assignment(&view), end, high_watermark, now });
     }
 
@@ -208,7 +213,9 @@ impl World {
     pub(super) fn fetch(&mut self, id: i32) {
         let broker = &self.brokers[&id];
         if let Role::Follower(following) = broker.role {
-            let (end, last, broker_epoch) = (broker.log.records.len(), broker.log.latest(), broker.epoch);
+            let end = broker.log.records.len();
+            let last = broker.log.latest();
+            let broker_epoch = broker.epoch;
             self.messages.push(Message::Fetch { from: id, broker_epoch, following, end, last });
         }
     }

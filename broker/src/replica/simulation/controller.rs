@@ -71,7 +71,8 @@ impl World {
             for (name, levels) in SUPPORTED_FEATURES {
                 draft.push(FeatureLevelRecord { name: (*name).to_owned(), feature_level: *levels.end() });
             }
-            let (name, value) = (MIN_ISR.to_owned(), Some("1".to_owned()));
+            let name = MIN_ISR.to_owned();
+            let value = Some("1".to_owned());
             draft.push(ConfigRecord { resource_type: 4, resource_name: "2".into(), name, value });
         });
     }
@@ -132,9 +133,11 @@ impl World {
 
     /// One round of the registrar.
     pub(super) fn heartbeat(&mut self, id: i32) {
-        let (me, ids) = (BrokerId(id), self.directory_ids(id));
+        let me = BrokerId(id);
+        let ids = self.directory_ids(id);
         let Broker { registered, version, epoch, .. } = &self.brokers[&id];
-        let (registered, epoch) = (registered.clone(), *epoch);
+        let registered = registered.clone();
+        let epoch = *epoch;
         let filled: HashSet<_> = registered.intersection(&ids.saturated).copied().collect();
         if !filled.is_empty() {
             let moves = Placed::without_successor(&self.versions[*version].0, me, &filled);

@@ -14,7 +14,8 @@ use crate::replica::role::Event;
 impl World {
     pub(super) fn inject_fault(&mut self, id: i32) {
         let broker = &self.brokers[&id];
-        let (is_alive, is_online) = (broker.is_alive, broker.is_ready && broker.disk == Disk::Online);
+        let is_alive = broker.is_alive;
+        let is_online = broker.is_ready && broker.disk == Disk::Online;
         match self.random.random_range(0..16) {
             0..8 if !is_alive => self.wipe(id),
             0..2 => self.crash(id),
@@ -100,7 +101,8 @@ impl World {
 
     /// A power loss. KIP-966 tolerates `min.insync.replicas` - 1 of them at a time.
     fn lose_unsynced(&mut self, id: i32) {
-        let (partition, image) = (self.partition(), &self.versions.last().unwrap().0);
+        let partition = self.partition();
+        let image = &self.versions.last().unwrap().0;
         let mut complete = partition.isr.iter().chain(&partition.eligible);
         if self.brokers[&id].is_alive
             || self.has_hidden_loss()

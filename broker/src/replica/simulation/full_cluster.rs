@@ -54,7 +54,8 @@ impl World {
                 draft.image().config(&ConfigResource::Broker(Some(BrokerId(id))), MIN_ISR).is_some()
             };
             for id in (1..=BROKERS).filter(|id| own(*id)).collect::<Vec<_>>() {
-                let (resource_name, name) = (id.to_string(), MIN_ISR.to_owned());
+                let resource_name = id.to_string();
+                let name = MIN_ISR.to_owned();
                 draft.push(ConfigRecord { resource_type: 4, resource_name, name, value: None });
             }
         });

@@ -158,7 +158,8 @@ impl World {
             None => {
                 let known = self.versions[leader.version].0.broker(BrokerId(from));
                 let eligible = known.is_some_and(|known| known.is_active() && known.epoch == broker_epoch);
-                let (replica, at) = (BrokerId(from), Offset(end as i64));
+                let replica = BrokerId(from);
+                let at = Offset(end as i64);
                 let event =
                     Event::Fetched { replica, broker_epoch, from: at, start: Offset(0), eligible, now };
                 self.step(following.leader.0, event);

@@ -133,7 +133,8 @@ impl Checkpoint {
     }
 
     fn write(self, directory: &Path, offsets: &BTreeMap<&TopicPartition, Offset>) -> Result<(), FileError> {
-        let (path, content) = (self.path(directory), format(offsets));
+        let path = self.path(directory);
+        let content = format(offsets);
         let is_there = io::read(&path)?.is_some_and(|present| present == content.as_bytes());
         if is_there { Ok(()) } else { io::replace(&path, content.as_bytes()) }
     }
@@ -167,7 +168,9 @@ fn parse(text: &str) -> Result<BTreeMap<TopicPartition, Offset>, (usize, &'stati
 
 fn parse_entry(line: &str) -> Option<(TopicPartition, Offset)> {
     let mut words = line.split(' ');
-    let (topic, partition, offset) = (words.next()?, words.next()?, words.next()?);
+    let topic = words.next()?;
+    let partition = words.next()?;
+    let offset = words.next()?;
     let partition = TopicPartition::new(topic, partition.parse().ok()?);
     (words.next().is_none()).then_some((partition, Offset(offset.parse().ok()?)))
 }

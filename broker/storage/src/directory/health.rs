@@ -78,12 +78,16 @@ impl LogDirectory {
             };
             if io::is_not_found(&error) {
                 // Someone has removed it: no disk has failed, and the guard finds out what else is gone.
-                let (path, state, reason) = (error.path.clone(), State::Detached, error.to_string().into());
+                let path = error.path.clone();
+                let state = State::Detached;
+                let reason = error.to_string().into();
                 return Err(DirectoryUnavailable { path, state, reason });
             }
             if lacks_descriptors(&error) {
                 tracing::warn!(%error, "too many files are open: raise the limit of this process (LimitNOFILE)");
-                let (path, state, reason) = (error.path.clone(), self.state(), error.to_string().into());
+                let path = error.path.clone();
+                let state = self.state();
+                let reason = error.to_string().into();
                 return Err(DirectoryUnavailable { path, state, reason });
             }
             let event = self.event_of(&error);

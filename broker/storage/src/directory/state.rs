@@ -109,7 +109,9 @@ mod tests {
         #[test]
         fn a_failure_is_for_good_and_otherwise_the_last_event_counts(events in events()) {
             let state = events.iter().fold(State::Online, |state, event| state.transition(*event));
-            let (mut is_gone, mut has_failed, mut is_full) = (false, false, false);
+            let mut is_gone = false;
+            let mut has_failed = false;
+            let mut is_full = false;
             for event in events {
                 match event {
                     Event::Vanished => is_gone = !has_failed,

@@ -23,7 +23,8 @@ pub(super) fn between(
     from: Offset,
     upto: Offset,
 ) -> Result<Result<Vec<AbortedTransaction>, Damage>, FileError> {
-    let (mut aborted, mut state) = (Vec::new(), None);
+    let mut aborted = Vec::new();
+    let mut state = None;
     let segments = shared.read().segments_from(from);
     for mut segment in segments {
         if segment.transactions.is_known_from(from.max(segment.base_offset)) {

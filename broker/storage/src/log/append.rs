@@ -329,7 +329,8 @@ impl Log {
         let segment = self.shared.read().active.clone();
         let position = segment.size_bytes();
         let mut tail = self.tail;
-        let (mut offsets, mut times) = (Vec::new(), Vec::new());
+        let mut offsets = Vec::new();
+        let mut times = Vec::new();
         let mut end = position;
         for batch in batches {
             debug_assert!(batch.header.base_offset >= segment.base_offset, "a batch precedes its segment");

@@ -131,7 +131,8 @@ impl LogConfig {
             "segment.index.bytes" => self.segment_index_bytes = size(4)?,
             "index.interval.bytes" => self.index_interval_bytes = size(0)?,
             "cleanup.policy" => {
-                let (mut delete, mut compact) = (false, false);
+                let mut delete = false;
+                let mut compact = false;
                 for policy in value.split(',').map(str::trim).filter(|policy| !policy.is_empty()) {
                     match policy {
                         "delete" => delete = true,

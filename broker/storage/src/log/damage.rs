@@ -41,7 +41,9 @@ pub struct Damage {
 
 impl Damage {
     pub(super) fn new(path: PathBuf, hole: &Hole) -> Self {
-        let (position, offsets, reason) = (hole.bytes.start, hole.offsets.clone(), hole.fault.to_string());
+        let position = hole.bytes.start;
+        let offsets = hole.offsets.clone();
+        let reason = hole.fault.to_string();
         let batch_error = if let Fault::Batch(error) = hole.fault { Some(error) } else { None };
         Self { path, position, offsets, reason, batch_error, is_unrepairable: false, taints_producers: false }
     }

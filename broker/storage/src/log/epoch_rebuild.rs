@@ -25,7 +25,8 @@ pub(super) struct EpochRuns(Vec<Run>);
 
 impl EpochRuns {
     pub(super) fn add(&mut self, header: &BatchHeader) {
-        let (epoch, offsets) = (header.leader_epoch, header.base_offset..header.next_offset());
+        let epoch = header.leader_epoch;
+        let offsets = header.base_offset..header.next_offset();
         match self.0.last_mut() {
             Some(run) if run.epoch == epoch => (run.offsets.end, run.is_single) = (offsets.end, false),
             _ => self.0.push(Run { epoch, offsets, is_single: true }),

@@ -38,7 +38,8 @@ mod tests {
 
     #[test]
     fn appends_stay_fresh_for_at_most_two_periods() {
-        let (mut fresh, start) = (Fresh::default(), Instant::now());
+        let mut fresh = Fresh::default();
+        let start = Instant::now();
         fresh.appended(Offset(10), start);
         fresh.appended(Offset(20), start + PERIOD);
         assert!(!fresh.covers(Offset(9), start + PERIOD) && fresh.covers(Offset(10), start + PERIOD));

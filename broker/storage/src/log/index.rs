@@ -260,7 +260,8 @@ impl<E: Entry> Index<E> {
         }
         drop(pending);
         let window = (WINDOW_BYTES / E::SIZE_BYTES) as u32;
-        let (mut low, mut high) = (0, written);
+        let mut low = 0;
+        let mut high = written;
         // The end comes first: that is where most searches find what they want.
         let mut from = high.saturating_sub(window);
         while low < high {
@@ -311,7 +312,8 @@ impl<E: Entry> Index<E> {
 
 /// As [`slice::partition_point`], over `count` entries as they are in the file: few of them are read.
 fn partition_point<E: Entry>(content: &[u8], count: u32, before: impl Fn(E) -> bool) -> u32 {
-    let (mut low, mut high) = (0, count);
+    let mut low = 0;
+    let mut high = count;
     while low < high {
         let middle = low + (high - low) / 2;
         let at = middle as usize * E::SIZE_BYTES;

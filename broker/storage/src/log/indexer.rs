@@ -22,7 +22,8 @@ pub(super) struct Indexer {
 
 impl Indexer {
     pub(super) fn new(base_offset: Offset, config: &LogConfig, now_ms: i64) -> Self {
-        let (interval_bytes, tail) = (config.index_interval_bytes, Tail::new(config, now_ms));
+        let interval_bytes = config.index_interval_bytes;
+        let tail = Tail::new(config, now_ms);
         Self { base_offset, interval_bytes, tail, offsets: Vec::new(), times: Vec::new() }
     }
 

@@ -135,7 +135,8 @@ impl Log {
     ) -> Result<Self, OpenError> {
         let folder: Arc<Path> = folder.into();
         let topic_id = partition_metadata::load(&folder)?;
-        let (saved_epochs, saved_damage) = (Epochs::load(&folder)?, DamageList::load(&folder)?);
+        let saved_epochs = Epochs::load(&folder)?;
+        let saved_damage = DamageList::load(&folder)?;
         if saved_epochs.is_none() {
             tracing::warn!(path = %folder.join(EPOCHS).display(), "the file is damaged and is rebuilt from the log");
         }
@@ -155,8 +156,8 @@ impl Log {
         let rolled = opening.listing.rolled();
         let start_offset = opening.remote_start.unwrap_or(opening.last_stop.offsets.start);
         let may_have_local_start = opening.listing.local_start().is_some();
-        let (is_truncation_noted, is_lacking) =
-            (opening.listing.has(TRUNCATED), opening.listing.has(LACKING));
+        let is_truncation_noted = opening.listing.has(TRUNCATED);
+        let is_lacking = opening.listing.has(LACKING);
         let (segments, mut found) = opening.recover(now_ms)?;
         let end_offset = found.end_offset.max(opening.damage.end_offset());
         let view = opening.into_view(segments, &mut found)?;
@@ -222,7 +223,8 @@ impl Log {
         self.save_damage()?;
         self.save_local_start()?;
         let opened = Self::open_for(Purpose::Reopened, &self.folder, self.config.clone(), last_stop, now_ms)?;
-        let (shared, checkpointed) = (self.shared.clone(), self.checkpointed);
+        let shared = self.shared.clone();
+        let checkpointed = self.checkpointed;
         shared.replace(&opened.shared);
         *self =
             Self { shared, checkpointed, is_new: self.is_new, recovered: self.recovered.clone(), ..opened };
@@ -303,7 +305,8 @@ impl Opening<'_> {
         let snapshots = &listing.snapshots;
         let evidence = EndEvidence::read(folder, last_stop, snapshots, self.damage.end_offset())?;
         self.last_stop.offsets.recovery_point = evidence.synced;
-        let (gaps_until, damage) = (self.gaps_until.max(last_stop.offsets.first_dirty), &mut self.damage);
+        let gaps_until = self.gaps_until.max(last_stop.offsets.first_dirty);
+        let damage = &mut self.damage;
         let may_have_lost_power = purpose == Purpose::Replica && !last_stop.clean;
         let mut recovery = Recovery {
             folder,

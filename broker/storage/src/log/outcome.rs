@@ -99,7 +99,8 @@ pub(super) fn interrupted(
     let later = Later::read(shared, view, unread)?;
 
     for transaction in &mut open {
-        let (id, epoch) = (transaction.id, transaction.producer.epoch);
+        let id = transaction.id;
+        let epoch = transaction.producer.epoch;
         let abort = aborts.entries.iter().find(|abort| {
             abort.producer_id == id && abort.first_offset < unread.start && abort.last_offset >= unread.start
         });

@@ -229,7 +229,8 @@ impl LogReader {
         loop {
             let (segment, is_fresh, shared) = {
                 let view = self.0.read();
-                let (start_offset, end_offset) = (view.start_offset, view.end_offset);
+                let start_offset = view.start_offset;
+                let end_offset = view.end_offset;
                 if at < start_offset || at > end_offset {
                     return Err(ReadError::OutOfRange { offset: at, start_offset, end_offset });
                 }
@@ -243,7 +244,8 @@ impl LogReader {
                     return Err(damage.clone().into());
                 }
                 let is_fresh = at >= view.active.base_offset && view.fresh.covers(at, now);
-                let (segment, is_intact) = (view.view_at(at), view.damage.0.is_empty());
+                let segment = view.view_at(at);
+                let is_intact = view.damage.0.is_empty();
                 let is_shared = is_intact && !is_fresh && max_bytes > ALWAYS_VERIFIED_BYTES;
                 let shared = is_shared.then(|| view.fresh.reads.join(&segment, at, max_bytes, now));
                 (segment, is_fresh && is_intact, shared)
@@ -271,7 +273,8 @@ impl LogReader {
         from: Offset,
         upto: Offset,
     ) -> Result<Slice, ReadError> {
-        let (verify, mut own) = (|| self.find_verified(view, from, read.max_bytes, upto), None);
+        let verify = || self.find_verified(view, from, read.max_bytes, upto);
+        let mut own = None;
         let found = *read.found.get_or_init(|| {
             let &mut Ok(Slice { position, size_bytes, transactional_end, next_offset, .. }) =
                 own.insert(verify())
@@ -390,7 +393,8 @@ fn find_unverified(
     max_bytes: usize,
     upto: Offset,
 ) -> Result<Option<Slice>, FileError> {
-    let (segment, size_bytes) = (&view.segment, view.bounds.size_bytes);
+    let segment = &view.segment;
+    let size_bytes = view.bounds.size_bytes;
     let near = segment.entry_up_to(from)?.map_or(0, |entry| entry.position.into());
     if max_bytes.min(size_bytes.saturating_sub(near) as usize) <= ALWAYS_VERIFIED_BYTES {
         return Ok(None);

@@ -117,12 +117,14 @@ impl Recovery<'_> {
         found: &mut Found,
         runs: &mut EpochRuns,
     ) -> Result<bool, OpenError> {
-        let (file, base_offset) = (segment.log.get()?, segment.base_offset);
+        let file = segment.log.get()?;
+        let base_offset = segment.base_offset;
         let bounds =
             Bounds::new(base_offset, later.first().map(|next| next.base_offset), segment.size_bytes());
         let bounds = Bounds { boundary: later.is_empty().then_some(self.evidence.synced), ..bounds };
         let mut indexer = Indexer::new(base_offset, self.config, self.now_ms);
-        let (mut aborted, mut is_torn) = (Vec::new(), false);
+        let mut aborted = Vec::new();
+        let mut is_torn = false;
         found.end_offset = base_offset;
         let mut walk = Walk::new(file, &bounds);
         while !is_torn && let Some(entry) = walk.next().transpose()? {
@@ -178,9 +180,12 @@ impl Recovery<'_> {
                 Ok(false)
             }
             Diagnosis::Torn => {
-                let (position, cut_bytes) = (hole.bytes.start, segment.size_bytes() - hole.bytes.start);
+                let position = hole.bytes.start;
+                let cut_bytes = segment.size_bytes() - hole.bytes.start;
                 if cut_bytes > 0 {
-                    let (path, offset, reason) = (file.path().display(), hole.offsets.start, hole.fault);
+                    let path = file.path().display();
+                    let offset = hole.offsets.start;
+                    let reason = hole.fault;
                     tracing::warn!(%path, position, %offset, cut_bytes, %reason, "truncating a torn, unsynced tail");
                     file.truncate(position)?;
                     segment.publish(position);

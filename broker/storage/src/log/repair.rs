@@ -99,7 +99,8 @@ impl Patch {
     /// here.
     pub(crate) fn add(&mut self, batches: Bytes, committed: Offset) -> Result<(), FileError> {
         for batch in Batches::new(batches).map_while(Result::ok) {
-            let (header, wanted) = (&batch.header, self.wanted());
+            let header = &batch.header;
+            let wanted = self.wanted();
             let skips = header.base_offset > wanted.start && !self.accepts_gaps();
             if wanted.is_empty() || skips || batch.verify_crc().is_err() || !self.is_ours(header, committed) {
                 break;
@@ -231,7 +232,8 @@ impl Patch {
         for (last_offset, (transaction, commits)) in markers.by_offset {
             self.fill(last_offset, NO_TIMESTAMP)?;
             self.write_stamped(transaction.marker(commits))?;
-            let (producer_id, first_offset) = (transaction.id, transaction.first_offset);
+            let producer_id = transaction.id;
+            let first_offset = transaction.first_offset;
             if transaction.outcome == outcome::Outcome::Unknown {
                 let directory = self.old.segment.log.folder().display();
                 tracing::warn!(%directory, %producer_id, %first_offset, "aborting a transaction whose outcome is lost");

@@ -177,7 +177,8 @@ impl Log {
     pub(super) fn finish_indexes(&mut self) -> Result<(), FileError> {
         let active = self.shared.read().active.clone();
         let mut tail = self.tail;
-        let (entries, last) = (active.times.len()?, tail.time_entry());
+        let entries = active.times.len()?;
+        let last = tail.time_entry();
         let finish = || {
             active.times.append(last.as_slice())?;
             active.times.write_pending()?;

@@ -64,14 +64,16 @@ impl LogReader {
 impl Log {
     /// Rewrites the derived files that a scrub found wrong. Those of a damaged log stay, as evidence.
     pub(crate) fn rebuild_derived(&mut self, scrubbed: &mut Scrubbed) -> Result<(), FileError> {
-        let (segment, end_offset) = (&scrubbed.view.segment, scrubbed.end_offset());
+        let segment = &scrubbed.view.segment;
+        let end_offset = scrubbed.end_offset();
         let is_unchanged = scrubbed.view.is_current(&self.shared.read())
             && segment.size_bytes() == scrubbed.view.bounds.size_bytes;
         let Some(producers) = scrubbed.producers.as_ref().filter(|_| is_unchanged) else { return Ok(()) };
         if !self.reader().damage().is_empty() {
             return self.save_damage();
         }
-        let (path, is_active) = (segment.log.path(), Arc::ptr_eq(segment, &self.shared.read().active));
+        let path = segment.log.path();
+        let is_active = Arc::ptr_eq(segment, &self.shared.read().active);
         if let Some(indexer) = &mut scrubbed.indexer {
             tracing::warn!(path = %path.display(), "an index does not match its segment and is rebuilt");
             indexer.write(segment)?;

@@ -53,7 +53,8 @@ impl Segment {
 
     /// Moves `walk` to the batch of `entry`, if it is there and does not lie behind `offset`.
     fn jump(&self, walk: &mut Walk<'_>, entry: OffsetEntry, offset: Offset) -> Result<bool, FileError> {
-        let (position, last_offset) = (entry.position.into(), self.absolute(entry.relative_offset));
+        let position = entry.position.into();
+        let last_offset = self.absolute(entry.relative_offset);
         let Ok(header) = walk.header_at(position)? else { return Ok(false) };
         walk.jump(position, header.base_offset);
         Ok(header.last_offset() == last_offset && last_offset <= offset)
@@ -65,7 +66,8 @@ impl Segment {
 
     /// The position and the offset after the last intact batch that ends before `offset`.
     pub(super) fn intact_end_before(&self, offset: Offset) -> Result<(u64, Offset), FileError> {
-        let (bounds, mut end) = (self.bounds(), (0, self.base_offset));
+        let bounds = self.bounds();
+        let mut end = (0, self.base_offset);
         self.log.with(|file| {
             for entry in self.walk_from(file, &bounds, offset.plus(-1))? {
                 let Entry::Batch(position, batch) = entry? else { continue };
@@ -84,7 +86,8 @@ impl Segment {
     /// The offset of a time index entry, or the segment's base offset if the batch there contradicts it.
     pub(super) fn offset_of(&self, entry: Option<TimeEntry>) -> Result<Offset, FileError> {
         let Some(entry) = entry else { return Ok(self.base_offset) };
-        let (offset, bounds) = (self.absolute(entry.relative_offset), self.bounds());
+        let offset = self.absolute(entry.relative_offset);
+        let bounds = self.bounds();
         self.log.with(|file| {
             for found in self.walk_from(file, &bounds, offset)? {
                 if let Entry::Batch(_, batch) = found?
@@ -101,7 +104,8 @@ impl Segment {
     /// Reads the latest timestamp from the batches. Retention goes by it, so the time index only says where
     /// to start.
     pub(super) fn read_latest_time(&self) -> Result<Option<TimeEntry>, FileError> {
-        let (indexed, bounds) = (self.times.last()?, self.bounds());
+        let indexed = self.times.last()?;
+        let bounds = self.bounds();
         let from = self.offset_of(indexed)?;
         let mut latest: Option<TimeEntry> = None;
         self.log.with(|file| {

@@ -96,8 +96,8 @@ impl Segment {
         config: &LogConfig,
     ) -> Result<Self, FileError> {
         let create = || {
-            let (offsets, times) =
-                (Index::create(folder.clone(), base_offset)?, Index::create(folder.clone(), base_offset)?);
+            let offsets = Index::create(folder.clone(), base_offset)?;
+            let times = Index::create(folder.clone(), base_offset)?;
             let log = SegmentFile::create(folder.clone(), base_offset, Kind::Log)?;
             if config.preallocate {
                 log.get()?.reserve(config.segment_bytes)?;

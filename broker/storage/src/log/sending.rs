@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn a_segment_is_not_truncated_right_after_a_send() {
-        let (sent, unsent) = (Sending::default(), Sending::default());
+        let sent = Sending::default();
+        let unsent = Sending::default();
         assert!(sent.begin() && !sent.stop() && !sent.begin());
         assert!(unsent.stop() && !unsent.begin() && unsent.stop());
     }

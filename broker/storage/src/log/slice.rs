@@ -76,8 +76,8 @@ impl Slice {
         max_bytes: usize,
     ) -> Result<Result<Bytes, SendError>, FileError> {
         let Some(segment) = &self.segment else { return Ok(Err(SendError::Truncated)) };
-        let (file, length) =
-            (segment.log.get()?, max_bytes.min(self.size_bytes.saturating_sub(skipped_bytes)));
+        let file = segment.log.get()?;
+        let length = max_bytes.min(self.size_bytes.saturating_sub(skipped_bytes));
         let read =
             segment.unless_cut(self.cuts, || file.read_at(self.position + skipped_bytes as u64, length));
         Ok(read

@@ -58,7 +58,8 @@ impl Append {
     /// Keeps what was appended of a request that takes `held_bytes`; `None` where that is too much.
     pub(super) fn new(batches: &[Batch], held_bytes: usize) -> Option<Self> {
         let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
-        let (first, last) = (batches.first()?, batches.last()?);
+        let first = batches.first()?;
+        let last = batches.last()?;
         // One batch that is most of its request stays as it came. Others would keep too much else, and are
         // copied.
         let stays = batches.len() == 1 && size_bytes >= COPY_BYTES_MIN.max(held_bytes / 2);
@@ -181,7 +182,9 @@ impl TailCache {
         let Ok(at) = self.appends.binary_search_by_key(&from, |append| append.first_offset) else {
             return Vec::new();
         };
-        let (mut found, mut next_offset, mut left_bytes) = (Vec::new(), from, max_bytes);
+        let mut found = Vec::new();
+        let mut next_offset = from;
+        let mut left_bytes = max_bytes;
         for append in self.appends.range(at..) {
             // One that was too large to be kept leaves a gap.
             if append.first_offset != next_offset || append.next_offset > upto {

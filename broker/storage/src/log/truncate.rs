@@ -192,7 +192,8 @@ impl Log {
         }
         io::truncate(&log)?;
         for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
-            let (from, to) = (kind.path(&self.folder, active.base_offset), kind.path(&self.folder, offset));
+            let from = kind.path(&self.folder, active.base_offset);
+            let to = kind.path(&self.folder, offset);
             let moved = if from == to { Ok(()) } else { io::rename(&from, &to) };
             match moved {
                 // A full disk may have had no room for it.

@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn retention_goes_by_the_records_of_a_batch_without_a_largest_timestamp() {
-        let (folder, now_ms) = (tempfile::tempdir().unwrap(), crate::clock::now_ms());
+        let folder = tempfile::tempdir().unwrap();
+        let now_ms = crate::clock::now_ms();
         let config = LogConfig { retention_ms: Some(HOUR_MS), ..LogConfig::default() };
         let topic = TopicId(uuid::Uuid::max());
         let mut log = Log::create(&folder.path().join("t-0"), topic, Offset(0), config, now_ms).unwrap();

@@ -46,7 +46,8 @@ pub(super) struct Found {
 impl VerifiedReads {
     /// The same read if it began within [`TRUSTED`], or else a new one.
     pub(super) fn join(&self, view: &SegmentView, from: Offset, max_bytes: usize, now: Instant) -> Arc<Read> {
-        let (mut reads, segment) = (self.0.lock(), Arc::downgrade(&view.segment));
+        let mut reads = self.0.lock();
+        let segment = Arc::downgrade(&view.segment);
         reads.retain(|read| now < read.began + TRUSTED);
         let is_same = |read: &&Arc<Read>| {
             (read.from, read.max_bytes, read.cuts) == (from, max_bytes, view.cuts)

@@ -104,7 +104,8 @@ impl Shared {
 
     /// Shows what `other` does.
     pub(super) fn replace(&self, other: &Self) {
-        let (mut view, mut other) = (self.write(), other.write());
+        let mut view = self.write();
+        let mut other = other.write();
         other.generation = view.generation + 1;
         if view.damage != other.damage {
             self.note_damage_change();

@@ -133,8 +133,8 @@ impl<'a> Walk<'a> {
             Ok(header) => header,
             Err(error) => return Ok(Err(error)),
         };
-        let (needed_bytes, present_bytes) =
-            (header.size_bytes(), (self.bounds.size_bytes - position) as usize);
+        let needed_bytes = header.size_bytes();
+        let present_bytes = (self.bounds.size_bytes - position) as usize;
         if needed_bytes > present_bytes {
             return Ok(Err(BatchError::Incomplete { needed_bytes, present_bytes }));
         }
@@ -159,7 +159,8 @@ impl<'a> Walk<'a> {
         if !self.is_within(header) {
             return Ok(Some(Fault::Offset(header.base_offset)));
         }
-        let (epoch, follows_gap) = (header.leader_epoch, header.base_offset > self.next_offset);
+        let epoch = header.leader_epoch;
+        let follows_gap = header.base_offset > self.next_offset;
         let has_odd_epoch = self.last_epoch != Some(epoch)
             && self.bounds.epochs.epoch_at(header.base_offset).is_some_and(|expected| expected != epoch);
         if !follows_gap && !has_odd_epoch {

@@ -99,7 +99,8 @@ mod tests {
     #[test]
     fn only_a_change_of_the_log_directory_itself_concerns_all_logs() {
         let parent = tempfile::tempdir().unwrap();
-        let (root, mut watches) = (parent.path().join("logs"), Watches::new());
+        let root = parent.path().join("logs");
+        let mut watches = Watches::new();
         let [watched, unwatched] = [0, 1].map(|index| TopicPartition::new("t", index));
         ["t-0", "t-1"].iter().for_each(|name| fs::create_dir_all(root.join(name)).unwrap());
         watches.add(None, &root);

@@ -24,7 +24,8 @@ pub fn check(path: &Path, report: &mut CheckReport) -> Result<(), FileError> {
     })?;
     let folders =
         if is_partition { vec![path.clone()] } else { names.iter().map(|it| path.join(it)).collect() };
-    let (clean, partitions_before) = (clean_stop::is_marked(directory), report.partitions);
+    let clean = clean_stop::is_marked(directory);
+    let partitions_before = report.partitions;
     for folder in folders
         .into_iter()
         .filter(|it| it.is_dir() && Content::of(it).ok().is_none_or(|it| it == Content::Log))

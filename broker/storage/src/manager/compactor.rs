@@ -53,7 +53,9 @@ impl LogManager {
 
 impl Compactor {
     pub(super) fn run(self) {
-        let (mut refused, mut deferred, mut last) = (Refused::new(), relief::Deferred::new(), Instant::now());
+        let mut refused = Refused::new();
+        let mut deferred = relief::Deferred::new();
+        let mut last = Instant::now();
         while self.mailbox.rest(RELIEF_INTERVAL.min(self.pause())) {
             if self.directory.state() == State::Saturated {
                 self.relieve(&mut deferred);
@@ -113,7 +115,8 @@ impl Compactor {
     }
 
     fn compact(&self, log: &PartitionLog, place: &Partition, compaction: Compaction) -> Outcome {
-        let (partition, before_bytes) = (log.topic_partition(), log.size_bytes());
+        let partition = log.topic_partition();
+        let before_bytes = log.size_bytes();
         // The records that supersede others must survive a power loss before those are removed.
         if place.flush().is_err() {
             return Outcome::Interrupted;

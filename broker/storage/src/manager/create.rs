@@ -116,7 +116,8 @@ impl LogManager {
         };
         let directory = self.choose(name, access, placement)?;
         let _placement_guard = PlacementGuard::take(&directory);
-        let (topic_id, folder) = (partition.topic_id, directory.path.join(name.to_string()));
+        let topic_id = partition.topic_id;
+        let folder = directory.path.join(name.to_string());
         let path = folder.clone();
         let content = directory.run(Access::Administer, move || Content::of(&path)).await;
         if content.ok_or(CreateError::Stopped)?? == Content::Foreign {
@@ -125,7 +126,8 @@ impl LogManager {
                     .into();
             return Err(DirectoryUnavailable { path: folder, state: State::Offline, reason }.into());
         }
-        let (target, logs) = (Arc::clone(&directory), Arc::clone(&self.logs));
+        let target = Arc::clone(&directory);
+        let logs = Arc::clone(&self.logs);
         let create = move || {
             // They may have offsets of a deleted log with this name, which recovery would take for this
             // one's.

@@ -26,7 +26,8 @@ impl LogManager {
         let directory = &Arc::clone(&doomed.directory);
         let folder = directory.path.join(DirectoryKind::deleted(partition));
         let delay = directory.run(Access::Administer, {
-            let (name, folder) = (partition.to_string(), folder.clone());
+            let name = partition.to_string();
+            let folder = folder.clone();
             move || {
                 let log = doomed.close();
                 let path = doomed.directory.path.join(&name);
@@ -61,7 +62,8 @@ impl LogManager {
 impl LogManager {
     async fn delete_unopened(&self, partition: &TopicPartition) -> Result<bool, DirectoryUnavailable> {
         let Some(unopened) = self.logs.unopened_log(partition) else { return Ok(false) };
-        let (directory, doomed) = (&unopened.directory, unopened.clone());
+        let directory = &unopened.directory;
+        let doomed = unopened.clone();
         let removed = directory.run(Access::Administer, move || doomed.delete()).await;
         removed.unwrap_or_else(|| Err(directory.unavailable()))?;
         self.logs.unopened().retain(|log| log.folder != unopened.folder);

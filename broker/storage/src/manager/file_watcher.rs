@@ -54,7 +54,8 @@ struct WatchState {
 impl FileWatcher {
     pub(super) fn run(self) {
         let mut state = WatchState { watches: Watches::new(), ..WatchState::default() };
-        let (mut due, mut upkeep_due) = (Instant::now(), Instant::now());
+        let mut due = Instant::now();
+        let mut upkeep_due = Instant::now();
         while self.mailbox.rest(TICK) {
             let mut changed_paths = state.watches.changed_paths();
             let now = Instant::now();
@@ -110,7 +111,8 @@ impl FileWatcher {
             }
         }
         if !lost.is_empty() {
-            let (path, logs) = (self.directory.path.display(), lost.len());
+            let path = self.directory.path.display();
+            let logs = lost.len();
             lost.truncate(NAMED);
             tracing::error!(
                 %path, logs, files = lost.join(", "),
@@ -194,7 +196,9 @@ impl FileWatcher {
             writer.remove_deleted(now_ms().saturating_sub(delay_ms)).map(|()| reclaimed)
         });
         if let Some(reclaimed) = reclaimed.ok().filter(|reclaimed| reclaimed.segments > 0) {
-            let (partition, segments, bytes) = (log.topic_partition(), reclaimed.segments, reclaimed.bytes);
+            let partition = log.topic_partition();
+            let segments = reclaimed.segments;
+            let bytes = reclaimed.bytes;
             tracing::info!(%partition, segments, bytes, "retention deleted segments of a detached log");
             self.directory.outdate_checkpoints();
         }

@@ -55,10 +55,12 @@ pub(super) fn load(directory: &Arc<LogDirectory>, defaults: &LogConfig, threads:
     let survey = || directory.attempt(Access::Administer, || survey(directory));
     let Ok((mut loaded, is_clean)) = survey().or_else(|_| survey()) else { return Loaded::default() };
     let found = std::mem::take(&mut loaded.unopened);
-    let (count, started) = (found.len(), Instant::now());
+    let count = found.len();
+    let started = Instant::now();
     let loaded = directory
         .keeping_reserve(|| open_all(found, loaded, defaults, threads), |loaded| loaded.unopened.is_empty());
-    let (path, opened) = (directory.path.display(), count - loaded.unopened.len());
+    let path = directory.path.display();
+    let opened = count - loaded.unopened.len();
     let elapsed_ms = started.elapsed().as_millis();
     tracing::info!(%path, opened, count, is_clean, elapsed_ms, "loaded the log directory's logs");
     loaded

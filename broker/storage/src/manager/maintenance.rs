@@ -289,7 +289,8 @@ impl Work {
                 log.reclaim(now_ms(), delete_first)
             });
             if let Some(reclaimed) = reclaimed.filter(|reclaimed| reclaimed.segments > 0) {
-                let (partition, bytes) = (log.topic_partition(), reclaimed.bytes);
+                let partition = log.topic_partition();
+                let bytes = reclaimed.bytes;
                 self.directory.refund(bytes);
                 tracing::info!(%partition, segments = reclaimed.segments, bytes, "retention deleted segments");
             }

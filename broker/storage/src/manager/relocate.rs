@@ -237,7 +237,8 @@ struct Relocation {
 
 impl Relocation {
     fn run(&self) {
-        let (partition, to) = (self.log.topic_partition(), self.target.path.display());
+        let partition = self.log.topic_partition();
+        let to = self.target.path.display();
         tracing::info!(%partition, %to, "moving a log to another directory");
         let moved = self.copy_and_swap();
         if matches!(moved, Err(MoveError::Stopped)) {
@@ -291,7 +292,8 @@ impl Relocation {
         let name = self.log.topic_partition();
         let config =
             self.log.place().log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
-        let (topic_id, start_offset) = (self.log.topic_id(), self.log.local_start_offset());
+        let topic_id = self.log.topic_id();
+        let start_offset = self.log.local_start_offset();
         let create = || {
             let config = config.clone();
             let log = match self.begun {
@@ -322,7 +324,8 @@ impl Relocation {
             if source.is_closed() {
                 return Err(PartitionError::Closed.into());
             }
-            let (from, began) = (agree(source, copy)?, Instant::now());
+            let from = agree(source, copy)?;
+            let began = Instant::now();
             let end = source.reader().end_offset();
             if from == end {
                 return Ok(begin_copy(source, copy, from)?);
@@ -398,8 +401,8 @@ impl Relocation {
         let name = self.log.topic_partition();
         let delay_ms = source.close().map_or(0, |log| log.config().file_delete_delay_ms);
         let directory = &source.directory;
-        let (from, to) =
-            (directory.path.join(name.to_string()), directory.path.join(DirectoryKind::deleted(name)));
+        let from = directory.path.join(name.to_string());
+        let to = directory.path.join(DirectoryKind::deleted(name));
         let renamed = directory.attempt(Access::Administer, || rename_synced(&from, &to));
         directory.outdate_checkpoints();
         let delay = if directory.state() == State::Saturated { 0 } else { delay_ms.try_into().unwrap_or(0) };
@@ -426,12 +429,15 @@ fn begin_copy(source: &Partition, copy: &Partition, offset: Offset) -> Result<()
 
 /// Cuts `copy` back to what it has in common with the log, as a follower does; returns its end.
 fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError> {
-    let (ours, theirs) = (copy.reader(), source.reader());
+    let ours = copy.reader();
+    let theirs = source.reader();
     let cut = |work: fn(&mut Log, Offset) -> Result<(), FileError>, to| {
         copy.with(copy.log().as_mut(), Access::Append, |log| work(log, to))
     };
     loop {
-        let (end, common, start) = (ours.end_offset(), divergence(ours, theirs), theirs.start_offset());
+        let end = ours.end_offset();
+        let common = divergence(ours, theirs);
+        let start = theirs.start_offset();
         if common < start {
             // Retention was faster, or the log was begun again.
             cut(|log, to| log.truncate_fully_and_start_at(to, now_ms()), start)?;

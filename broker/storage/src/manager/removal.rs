@@ -89,7 +89,8 @@ impl LogManager {
 }
 
 fn release(log: &PartitionLog, copied_end: Option<Offset>) -> Result<Released, RemovalError> {
-    let (place, partition) = (log.place(), log.topic_partition());
+    let place = log.place();
+    let partition = log.topic_partition();
     let _restoring = place.directory.restoring.lock();
     let mut writer = place.log();
     let writer = writer.as_mut().ok_or_else(|| RemovalError::UnknownPartition(partition.clone()))?;

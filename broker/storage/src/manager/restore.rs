@@ -29,7 +29,8 @@ impl LogManager {
     pub async fn restore(&self) -> Vec<RestoredDirectory> {
         let mut results = Vec::new();
         for directory in &self.directories {
-            let (logs, directory) = (self.logs.current.within(directory), Arc::clone(directory));
+            let logs = self.logs.current.within(directory);
+            let directory = Arc::clone(directory);
             results.push(parallel::start("restore", move || restore(&directory, logs)));
         }
         let mut restored = Vec::new();
@@ -85,7 +86,9 @@ fn restore_log(log: &PartitionLog) -> Option<Result<Restored, OpenError>> {
     let restored = writer.restore(now_ms());
     match &restored {
         Ok(restored) => {
-            let (bytes, lost, put_aside) = (restored.bytes, &restored.lost, &restored.put_aside);
+            let bytes = restored.bytes;
+            let lost = &restored.lost;
+            let put_aside = &restored.put_aside;
             tracing::info!(%partition, bytes, ?lost, ?put_aside, "restored a log's files");
             place.set_condition(Condition::Whole);
         }

@@ -76,7 +76,8 @@ pub(super) struct Scrubber {
 
 impl Scrubber {
     pub(super) fn run(self) {
-        let (mut last, mut wait_max) = (Instant::now(), FIRST_PASS);
+        let mut last = Instant::now();
+        let mut wait_max = FIRST_PASS;
         while self.mailbox.rest(TICK) {
             if last.elapsed() >= self.settings().interval.min(wait_max) && self.may_run() && self.pass() {
                 self.logs.scrubbing.passes.fetch_add(1, Ordering::Relaxed);
@@ -114,7 +115,8 @@ impl Scrubber {
     fn scrub(&self, log: &PartitionLog, debt: &mut Debt) -> Option<()> {
         let place = log.place();
         let config = place.log().as_ref()?.config().clone();
-        let (mut offset, end_offset) = (log.local_start_offset(), log.end_offset());
+        let mut offset = log.local_start_offset();
+        let end_offset = log.end_offset();
         while offset < end_offset && self.pace(debt, SEGMENT_BYTES).is_continue() {
             place.admit(Access::Append).ok()?;
             let scrubbed = place.reader().scrub(offset, &config, |bytes| {

@@ -13,7 +13,8 @@ use crate::log::{LastStop, io};
 /// # Errors
 /// When the directory cannot be read. A partition that cannot be read is skipped.
 pub fn spare_files(path: &Path) -> Result<Vec<Spare>, FileError> {
-    let (mut checkpointed, clean) = (checkpoint::read_with(path, |_, _| {})?, clean_stop::is_marked(path));
+    let mut checkpointed = checkpoint::read_with(path, |_, _| {})?;
+    let clean = clean_stop::is_marked(path);
     let checkpoints = checkpoint::dispensable(path);
     let mut spare: Vec<_> =
         checkpoints.filter_map(|file| Spare::of(file, SpareKind::Checkpoint, 0)).collect();

@@ -60,7 +60,8 @@ impl LogManager {
         let unknown = config.log_dirs.iter().map(|path| DirectoryStatus::unknown(path)).collect();
         let statuses = Arc::new(Statuses::new(unknown));
         let open = |(index, path): (usize, PathBuf)| {
-            let (mut config, statuses) = (StorageConfig::clone(&config), Arc::clone(&statuses));
+            let mut config = StorageConfig::clone(&config);
+            let statuses = Arc::clone(&statuses);
             move || {
                 if with_logs != config.ballast_startup_failure && holds_logs(&path) {
                     config.ballast_startup_failure = with_logs;
@@ -95,7 +96,9 @@ impl LogManager {
         let logs = Arc::new(Logs::default());
         let last_epoch = loaded.first().and_then(|first| first.broker_epoch);
         let last_epoch = last_epoch.filter(|_| loaded.iter().all(|loaded| loaded.broker_epoch == last_epoch));
-        let (mut maintenance_workers, mut copies, mut doubles) = (Vec::new(), Vec::new(), Vec::new());
+        let mut maintenance_workers = Vec::new();
+        let mut copies = Vec::new();
+        let mut doubles = Vec::new();
         for (directory, loaded) in directories.iter().zip(loaded) {
             logs.strays.refresh(directory);
             doubles.extend(logs.current.add(loaded.logs));
@@ -116,7 +119,8 @@ impl LogManager {
                 .into_iter()
                 .for_each(|(used, maintenance)| give_up(&double, &used, maintenance, &logs));
         }
-        let (in_progress, moves) = (InProgress::default(), Moves::default());
+        let in_progress = InProgress::default();
+        let moves = Moves::default();
         Ok((
             Self { statuses, directories, maintenance_workers, logs, in_progress, moves, last_epoch },
             copies,
@@ -125,7 +129,8 @@ impl LogManager {
 
     /// Continues with the move that has left `copy`. A copy that can be of no use is removed.
     fn resume_or_remove(&self, copy: &Unopened) {
-        let (partition, path) = (&copy.partition, copy.folder.display());
+        let partition = &copy.partition;
+        let path = copy.folder.display();
         let log = self.get(partition);
         let topic_id = partition_metadata::load(&copy.folder).ok().flatten();
         if log.is_none_or(|log| topic_id.is_some_and(|id| id != log.topic_id())) {

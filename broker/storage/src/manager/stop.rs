@@ -23,8 +23,9 @@ impl LogManager {
         let mut closing = Vec::new();
         for (directory, maintenance) in self.directories.iter().zip(&self.maintenance_workers) {
             maintenance.stop();
-            let (directory, maintenance, logs) =
-                (Arc::clone(directory), Arc::clone(maintenance), Arc::clone(&self.logs));
+            let directory = Arc::clone(directory);
+            let maintenance = Arc::clone(maintenance);
+            let logs = Arc::clone(&self.logs);
             let close = move || {
                 maintenance.join();
                 close(&directory, &logs, epoch);

@@ -76,7 +76,8 @@ impl LogManager {
     pub async fn mark_stray(&self, partition: &TopicPartition) -> Result<(), DirectoryUnavailable> {
         let logs = Arc::clone(&self.logs);
         if let Some(log) = self.get(partition) {
-            let (_staying, stray) = (log.stay().await, log.clone());
+            let _staying = log.stay().await;
+            let stray = log.clone();
             administer(&log.place().directory, move || logs.strays.keep_open(&stray)).await?;
             self.logs.current.write().remove(partition);
             log.place().directory.outdate_checkpoints();
@@ -173,7 +174,8 @@ impl LogManager {
         partition: &TopicPartition,
         config: LogConfig,
     ) -> Result<(), StrayError> {
-        let (logs, partition) = (Arc::clone(&self.logs), partition.clone());
+        let logs = Arc::clone(&self.logs);
+        let partition = partition.clone();
         let adopt = move |stray: &Stray| {
             let directory = &stray.directory;
             let path = directory.path.join(partition.to_string());
@@ -205,7 +207,8 @@ impl LogManager {
         // The stray's unique name keeps this claim apart from that of a replica of the same partition.
         let claim = self.in_progress.claim(&TopicPartition::new(stray.path.to_string_lossy(), 0));
         let claim = claim.ok_or_else(|| StrayError::InProgress(stray.partition.clone()))?;
-        let (mut claim, claimed) = (Some(claim), stray.clone());
+        let mut claim = Some(claim);
+        let claimed = stray.clone();
         let work = move || work(&claimed).inspect(|_| drop(claim.take()));
         Ok(administer(&stray.directory, work).await?)
     }

@@ -44,7 +44,8 @@ impl Stray {
         let (partition, offsets) =
             checkpoint::read(&path)?.pop_first().unwrap_or((named, Offsets::default()));
         let topic_id = partition_metadata::load(&path)?;
-        let (mut size_bytes, mut has_records) = (0, false);
+        let mut size_bytes = 0;
+        let mut has_records = false;
         for name in io::list(&path)? {
             let file_bytes = io::size_bytes(&path.join(&name))?;
             size_bytes += file_bytes;
@@ -102,7 +103,8 @@ impl Strays {
 
     /// Closes a log and renames it `-stray`.
     pub(super) fn keep_open(&self, log: &PartitionLog) -> Result<(), FileError> {
-        let (place, partition) = (log.place(), log.topic_partition());
+        let place = log.place();
+        let partition = log.topic_partition();
         io::unless_full(place.close().map(Log::close).transpose().map(drop))?;
         let from = place.directory.path.join(partition.to_string());
         self.keep(&place.directory, &from, partition, place.reader().offsets())

@@ -228,7 +228,8 @@ impl PartitionLog {
         place: &Arc<Partition>,
         work: impl Fn(&LogReader) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, PartitionError> {
-        let (partition, directory) = (Arc::clone(place), &place.directory);
+        let partition = Arc::clone(place);
+        let directory = &place.directory;
         directory.admit(Access::Administer)?;
         directory.check_responsive()?;
         let slot = directory.unless_stalled(directory.reads.slot()).await?.ok_or(PartitionError::Closed)?;

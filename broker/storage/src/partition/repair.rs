@@ -228,8 +228,8 @@ impl Repair {
         &mut self,
         work: impl FnOnce(&Partition, &mut Patch) -> Result<T, PartitionError> + Send + 'static,
     ) -> Result<T, PartitionError> {
-        let (place, mut patch) =
-            (Arc::clone(&self.place), self.patch.take().ok_or(PartitionError::Internal)?);
+        let place = Arc::clone(&self.place);
+        let mut patch = self.patch.take().ok_or(PartitionError::Internal)?;
         let (sender, receiver) = oneshot::channel();
         let step = move || drop(sender.send((work(&place, &mut patch), patch)));
         if crate::simulation::is_active() {

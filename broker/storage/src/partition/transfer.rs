@@ -84,9 +84,12 @@ impl Transfer {
             let sent = self.send(socket, |_, _, _| Ok(None));
             return sent.map_err(|error| PartitionError::Read(error.into()));
         };
-        let (transfer, next, socket) = (self.clone(), log.clone(), Arc::clone(socket));
+        let transfer = self.clone();
+        let next = log.clone();
+        let socket = Arc::clone(socket);
         let sending = log.on_read_thread(move |_| {
-            let (mut transfer, directory) = (transfer.clone(), Arc::clone(&next.place().directory));
+            let mut transfer = transfer.clone();
+            let directory = Arc::clone(&next.place().directory);
             let mut is_next = true;
             let sent = transfer.send(&socket, |slice, log, sent_bytes| {
                 if std::mem::take(&mut is_next) {
@@ -234,7 +237,8 @@ mod tests {
         }
         // They are in the two directories alternately; now some neighbours share one.
         logs.swap(1, 2);
-        let (mut pieces, mut expected) = (Vec::new(), Vec::new());
+        let mut pieces = Vec::new();
+        let mut expected = Vec::new();
         for (piece, bytes) in logs {
             let between = vec![Bytes::from_static(b"between"), Bytes::new(), Bytes::from_static(b"logs")];
             expected.extend(between.concat());

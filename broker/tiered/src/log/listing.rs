@@ -49,7 +49,8 @@ impl RemoteLog {
         self.check_remote_records().await?;
         *listed_at = Some(crate::clock::now());
         if !self.is_listed.swap(true, Ordering::AcqRel) && !listed.is_empty() {
-            let (partition, segments) = (self.log.topic_partition(), listed.len());
+            let partition = self.log.topic_partition();
+            let segments = listed.len();
             tracing::info!(%partition, segments, took = ?began.elapsed(), "listed the remote segments");
         }
         Ok(())
@@ -57,7 +58,8 @@ impl RemoteLog {
 
     /// Adds the segments that end at `end` or later.
     pub(super) async fn list_from(&self, end: Offset) -> Result<(), RemoteError> {
-        let (directory, after) = (self.paths.manifests(), self.paths.before_manifests(end));
+        let directory = self.paths.manifests();
+        let after = self.paths.before_manifests(end);
         let listed = self.tier.store.list(&directory, Some(&after), |name, _| Segment::parse(name)).await?;
         listed.into_iter().for_each(|segment| self.catalog.write().insert(segment));
         self.resolve_doubtful().await

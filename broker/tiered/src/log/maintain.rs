@@ -219,7 +219,8 @@ impl RemoteLog {
         situation: &Situation,
         progress: &mut Progress,
     ) -> Option<Range<Offset>> {
-        let (local, catalog) = (self.local(), self.catalog.read());
+        let local = self.local();
+        let catalog = self.catalog.read();
         let history = &local.history;
         if situation.is_leader && history.start < history.local_start && !catalog.has_restart_point(history) {
             let first_end = local.segments.first()?.offsets.end;
@@ -255,7 +256,8 @@ impl RemoteLog {
                 .take_while(|it| it.offsets.start < wanted_end)
                 .collect()
         };
-        let (mut confirmed_end, mut confirmed) = (history.local_start, Ok(()));
+        let mut confirmed_end = history.local_start;
+        let mut confirmed = Ok(());
         for span in spans {
             confirmed = self.confirm(&span.segment).await;
             if let Err(error) = &confirmed {
@@ -279,7 +281,8 @@ impl RemoteLog {
 
     /// Checks that the store has a segment's manifest, and all its other objects in their sizes.
     pub(super) async fn confirm(&self, segment: &Segment) -> Result<(), RemoteError> {
-        let (manifest, directory) = (self.download_manifest(segment).await?, self.paths.data(segment.id));
+        let manifest = self.download_manifest(segment).await?;
+        let directory = self.paths.data(segment.id);
         let present =
             self.tier.store.list(&directory, None, |name, bytes| Some((name.to_owned(), bytes))).await?;
         let parts = manifest.parts().map(|(part, bytes)| (part_name(part), bytes));

@@ -90,7 +90,8 @@ impl RemoteLog {
     /// The current state. It makes no request.
     #[must_use]
     pub fn status(&self) -> RemoteStatus {
-        let (local, catalog) = (self.local(), self.catalog.read());
+        let local = self.local();
+        let catalog = self.catalog.read();
         let copied_end = catalog.copied_end(local.history.local_start, &local.history);
         let loss = self.loss.lock().clone().filter(|(offset, _)| *offset >= local.history.start);
         let problem = loss.map(|(_, error)| error).or_else(|| self.failure.lock().clone());

@@ -39,7 +39,8 @@ pub struct RemoteRecords {
 /// The batches of `stored` that have offsets from `offsets.start` on and end within `offsets`: at least one, and
 /// otherwise at most `max_bytes`. Also returns the offset after them.
 pub(super) fn select(stored: &Bytes, offsets: &Range<Offset>, max_bytes: usize) -> (Bytes, Option<Offset>) {
-    let (mut selected, mut next_offset) = (0..0, None);
+    let mut selected = 0..0;
+    let mut next_offset = None;
     for header in Batches::new(stored.clone()).map_while(Result::ok).map(|batch| batch.header) {
         let end = selected.end + header.size_bytes();
         if header.next_offset() <= offsets.start {
@@ -166,7 +167,8 @@ impl RemoteLog {
 
     /// Starts the downloads of the parts from block `next` on, also in the next segment.
     fn read_ahead(&self, segment: &Segment, manifest: &Arc<Manifest>, mut next: usize) {
-        let (mut segment, mut manifest) = (*segment, Arc::clone(manifest));
+        let mut segment = *segment;
+        let mut manifest = Arc::clone(manifest);
         for _ in 0..PARTS_AHEAD {
             if next >= manifest.blocks.len() {
                 let Some(following) = self.following(&segment) else { return };
@@ -196,15 +198,17 @@ impl RemoteLog {
         need: Need,
     ) -> Option<Run> {
         let blocks = manifest.blocks.get(indexes.clone())?;
-        let (first, last) = (blocks.first()?, blocks.last()?);
+        let first = blocks.first()?;
+        let last = blocks.last()?;
         let range = first.range().start..last.range().end;
         self.tier.blocks.get_or_download(
             segment.id,
             (indexes, range.end.saturating_sub(range.start)),
             need,
             || {
-                let (tier, path, blocks) =
-                    (Arc::clone(&self.tier), self.paths.part(segment.id, first.part), blocks.to_vec());
+                let tier = Arc::clone(&self.tier);
+                let path = self.paths.part(segment.id, first.part);
+                let blocks = blocks.to_vec();
                 async move {
                     let stored = tier.store.get(&path, Some(range)).await?;
                     verify(&stored, &blocks).map_err(|block| {

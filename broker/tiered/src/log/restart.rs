@@ -52,7 +52,8 @@ impl RemoteLog {
     }
 
     async fn restart_after(&self, segment: &Segment, start: Offset) -> Result<Restart, RemoteError> {
-        let (epochs, path) = (self.manifest(segment).await?.epochs(), self.paths.snapshot(segment.id));
+        let epochs = self.manifest(segment).await?.epochs();
+        let path = self.paths.snapshot(segment.id);
         let producers = ProducerSnapshot::decode(&self.tier.store.get(&path, None).await?);
         let producers = producers.ok_or_else(|| RemoteError::damaged(path, "its checksum does not match"))?;
         // The catalog must reach back to the start, for retention and for reads.

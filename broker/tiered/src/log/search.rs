@@ -24,7 +24,8 @@ impl RemoteLog {
         let mut from = self.log.start_offset();
         loop {
             from = {
-                let (history, catalog) = (self.log.history(), self.catalog.read());
+                let history = self.log.history();
+                let catalog = self.catalog.read();
                 let older =
                     catalog.contiguous(from, &history).take_while(|it| it.segment.latest_ms < timestamp_ms);
                 older.last().map_or(from, |span| span.offsets.end)
@@ -52,7 +53,8 @@ impl RemoteLog {
     ) -> Result<Option<TimedOffset>, RemoteError> {
         self.ensure_listed().await?;
         let mut spans: Vec<_> = {
-            let (history, catalog) = (self.log.history(), self.catalog.read());
+            let history = self.log.history();
+            let catalog = self.catalog.read();
             let spans = catalog.spans(history.start, &history).take_while(|span| span.offsets.start < end);
             spans.filter(|span| span.segment.latest_ms >= least_ms).collect()
         };

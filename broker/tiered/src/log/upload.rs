@@ -47,7 +47,8 @@ impl Draft {
 
     /// Adds the batches at `position` of the current part. Returns whether any is transactional.
     fn add_block(&mut self, batches: &Bytes, position: usize) -> Result<bool, RemoteError> {
-        let (mut max_timestamp, mut is_transactional) = (NO_TIMESTAMP, false);
+        let mut max_timestamp = NO_TIMESTAMP;
+        let mut is_transactional = false;
         for batch in Batches::new(batches.clone()) {
             // The log sends its newest batches unverified.
             let batch = batch.and_then(|batch| batch.verify_crc().map(|()| batch));
@@ -59,8 +60,9 @@ impl Draft {
             max_timestamp = max_timestamp.max(header.max_timestamp_ms);
             is_transactional |= header.attributes.is_transactional();
         }
-        let (position, bytes, crc32c) =
-            (position as u32, batches.len() as u32, crc_fast::crc32_iscsi(batches));
+        let position = position as u32;
+        let bytes = batches.len() as u32;
+        let crc32c = crc_fast::crc32_iscsi(batches);
         self.blocks.push(Block {
             end: self.next.0,
             max_timestamp,
@@ -146,7 +148,8 @@ impl RemoteLog {
             size_bytes: draft.blocks.iter().map(|block| u64::from(block.bytes)).sum(),
             id: intent.id,
         };
-        let (name, epochs) = (self.log.topic_partition(), history.epochs.iter());
+        let name = self.log.topic_partition();
+        let epochs = history.epochs.iter();
         let manifest = Manifest {
             segment: segment.to_string(),
             topic: name.topic.to_string(),
@@ -188,7 +191,8 @@ impl RemoteLog {
                 break;
             }
             pace(pieces.iter().map(Bytes::len).sum()).await;
-            let (tier, path) = (Arc::clone(&self.tier), self.paths.part(intent.id, draft.parts));
+            let tier = Arc::clone(&self.tier);
+            let path = self.paths.part(intent.id, draft.parts);
             uploading.push_back(AbortOnDropHandle::new(tokio::spawn(async move {
                 let _permit = permit;
                 tier.store.put_verified(&path, pieces).await
@@ -210,7 +214,8 @@ impl RemoteLog {
     }
 
     async fn read_part(&self, draft: &mut Draft, end: Offset) -> Result<Vec<Bytes>, RemoteError> {
-        let (mut pieces, mut position) = (Vec::new(), 0);
+        let mut pieces = Vec::new();
+        let mut position = 0;
         while position < PART_BYTES && !draft.is_done(end) {
             let from = draft.next;
             let batches = self.read_block(from, end).await?;

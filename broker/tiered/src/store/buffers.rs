@@ -87,7 +87,8 @@ mod tests {
         let address = slice.as_ptr();
         assert!(pool.0.lock().is_empty());
         drop(slice);
-        let (smaller, similar) = (pool.take(1 << 20), pool.take((2 << 20) + 1000));
+        let smaller = pool.take(1 << 20);
+        let similar = pool.take((2 << 20) + 1000);
         assert_ne!(smaller.content.as_ptr(), address);
         assert_eq!((similar.content.as_ptr(), similar.as_ref()), (address, &[][..]));
     }

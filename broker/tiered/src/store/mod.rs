@@ -93,7 +93,8 @@ impl Store {
         path: &str,
         request: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, RemoteError> {
-        let (began, timeout) = (Instant::now(), self.timeout);
+        let began = Instant::now();
+        let timeout = self.timeout;
         let mount = self.mount.clone();
         let purpose = match operation {
             Operation::Put if path.starts_with(PROBES) => Use::Probe,
@@ -144,7 +145,8 @@ impl Store {
     }
 
     pub(crate) async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes, RemoteError> {
-        let (objects, location) = (Arc::clone(&self.objects), self.locate(path));
+        let objects = Arc::clone(&self.objects);
+        let location = self.locate(path);
         let buffers = self.buffers.clone();
         let get = async move {
             let range_end = range.as_ref().map(|range| range.end);
@@ -182,8 +184,9 @@ impl Store {
 
     /// Writes an object durably.
     pub(crate) async fn put(&self, path: &str, pieces: Vec<Bytes>) -> Result<(), RemoteError> {
-        let (objects, location, payload) =
-            (Arc::clone(&self.objects), self.locate(path), PutPayload::from_iter(pieces));
+        let objects = Arc::clone(&self.objects);
+        let location = self.locate(path);
+        let payload = PutPayload::from_iter(pieces);
         let bytes = payload.content_length();
         let admitted = self.admit_put(path, bytes);
         let put = async move {
@@ -220,7 +223,9 @@ impl Store {
         after: Option<&str>,
         parse: fn(&str, u64) -> Option<T>,
     ) -> Result<Vec<T>, RemoteError> {
-        let (objects, prefix, timeout) = (Arc::clone(&self.objects), self.locate(directory), self.timeout);
+        let objects = Arc::clone(&self.objects);
+        let prefix = self.locate(directory);
+        let timeout = self.timeout;
         let after = after.map(|after| self.locate(after));
         let list = async move {
             let listing = match &after {
@@ -239,7 +244,8 @@ impl Store {
 
     /// The names of the directories in a directory.
     pub(crate) async fn list_directories(&self, directory: &str) -> Result<Vec<String>, RemoteError> {
-        let (objects, prefix) = (Arc::clone(&self.objects), self.locate(directory));
+        let objects = Arc::clone(&self.objects);
+        let prefix = self.locate(directory);
         let list = async move { Ok(objects.list_with_delimiter(Some(&prefix)).await?.common_prefixes) };
         let found = self.run(Operation::List, directory, within(self.timeout, list)).await?;
         Ok(found.iter().filter_map(Path::filename).map(str::to_owned).collect())
@@ -247,7 +253,8 @@ impl Store {
 
     /// Deletes an object, if it exists.
     pub(crate) async fn delete(&self, path: &str) -> Result<(), RemoteError> {
-        let (objects, location) = (Arc::clone(&self.objects), self.locate(path));
+        let objects = Arc::clone(&self.objects);
+        let location = self.locate(path);
         let delete = async move {
             match objects.delete(&location).await.map_err(Failure::from) {
                 Err(Failure::NotFound) => Ok(()),
@@ -259,7 +266,9 @@ impl Store {
 
     /// Deletes a directory with everything in it.
     pub(crate) async fn delete_all(&self, directory: &str) -> Result<(), RemoteError> {
-        let (objects, prefix, timeout) = (Arc::clone(&self.objects), self.locate(directory), self.timeout);
+        let objects = Arc::clone(&self.objects);
+        let prefix = self.locate(directory);
+        let timeout = self.timeout;
         let local = self.directories.as_ref().map(|(_, own)| own.join(directory));
         let delete = async move {
             let Some(local) = local else {

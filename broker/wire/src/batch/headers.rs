@@ -51,7 +51,8 @@ impl Headers {
 
 impl FromIterator<Header> for Headers {
     fn from_iter<T: IntoIterator<Item = Header>>(headers: T) -> Self {
-        let (mut count, mut fields) = (0, BytesMut::new());
+        let mut count = 0;
+        let mut fields = BytesMut::new();
         for header in headers {
             put_nullable(&mut fields, Some(&header.key));
             put_nullable(&mut fields, header.value.as_deref());

@@ -98,7 +98,8 @@ fn inflate(outer: Message, inflated_bytes_max: usize) -> Result<Bytes, LegacyErr
         let mut rest = content.clone();
         std::iter::from_fn(move || (!rest.is_empty()).then(|| take(&mut rest)))
     };
-    let (mut first, mut last) = (None, 0);
+    let mut first = None;
+    let mut last = 0;
     for message in inner() {
         last = message?.offset;
         first.get_or_insert(last);
@@ -160,7 +161,8 @@ fn read(offset: i64, mut message: Bytes) -> Option<Message> {
             Err(_) => Some(None),
         }
     };
-    let (key, value) = (field()?, field()?);
+    let key = field()?;
+    let value = field()?;
     let message = Message { offset, magic, timestamp_ms, has_append_time, compression, key, value };
     (offset >= 0).then_some(message)
 }

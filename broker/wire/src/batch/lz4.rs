@@ -76,7 +76,8 @@ mod tests {
     #[test]
     fn large_blocks_are_read_at_the_highest_ratio_and_with_every_option() {
         for bytes in [1, 60 << 10, 65 << 10, 257 << 10, 1025 << 10] {
-            let (content, info) = (vec![0; bytes], FrameInfo::new().block_size(BlockSize::Max4MB));
+            let content = vec![0; bytes];
+            let info = FrameInfo::new().block_size(BlockSize::Max4MB);
             let with_options =
                 info.clone().content_size(Some(bytes as u64)).content_checksum(true).block_checksums(true);
             for info in [info, with_options] {

@@ -13,7 +13,8 @@ const RATIO_MAX: usize = 22;
 pub(super) fn compress(mut input: impl Read, mut output: impl Write) -> io::Result<()> {
     // The version, and the oldest version that can read it.
     output.write_all(&[XERIAL_MAGIC, &1_i32.to_be_bytes(), &1_i32.to_be_bytes()].concat())?;
-    let (mut encoder, mut block) = (snap::raw::Encoder::new(), Vec::new());
+    let mut encoder = snap::raw::Encoder::new();
+    let mut block = Vec::new();
     while input.by_ref().take(XERIAL_BLOCK_BYTES).read_to_end(&mut block)? > 0 {
         let compressed = encoder.compress_vec(&block)?;
         output.write_all(&(compressed.len() as i32).to_be_bytes())?;

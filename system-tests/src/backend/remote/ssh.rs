@@ -55,7 +55,8 @@ impl Destination {
         let digest = checksum_file(Crc32Iscsi, &program.to_string_lossy(), None)
             .with_context(|| format!("reading {}", program.display()))?;
         // Older ones of the same name go, so that the directory does not grow.
-        let (folder, file) = (".cache/plimsoll", format!("{name}-{digest:08x}"));
+        let folder = ".cache/plimsoll";
+        let file = format!("{name}-{digest:08x}");
         let found = self.run(&format!("cd && test -x {folder}/{file} && pwd"), Stdio::null())?;
         let home = if found.status.success() {
             found

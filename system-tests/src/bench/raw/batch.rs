@@ -89,8 +89,9 @@ impl Shape {
 fn value(rng: &mut StdRng, bytes: usize) -> Bytes {
     let mut text = Vec::new();
     while text.len() < bytes {
-        let (user, item, cents) =
-            (rng.random_range(0..1_000_000), rng.random_range(0..10_000), rng.random_range(0..100_000));
+        let user = rng.random_range(0..1_000_000);
+        let item = rng.random_range(0..10_000);
+        let cents = rng.random_range(0..100_000);
         text.extend(format!(r#"{{"event":"purchase","user":{user},"item":{item},"cents":{cents}}}"#).bytes());
     }
     text.truncate(bytes);
@@ -132,7 +133,8 @@ fn put(batch: &mut [u8], at: usize, field: &[u8]) {
 
 /// The offset after the last whole batch, and the size of the whole batches.
 pub(super) fn whole_batches(mut batches: &[u8]) -> Option<(i64, u64)> {
-    let (mut found, mut bytes) = (None, 0);
+    let mut found = None;
+    let mut bytes = 0;
     loop {
         let length = batches.get(LENGTH_AT..LENGTH_AT + 4).map(|mut field| field.get_u32());
         let Some((batch, rest)) =

@@ -45,7 +45,8 @@ impl Consumer {
     pub(in crate::bench) fn fetch(&mut self) -> anyhow::Result<(u64, bool)> {
         let response = self.connection.call(&self.request(), FETCH_VERSION)?;
         ensure!(response.error_code == 0, "a fetch was refused with code {}", response.error_code);
-        let (mut total, mut is_at_end) = (0, true);
+        let mut total = 0;
+        let mut is_at_end = true;
         for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
             ensure!(data.error_code == 0, "a fetch was refused with code {}", data.error_code);
             let offset = self.offsets.entry(data.partition_index).or_default();

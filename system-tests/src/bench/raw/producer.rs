@@ -97,7 +97,8 @@ impl Producer {
         requests: u32,
         interval: Duration,
     ) -> anyhow::Result<Vec<Duration>> {
-        let (mut writer, prepared) = (self.connection.socket.try_clone()?, &self.requests);
+        let mut writer = self.connection.socket.try_clone()?;
+        let prepared = &self.requests;
         let (sent, sent_at) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
             let sending = scope.spawn(move || -> std::io::Result<()> {

@@ -50,7 +50,8 @@ impl Security {
         let connector = Arc::new(Connector::new(authority.der().clone(), password.clone())?);
         let runtime = proxy_runtime()?;
         for node in nodes {
-            let (key, address) = (KeyPair::generate()?, node.address);
+            let key = KeyPair::generate()?;
+            let address = node.address;
             let ips = [address.ip()].into_iter().chain(node.spare_ip()).map(|ip| ip.to_string());
             let params = named(&format!("node {}", node.id), ips.collect())?;
             let key_store = key.serialize_pem() + &params.signed_by(&key, &authority)?.pem();

@@ -11,7 +11,8 @@ use super::reader::Reader;
 pub(super) fn read(bytes: &[u8]) -> Vec<Value> {
     let mut reader = Reader(bytes);
     let mut next = || {
-        let (base_offset, length) = (reader.int(8).ok()?, reader.int(4).ok()?);
+        let base_offset = reader.int(8).ok()?;
+        let length = reader.int(4).ok()?;
         let batch = read_batch(base_offset, Reader(reader.take(length as usize).ok()?));
         Some(batch.unwrap_or_else(|error| json!({"BaseOffset": base_offset, "Malformed": error.to_string()})))
     };
@@ -50,7 +51,8 @@ fn read_record(batch: &mut Reader<'_>, index: i64, base_timestamp: Option<i64>) 
     let length = batch.zigzag()?;
     let mut reader = Reader(batch.take(length as usize)?);
     reader.int(1)?;
-    let (time_delta, offset_delta) = (reader.zigzag()?, reader.zigzag()?);
+    let time_delta = reader.zigzag()?;
+    let offset_delta = reader.zigzag()?;
     let mut record = read_key_and_value(&mut reader)?;
     let timestamp = base_timestamp.map_or(DEFAULT_TIMESTAMP, |base| base.wrapping_add(time_delta));
     insert_unless(&mut record, "Timestamp", timestamp, DEFAULT_TIMESTAMP);

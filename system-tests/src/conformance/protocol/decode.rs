@@ -42,7 +42,8 @@ impl Decoder<'_> {
             values.insert(field.name.into(), self.field(field).context(field.name)?);
         }
         for _ in 0..if self.flexible { self.reader.varint()? } else { 0 } {
-            let (tag, length) = (self.reader.varint()?, self.reader.varint()?);
+            let tag = self.reader.varint()?;
+            let length = self.reader.varint()?;
             let field = parent.children(self.version).find(|field| field.tag() == Some(tag));
             let field = field.with_context(|| format!("this version has no tag {tag}"))?;
             let mut decoder = Self { reader: Reader(self.reader.take(length as usize)?), ..*self };

@@ -34,7 +34,8 @@ pub(super) struct Line {
 pub(super) fn parse(file: &str, text: &str) -> anyhow::Result<Vec<Block>> {
     let mut blocks: Vec<Block> = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
-        let (origin, text) = (format!("{file}:{number}"), line.trim());
+        let origin = format!("{file}:{number}");
+        let text = line.trim();
         if text.is_empty() || text.starts_with('#') {
             continue;
         }

@@ -100,7 +100,8 @@ impl Step {
 }
 
 fn parse_requests(mut words: &[&str]) -> anyhow::Result<Vec<Request>> {
-    let (mut listener, mut connection) = (Listener::Broker, None);
+    let mut listener = Listener::Broker;
+    let mut connection = None;
     if let ["controller", rest @ ..] = words {
         (listener, words) = (Listener::Controller, rest);
     }
@@ -128,8 +129,9 @@ fn parse_requests(mut words: &[&str]) -> anyhow::Result<Vec<Request>> {
         Value::Object(pairs) => Ok(pairs.into_iter().collect::<Vec<_>>()),
         _ => bail!("expected Name=value after {keyword}"),
     };
-    let (fields, until, captures) =
-        (notation::parse_fields(until_keyword(words))?, pairs("until")?, pairs("->")?);
+    let fields = notation::parse_fields(until_keyword(words))?;
+    let until = pairs("until")?;
+    let captures = pairs("->")?;
     let ignored = clause("ignore").iter().map(|name| (*name).to_owned()).collect();
     let request = Request { listener, source, connection, api, version: 0, fields, until, ignored, captures };
     // Encoding finds unknown fields and wrong types before any broker starts.

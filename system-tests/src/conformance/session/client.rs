@@ -90,7 +90,8 @@ impl Client {
     pub(crate) fn await_metadata(&mut self) -> anyhow::Result<()> {
         for _ in 0..2 {
             self.marker += 1;
-            let (topic, marker) = (self.marker_topic.clone(), Value::from(self.marker.to_string()));
+            let topic = self.marker_topic.clone();
+            let marker = Value::from(self.marker.to_string());
             let configs = json!([{"Name": "retention.ms", "Value": marker}]);
             let alter =
                 json!({"Resources": [{"ResourceType": 2, "ResourceName": topic, "Configs": configs}]});

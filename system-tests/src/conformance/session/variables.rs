@@ -80,7 +80,8 @@ impl Variables {
     fn resolve_text(&self, text: &str) -> Option<Value> {
         if let Some(reference) = text.strip_prefix('$') {
             let name = identifier(reference);
-            let (value, rest) = (self.values.get(name), reference.strip_prefix(name)?);
+            let value = self.values.get(name);
+            let rest = reference.strip_prefix(name)?;
             if rest.is_empty() {
                 return value.cloned();
             }

@@ -70,7 +70,8 @@ impl<'a> Fields<'a> {
         let known = self.known.borrow();
         let unknown = self.table.keys().filter(|key| !known.contains(&key.get_ref().as_ref()));
         let Some(key) = unknown.min_by_key(|key| key.span().start) else { return Ok(()) };
-        let (name, title) = (key.get_ref().escape_debug(), self.title.borrow());
+        let name = key.get_ref().escape_debug();
+        let title = self.title.borrow();
         let message = format!("unknown key `{name}` in {title}; its keys are {}", known.join(", "));
         Err(Invalid { offset: key.span().start, message })
     }

@@ -120,7 +120,8 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
     if let Some(directory) = path.parent().filter(|directory| !directory.as_os_str().is_empty()) {
         plan.directory = directory.into();
     }
-    let (cluster, broker) = (file.get("cluster"), file.get("broker"));
+    let cluster = file.get("cluster");
+    let broker = file.get("broker");
     let [topics, producers, consumers, applications, steps] =
         ["topic", "producer", "consumer", "application", "step"]
             .map(|key| file.optional(key, Field::tables).map(Option::unwrap_or_default));
@@ -211,7 +212,8 @@ fn name(field: Field<'_>) -> Result<&str> {
 
 /// One of the names that the file defines for a kind of thing.
 fn defined<'a>(field: Field<'_>, kind: &str, names: impl Iterator<Item = &'a String>) -> Result<String> {
-    let (name, names) = (field.text()?, names.map(String::as_str).collect::<Vec<_>>());
+    let name = field.text()?;
+    let names = names.map(String::as_str).collect::<Vec<_>>();
     if names.contains(&name) {
         return Ok(name.into());
     }
@@ -224,7 +226,8 @@ fn topic_name(field: Field<'_>, plan: &Plan) -> Result<String> {
 }
 
 fn node_id(field: Field<'_>, plan: &Plan) -> Result<i32> {
-    let (id, nodes) = (field.as_integer().ok_or_else(|| field.expected("a node id"))?, plan.cluster.nodes);
+    let id = field.as_integer().ok_or_else(|| field.expected("a node id"))?;
+    let nodes = plan.cluster.nodes;
     let found = i32::try_from(id).ok().filter(|id| (1..=nodes.into()).contains(id));
     found.ok_or_else(|| field.invalid(format!("there is no node {id}; the ids are 1 to {nodes}")))
 }

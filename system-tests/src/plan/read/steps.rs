@@ -36,7 +36,8 @@ pub(super) fn step(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
         (Some(action), None, None) => reader.task(action)?,
         (None, Some(condition), None) => Task::Wait(reader.condition(condition)?),
         (None, None, Some(field)) => {
-            let (condition, duration) = (reader.condition(field)?, table.optional("for", Field::duration)?);
+            let condition = reader.condition(field)?;
+            let duration = table.optional("for", Field::duration)?;
             if matches!(condition, Condition::Progress(..)) && duration.is_none() {
                 return Err(table.invalid("needs `for`, the time in which the records must be acknowledged"));
             }
@@ -253,7 +254,9 @@ impl Reader<'_, '_> {
     }
 
     fn condition(&self, field: Field<'_>) -> Result<Condition> {
-        let (name, table, plan) = (self.kind(field)?, self.table, self.plan);
+        let name = self.kind(field)?;
+        let table = self.table;
+        let plan = self.plan;
         if let Some(state) = DIRECTORY_STATES.into_iter().find(|state| *state == name) {
             return Ok(Condition::Directory(
                 state,
@@ -343,7 +346,8 @@ impl Reader<'_, '_> {
     }
 
     fn nodes(&self) -> Result<Nodes> {
-        let (field, plan) = (self.table.required("node")?, self.plan);
+        let field = self.table.required("node")?;
+        let plan = self.plan;
         let selects = |step: &PlanStep| match &step.task {
             Task::Do(action) => action.nodes().is_some(),
             Task::Wait(condition) | Task::Expect(condition, _) => condition.nodes().is_some(),

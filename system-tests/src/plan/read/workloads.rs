@@ -19,7 +19,8 @@ const RECORD_BYTES: std::ops::RangeInclusive<u64> = 20..=512 << 10;
 pub(super) fn topic(table: &Fields<'_>, plan: &Plan) -> Result<NewTopic> {
     let name = unique(table.required("name")?, plan.topics.iter().map(|topic| &topic.name))?;
     let nodes = i32::from(plan.cluster.nodes);
-    let (partitions, factor) = (table.get("partitions"), table.get("replication_factor"));
+    let partitions = table.get("partitions");
+    let factor = table.get("replication_factor");
     let replicas = match (table.get("replicas"), partitions.or(factor)) {
         (Some(_), Some(other)) => return Err(other.invalid("`replicas` already determines this")),
         (Some(field), None) => {

@@ -226,7 +226,8 @@ mod tests {
     #[test]
     fn leaving_tiered_storage_deletes_more() {
         let configs = [REMOTE, REMOTE_DELETE].map(|key| (key.to_owned(), config("true", ConfigSource::Own)));
-        let (configs, topic) = (BTreeMap::from(configs), Resource::Topic("t".to_owned()));
+        let configs = BTreeMap::from(configs);
+        let topic = Resource::Topic("t".to_owned());
         for change in [set("false"), ConfigChange::Unset] {
             let mut after = Retention::new(&configs);
             after.apply(REMOTE, &change, (&topic, configs.get(REMOTE)), configs.get(REMOTE));

@@ -243,7 +243,8 @@ async fn until_ended(
     stall_timeout: Duration,
 ) -> anyhow::Result<()> {
     let mut progress = Progress::default();
-    let (mut last, mut progressed_at) = (None, Instant::now());
+    let mut last = None;
+    let mut progressed_at = Instant::now();
     loop {
         let moves = admin.moves().await?;
         let moving = names.iter().filter(|name| moves.includes(name)).count();

@@ -26,7 +26,8 @@ pub(super) fn compile(pattern: &str) -> Option<Regex> {
 
 /// Replaces `\Q..\E`, which Java's `Pattern.quote` writes and the regex crate does not know.
 fn expand_quotes(pattern: &str) -> String {
-    let (mut expanded, mut rest) = (String::with_capacity(pattern.len()), pattern);
+    let mut expanded = String::with_capacity(pattern.len());
+    let mut rest = pattern;
     while let Some((before, escaped)) = rest.split_once('\\') {
         expanded.push_str(before);
         let mut characters = escaped.chars();

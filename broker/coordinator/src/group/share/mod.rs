@@ -158,7 +158,8 @@ impl ShareGroup {
     pub(crate) fn kept(&self) -> Vec<(TopicId, TopicPartition)> {
         let topics = self.state.kept.iter();
         let of_topic = |(id, kept): (&TopicId, &state::Kept)| {
-            let (id, name) = (*id, kept.name.clone());
+            let id = *id;
+            let name = kept.name.clone();
             let partition = move |partition: &i32| (id, TopicPartition::new(name.as_str(), *partition));
             kept.partitions.iter().map(partition).collect::<Vec<_>>()
         };

@@ -24,7 +24,8 @@ pub(crate) fn changes(
     let mut records = Vec::new();
     // Kafka's loader demands this order of a removed member's tombstones.
     for member_id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
-        let (group_id, member_id) = (|| group_id.clone(), || member_id.clone());
+        let group_id = || group_id.clone();
+        let member_id = || member_id.clone();
         let current = ShareGroupCurrentMemberAssignmentKey { group_id: group_id(), member_id: member_id() };
         let target = ShareGroupTargetAssignmentMemberKey { group_id: group_id(), member_id: member_id() };
         let metadata = ShareGroupMemberMetadataKey { group_id: group_id(), member_id: member_id() };

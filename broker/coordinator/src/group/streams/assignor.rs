@@ -37,7 +37,8 @@ pub(super) fn assign(
         tasks
     };
     let mut builder = Builder::new(members);
-    let (active, stateful) = (tasks(false), tasks(true));
+    let active = tasks(false);
+    let stateful = tasks(true);
     let standbys = standbys.min(builder.processes.len().saturating_sub(1));
     let total = active.len() + stateful.len() * standbys;
     let history = History::new(members);

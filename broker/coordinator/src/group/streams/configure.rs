@@ -45,7 +45,8 @@ enum Fault {
 
 impl ConfiguredTopology {
     pub(super) fn new(topology: &GroupTopology, topics: &dyn Topics) -> Result<Self, StreamsError> {
-        let (mut configured, mut spec) = (Self::default(), GroupSpec::default());
+        let mut configured = Self::default();
+        let mut spec = GroupSpec::default();
         for sub in topology.subtopologies() {
             for name in sub.source_topics.iter().chain(internal_topics(sub).map(|topic| &topic.name)) {
                 if let Some(topic) = topics.by_name(name) {

@@ -76,7 +76,8 @@ impl StreamsState {
             }
             _ => self.remove(&request.member_id),
         }
-        let (member_id, member_epoch) = (request.member_id.clone(), request.member_epoch);
+        let member_id = request.member_id.clone();
+        let member_epoch = request.member_epoch;
         let response = StreamsGroupHeartbeatResponse { member_id, member_epoch, ..Default::default() };
         Ok(HeartbeatResult { response, missing_topics: Vec::new() })
     }

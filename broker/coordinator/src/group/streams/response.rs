@@ -44,8 +44,8 @@ impl StreamsState {
 
     fn status(&self, member: &Member, configured: Option<&ConfiguredTopology>) -> Vec<Status> {
         let mut status = Vec::new();
-        let (own, group) =
-            (member.metadata.topology_epoch, self.topology.as_ref().map(|topology| topology.epoch()));
+        let own = member.metadata.topology_epoch;
+        let group = self.topology.as_ref().map(|topology| topology.epoch());
         if let Some(group) = group.filter(|group| own < *group) {
             let detail =
                 format!("The member's topology epoch {own} is behind the group's topology epoch {group}.");

@@ -56,7 +56,9 @@ pub(crate) fn read(
     purged: Option<LogId>,
     synced_bytes: Option<u64>,
 ) -> Scan {
-    let (mut end, mut entries, mut last) = (End::start(generation), Vec::new(), purged);
+    let mut end = End::start(generation);
+    let mut entries = Vec::new();
+    let mut last = purged;
     while let Some((stored, body, rest)) = split_frame(bytes) {
         let next = end.after(body);
         if next.checksum != stored {

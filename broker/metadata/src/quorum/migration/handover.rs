@@ -84,7 +84,8 @@ impl Handover {
             end: Offset(log.end_offset.saturating_add(1)),
             epoch: LeaderEpoch(log.last_epoch.saturating_add(1)),
         };
-        let (source, quorum_epoch) = (log.node_id(), log.quorum_epoch);
+        let source = log.node_id();
+        let quorum_epoch = log.quorum_epoch;
         Self {
             source,
             id,
@@ -159,7 +160,8 @@ impl Handover {
         } else if self.voters.keys().eq(static_voters) {
             Vec::new()
         } else {
-            let (actual, configured) = (list(self.voters.keys()), list(static_voters));
+            let actual = list(self.voters.keys());
+            let configured = list(static_voters);
             let reason = format!("the voters are {actual}, but controller.quorum.voters has {configured}");
             return Err(MigrationError::Mismatch(reason));
         };
@@ -198,7 +200,8 @@ impl Handover {
 }
 
 fn check_pair(one: &SavedLog, other: &SavedLog) -> Result<(), MigrationError> {
-    let (first, second) = (one.node_id(), other.node_id());
+    let first = one.node_id();
+    let second = other.node_id();
     let reason = if one.cluster_id != other.cluster_id {
         format!("controller {first} is in cluster {}, and {second} in {}", one.cluster_id, other.cluster_id)
     } else if one.owner != other.owner {

@@ -84,7 +84,8 @@ pub(super) fn read(
     directory: &Path,
     static_voters: &BTreeMap<BrokerId, Voter>,
 ) -> Result<Replayed, MigrationError> {
-    let (listing, state) = (Listing::read(directory)?, QuorumState::read(directory)?);
+    let listing = Listing::read(directory)?;
+    let state = QuorumState::read(directory)?;
     let mut replay = Replay::default();
     if let Some((id, path)) = listing.snapshots.last_key_value() {
         replay.snapshot(*id, path)?;
@@ -97,7 +98,8 @@ pub(super) fn read(
         }
         replay.segment(path, segments.peek().is_none())?;
     }
-    let (listed, configured) = (state.voters(), static_voters.keys().copied().collect::<BTreeSet<_>>());
+    let listed = state.voters();
+    let configured = static_voters.keys().copied().collect::<BTreeSet<_>>();
     if replay.voters.is_empty() && !listed.is_empty() && !configured.is_empty() && listed != configured {
         let reason = format!(
             "lists the voters {}, but controller.quorum.voters has {}",
@@ -149,7 +151,8 @@ impl Replay {
     fn segment(&mut self, path: &Path, is_last: bool) -> Result<(), MigrationError> {
         let unreadable = |error| MigrationError::io("read", path)(error);
         let file = File::open(path).map_err(unreadable)?;
-        let (size_bytes, mut position) = (file.metadata().map_err(unreadable)?.len(), 0);
+        let size_bytes = file.metadata().map_err(unreadable)?.len();
+        let mut position = 0;
         let mut reader = BufReader::new(&file);
         while position < size_bytes {
             let Some(batch) = next_batch(&mut reader).map_err(unreadable)? else {

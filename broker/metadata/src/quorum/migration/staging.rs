@@ -90,7 +90,8 @@ impl<'a> Replacement<'a> {
 
     /// Completes a replacement that was staged, and discards one that was not.
     fn finish(&self) -> io::Result<()> {
-        let (backup, install) = (self.backup(), self.staged("install"));
+        let backup = self.backup();
+        let install = self.staged("install");
         if self.staged("part").exists() {
             if backup.exists() {
                 fs::remove_dir(&backup)?;

@@ -33,7 +33,8 @@ pub(in crate::sasl) fn client(
     let source =
         Arc::new(Mutex::new(CredentialSource { library, usage: Usage::Initiate, principal, options }));
     Ok(Arc::new(move |host| {
-        let (source, context) = (Arc::clone(&source), Context::new(library));
+        let source = Arc::clone(&source);
+        let context = Context::new(library);
         Box::new(Client { source, service: format!("{service}@{host}"), context, stage: Stage::Context })
     }))
 }

@@ -33,7 +33,9 @@ impl Context {
         credential: &Credential,
         token: &[u8],
     ) -> Result<(String, Vec<u8>), String> {
-        let (library, token, mut flags) = (self.library, Buffer::of(token), 0);
+        let library = self.library;
+        let token = Buffer::of(token);
+        let mut flags = 0;
         let mut client = Name::none(library);
         // SAFETY: the handles are live, the token outlives the call, and the null arguments are optional.
         let (status, reply) = library.call(|minor, reply| unsafe {
@@ -65,7 +67,9 @@ impl Context {
         service: &Name,
         token: &[u8],
     ) -> Result<(bool, Vec<u8>), String> {
-        let (library, token, mechanism) = (self.library, Buffer::of(token), Oid::KERBEROS);
+        let library = self.library;
+        let token = Buffer::of(token);
+        let mechanism = Oid::KERBEROS;
         // SAFETY: the handles are live, the inputs outlive the call, and the null arguments are optional.
         let (status, output) = library.call(|minor, output| unsafe {
             (library.gss_init_sec_context)(
@@ -89,7 +93,8 @@ impl Context {
 
     /// Signs a message.
     pub(super) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, String> {
-        let (library, message) = (self.library, Buffer::of(message));
+        let library = self.library;
+        let message = Buffer::of(message);
         // SAFETY: the handle is live or null, which is reported as an error. The null output is optional.
         let call = |minor, output| unsafe {
             (library.gss_wrap)(minor, self.handle, 0, 0, &message, null_mut(), output)
@@ -99,7 +104,8 @@ impl Context {
 
     /// Verifies the peer's message.
     pub(super) fn verify(&mut self, token: &[u8]) -> Result<Vec<u8>, String> {
-        let (library, token) = (self.library, Buffer::of(token));
+        let library = self.library;
+        let token = Buffer::of(token);
         // SAFETY: the handle is live or null, which is reported as an error. The null outputs are optional.
         let call = |minor, output| unsafe {
             (library.gss_unwrap)(minor, self.handle, &token, output, null_mut(), null_mut())

@@ -20,7 +20,8 @@ impl Name {
     }
 
     pub(super) fn import(library: &'static Library, text: &str, kind: &Oid) -> Result<Self, String> {
-        let (mut name, text) = (Self::none(library), Buffer::of(text.as_bytes()));
+        let mut name = Self::none(library);
+        let text = Buffer::of(text.as_bytes());
         // SAFETY: the inputs outlive the call, which copies them, and the outputs are valid for writing.
         library.call(|minor, _| unsafe {
             (library.gss_import_name)(minor, &text, kind, &raw mut name.handle)

@@ -118,7 +118,8 @@ impl Library {
         &self,
         call: impl FnOnce(*mut u32, *mut Buffer) -> u32,
     ) -> Result<(u32, Vec<u8>), String> {
-        let (mut minor, mut output) = (0, Buffer::EMPTY);
+        let mut minor = 0;
+        let mut output = Buffer::EMPTY;
         let major = call(&raw mut minor, &raw mut output);
         let output = self.take(output);
         match (major & ERROR_BITS, minor) {
@@ -154,7 +155,8 @@ impl Library {
 
     /// `default_realm` of `krb5.conf`.
     pub(super) fn default_realm(&self) -> Option<String> {
-        let (mut context, mut realm) = (null_mut(), null_mut());
+        let mut context = null_mut();
+        let mut realm = null_mut();
         // SAFETY: the output is valid for writing.
         if unsafe { (self.krb5_init_context)(&raw mut context) } != 0 {
             return None;

@@ -34,7 +34,8 @@ impl KeyCache {
         let mut backoff = settings.duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100)?;
         let begun = Instant::now();
         let content = loop {
-            let (fetched, left) = (endpoint.fetch(), backoff_max.saturating_sub(begun.elapsed()));
+            let fetched = endpoint.fetch();
+            let left = backoff_max.saturating_sub(begun.elapsed());
             if fetched.is_ok() || left.is_zero() || matches!(endpoint, Endpoint::File(_)) {
                 break fetched;
             }
@@ -48,8 +49,8 @@ impl KeyCache {
             return Err(settings
                 .error(URL_KEY, "the key set has no RSA, P-256, P-384, P-521 or Ed25519 signature key"));
         }
-        let (current, last_attempt) =
-            ((Arc::new(keys), Instant::now()).into(), (begun, Duration::ZERO).into());
+        let current = (Arc::new(keys), Instant::now()).into();
+        let last_attempt = (begun, Duration::ZERO).into();
         Ok(Self { endpoint, refresh, backoff_max, current, last_attempt })
     }
 

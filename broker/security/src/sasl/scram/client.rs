@@ -14,7 +14,8 @@ use crate::sasl::login_module::LoginModule;
 use crate::sasl::{AuthenticationError, Secret, SettingError};
 
 pub(in crate::sasl) fn client(hash: ScramHash, module: &LoginModule) -> Result<ClientFactory, SettingError> {
-    let (user, password) = (escape(module.require("username")?), Secret::new(module.require("password")?));
+    let user = escape(module.require("username")?);
+    let password = Secret::new(module.require("password")?);
     let extensions = if module.is_true("tokenauth") { ",tokenauth=true" } else { "" };
     Ok(Arc::new(move |_| {
         let nonce = random_text();

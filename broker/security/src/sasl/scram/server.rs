@@ -103,7 +103,8 @@ impl Server {
         if expires_ms < now_ms() {
             return Err(AuthenticationError::new(format!("delegation token {id} has expired")));
         }
-        let (salt, iterations) = (random_text().into_bytes(), *SCRAM_ITERATIONS.start());
+        let salt = random_text().into_bytes();
+        let iterations = *SCRAM_ITERATIONS.start();
         let salted = self.hash.salted_password(key.password(id).expose(), &salt, iterations);
         let identity = Identity {
             principal: parse_principal(&token.owner),

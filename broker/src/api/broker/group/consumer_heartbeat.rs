@@ -34,7 +34,8 @@ pub(in crate::api::broker) async fn handle(
     if request.member_id.is_empty() {
         request.member_id = uuid::Uuid::new_v4().to_string().into();
     }
-    let (group_id, client) = (request.group_id.clone(), client(context));
+    let group_id = request.group_id.clone();
+    let client = client(context);
     let filter = describable_topics(broker, context);
     let step = |groups: &mut coordinator::group::Groups, reply, now| {
         groups.consumer_heartbeat_with(ConsumerHeartbeat { request, client, reply }, filter, now);

@@ -14,7 +14,8 @@ pub(in crate::api::broker) async fn handle(
     context: &RequestContext,
     request: JoinGroupRequest,
 ) -> JoinGroupResponse {
-    let (group_id, member_id) = (request.group_id.clone(), request.member_id.clone());
+    let group_id = request.group_id.clone();
+    let member_id = request.member_id.clone();
     if let Err(error) = require_group_id(&group_id) {
         return finish(refusal(member_id, error), context);
     }

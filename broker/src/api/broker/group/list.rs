@@ -16,7 +16,8 @@ pub(in crate::api::broker) async fn handle(
 ) -> ListGroupsResponse {
     let set =
         |filters: &[StrBytes]| filters.iter().map(|filter| filter.trim().to_ascii_lowercase()).collect();
-    let (states, types) = (set(&request.states_filter), set(&request.types_filter));
+    let states = set(&request.states_filter);
+    let types = set(&request.types_filter);
     let passes = |filters: &BTreeSet<String>, value: &str| {
         filters.is_empty() || filters.contains(&value.to_ascii_lowercase())
     };

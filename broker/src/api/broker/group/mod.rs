@@ -54,7 +54,8 @@ const REPEATS_MAX: usize = 16;
 
 /// A filter that passes the first of each id, and a few repeats.
 pub(super) fn limit_repeats<T: Ord + Clone>() -> impl FnMut(&T) -> bool {
-    let (mut seen, mut repeats) = (BTreeSet::new(), 0);
+    let mut seen = BTreeSet::new();
+    let mut repeats = 0;
     move |id| {
         let is_new = seen.insert(id.clone());
         repeats += usize::from(!is_new);

@@ -41,7 +41,9 @@ async fn heartbeat(
 ) -> Result<StreamsHeartbeatResult, StreamsError> {
     require_streams_groups(broker)?;
     check_streams_heartbeat(&request)?;
-    let (group_id, version, client) = (request.group_id.clone(), context.api_version, client(context));
+    let group_id = request.group_id.clone();
+    let version = context.api_version;
+    let client = client(context);
     let step = |groups: &mut Groups, reply, now| {
         groups.streams_heartbeat(StreamsHeartbeat { request, version, client, reply }, now);
     };
@@ -72,7 +74,8 @@ fn create(broker: &Broker, context: &RequestContext, topics: Vec<TopicInfo>) -> 
     let (blocked, topics): (Vec<_>, Vec<_>) = topics.into_iter().partition(has_strays);
     let blocked =
         blocked.iter().map(|topic| format!("{} (it has stray logs; see `plimsoll log-dirs`)", topic.name));
-    let (controllers, context) = (Arc::clone(&broker.controllers), context.clone());
+    let controllers = Arc::clone(&broker.controllers);
+    let context = context.clone();
     let send = move |request| async move {
         create_topics_for(&controllers, &context, &request).await.map_err(|error| error.to_string())
     };

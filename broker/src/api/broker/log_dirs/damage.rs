@@ -91,7 +91,9 @@ pub(super) fn list(broker: &Broker) -> Vec<Damaged> {
         }));
     }
     for (partition, reason) in broker.logs.unopenable() {
-        let (partition, state, reason) = (partition.to_string(), "offline".to_owned(), reason.to_string());
+        let partition = partition.to_string();
+        let state = "offline".to_owned();
+        let reason = reason.to_string();
         all.push(Damaged { partition, state, file: None, position: None, offsets: None, reason });
     }
     all.sort_by(|a, b| a.partition.cmp(&b.partition));

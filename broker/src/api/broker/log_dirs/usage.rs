@@ -80,8 +80,9 @@ pub(in crate::api::broker) async fn handle(
 }
 
 async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
-    let (directories, mut replicas, mut budget_bytes) =
-        (broker.logs.directories(), Vec::new(), READ_BYTES_MAX);
+    let directories = broker.logs.directories();
+    let mut replicas = Vec::new();
+    let mut budget_bytes = READ_BYTES_MAX;
     let mut logs = broker.logs.partitions();
     let mut topics = query.topics.clone();
     for directory in directories.iter().filter(|directory| query.most_segments_in.contains(&directory.path)) {
@@ -129,7 +130,9 @@ async fn measure(
     directory: &DirectoryStatus,
     query: &UsageQuery,
 ) -> Option<ReplicaUsage> {
-    let (name, config, usage) = (log.topic_partition(), log.config()?, log.usage().await.ok()?);
+    let name = log.topic_partition();
+    let config = log.config()?;
+    let usage = log.usage().await.ok()?;
     let mut positions = Vec::new();
     for offset in query
         .offsets
@@ -183,8 +186,9 @@ async fn estimate_compaction(
     end: Offset,
     budget_bytes: &mut u64,
 ) -> Option<CompactionGain> {
-    let (mut next, end, mut superseded) =
-        (log.local_start_offset(), end.min(log.last_stable_offset()), Superseded::default());
+    let mut next = log.local_start_offset();
+    let end = end.min(log.last_stable_offset());
+    let mut superseded = Superseded::default();
     while next < end && *budget_bytes > 0 {
         let Ok(records) = log.read(next, CHUNK_BYTES, end, true).await else {
             next = log.damage().into_iter().find(|damage| damage.offsets.contains(&next))?.offsets.end;

@@ -48,7 +48,8 @@ pub(super) async fn handle(
     let topics = write::queue(topics).await;
 
     let errors = &broker.request_errors;
-    let (listener, broker) = (Arc::clone(&context.listener), Arc::clone(broker));
+    let listener = Arc::clone(&context.listener);
+    let broker = Arc::clone(broker);
     let handover_by = began + HANDOVER_MAX.min(timeout);
     let response = async move {
         response::await_all(&broker, &listener, topics, handover_by)

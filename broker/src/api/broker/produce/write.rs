@@ -63,7 +63,8 @@ impl Write {
 
     /// Whether the log has a later epoch of the batch's producer.
     pub(super) async fn is_fenced(&self) -> bool {
-        let (header, producers) = (&self.batch.header, self.replica.log().active_producers().await);
+        let header = &self.batch.header;
+        let producers = self.replica.log().active_producers().await;
         producers
             .iter()
             .flatten()

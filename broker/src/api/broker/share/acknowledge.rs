@@ -24,7 +24,8 @@ pub(in crate::api::broker) async fn handle(
     request: ShareAcknowledgeRequest,
 ) -> Answer<ShareAcknowledgeResponse> {
     let access = broker.authorization.access(context);
-    let (broker, peer) = (Arc::clone(broker), context.peer);
+    let broker = Arc::clone(broker);
+    let peer = context.peer;
     let answer = async move {
         let acquisition_lock_timeout_ms =
             broker.shares.lock_ms(request.group_id.as_deref().unwrap_or_default());

@@ -14,13 +14,15 @@ pub(super) struct GivenBatch {
 
 /// The acknowledgements in batches that are ascending and do not overlap.
 pub(super) fn acknowledgements(batches: &[GivenBatch]) -> Result<Vec<Acknowledgement>, ResponseError> {
-    let (mut acknowledgements, mut next) = (Vec::<Acknowledgement>::new(), 0);
+    let mut acknowledgements = Vec::<Acknowledgement>::new();
+    let mut next = 0;
     for GivenBatch { first, last, types } in batches {
         let count = last.checked_sub(*first).filter(|_| *first >= next && first <= last);
         let count = count.ok_or(ResponseError::InvalidRequest)?.saturating_add(1);
         next = last.saturating_add(1);
         if let [one] = types.as_slice() {
-            let (first, last) = (Offset(*first), Offset(*last));
+            let first = Offset(*first);
+            let last = Offset(*last);
             acknowledgements.push(Acknowledgement { first, last, verdict: verdict(*one)? });
             continue;
         }

@@ -22,7 +22,8 @@ pub(in crate::api::broker) async fn handle(
 ) -> AlterShareGroupOffsetsResponse {
     let image = broker.image();
     // Of a partition that is named more than once, the last offset counts.
-    let (mut offsets, mut topics) = (BTreeMap::new(), Vec::new());
+    let mut offsets = BTreeMap::new();
+    let mut topics = Vec::new();
     for topic in &request.topics {
         let known = image.topic(&topic.topic_name);
         let id = known.map(|known| known.id).unwrap_or_default();

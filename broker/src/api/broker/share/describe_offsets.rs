@@ -35,7 +35,8 @@ pub(in crate::api::broker) async fn handle(
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
     let access = broker.authorization.access(context);
-    let (mut groups, mut passes) = (Vec::new(), limit_repeats());
+    let mut groups = Vec::new();
+    let mut passes = limit_repeats();
     for ShareOffsetsRequestGroup { group_id, topics } in request.groups {
         if topics.is_none() && !passes(&group_id) {
             continue;
@@ -72,7 +73,8 @@ fn all_partitions(
     group_id: &StrBytes,
 ) -> Result<Partitions, ResponseError> {
     let known = broker.coordinators.with_groups(group_id, |groups, _| groups.shared_partitions(group_id))?;
-    let (image, mut partitions) = (broker.image(), Partitions::new());
+    let image = broker.image();
+    let mut partitions = Partitions::new();
     for (topic_id, TopicPartition { topic, partition }) in known.unwrap_or_default() {
         if image.topic_by_id(topic_id).is_some()
             && access.allows_quietly(Describe, Resource::topic(topic.as_str()))
@@ -110,7 +112,8 @@ async fn describe(
     asked: Partitions,
     with_lag: bool,
 ) -> Vec<ShareOffsetsTopic> {
-    let (image, mut topics) = (broker.image(), Vec::new());
+    let image = broker.image();
+    let mut topics = Vec::new();
     for (topic_name, indexes) in asked {
         let topic_id = image.topic(topic_name.as_str()).map(|topic| topic.id).unwrap_or_default();
         let describe = |partition: i32| {

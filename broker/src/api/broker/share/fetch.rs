@@ -41,7 +41,8 @@ pub(in crate::api::broker) async fn handle(
     request: ShareFetchRequest,
 ) -> Answer<ShareFetchResponse> {
     let access = broker.authorization.access(context);
-    let (broker, context) = (Arc::clone(broker), context.clone());
+    let broker = Arc::clone(broker);
+    let context = context.clone();
     let response = async move {
         let response = fetch(&broker, context.peer, context.api_version, access, request).await;
         let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
@@ -169,9 +170,12 @@ async fn read(
     wanted: Wanted,
     deadline: Instant,
 ) -> Vec<(Shared, Result<AcquiredBatches, ResponseError>)> {
-    let (notify, mut over) = (Arc::new(Notify::new()), false);
+    let notify = Arc::new(Notify::new());
+    let mut over = false;
     loop {
-        let (mut told, mut watchers, mut left) = (Vec::new(), Vec::new(), wanted);
+        let mut told = Vec::new();
+        let mut watchers = Vec::new();
+        let mut left = wanted;
         let mut opening = broker.shares.open_all(&asked.member.group_id, partitions);
         while left.bytes_max > 0 && left.records_max > 0 {
             // A response that has content does not wait for further share partitions to initialize.

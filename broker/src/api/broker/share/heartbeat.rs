@@ -30,7 +30,8 @@ pub(in crate::api::broker) async fn handle(
     if let Some(fault) = fault(&request) {
         return refused(ResponseError::InvalidRequest, Some(fault));
     }
-    let (group_id, client) = (request.group_id.clone(), client(context));
+    let group_id = request.group_id.clone();
+    let client = client(context);
     let joins = request.member_epoch == 0;
     let step = |groups: &mut Groups, reply, now| {
         groups.share_heartbeat(ShareHeartbeat { request, client, reply }, now);

@@ -25,7 +25,8 @@ pub(in crate::api::broker) async fn handle(
     let topics = request.topics.iter().map(async |topic| {
         let partitions = topic.partitions.iter().map(async |asked| {
             let key = key(group_id, topic.topic_id, asked.partition);
-            let (state_epoch, start) = (asked.state_epoch, Offset(asked.start_offset));
+            let state_epoch = asked.state_epoch;
+            let start = Offset(asked.start_offset);
             let done = async {
                 check_numbers(&[state_epoch])?;
                 check_partition(broker, &key)?;

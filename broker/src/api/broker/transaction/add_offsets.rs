@@ -23,7 +23,8 @@ pub(in crate::api::broker) async fn handle(
         let index = coordinator::partition_of(&request.group_id, broker.config.offsets_topic_num_partitions);
         TopicPartition::new(OFFSETS_TOPIC, index)
     });
-    let (id, partitions) = (&request.transactional_id.0, [partition].into());
+    let id = &request.transactional_id.0;
+    let partitions = [partition].into();
     let asker = producer(request.producer_id, request.producer_epoch);
     let added = ask_coordinator(broker, id, |known, reply, now| {
         known.add_partitions(id, asker, &partitions, reply, now)

@@ -29,7 +29,8 @@ pub(in crate::api::broker) async fn handle(
             .unwrap_or_else(|error| TransactionState::default().with_error_code(error.code()))
             .with_transactional_id(id)
     };
-    let (mut seen, mut repeats) = (HashSet::new(), 0..REPEATS_MAX);
+    let mut seen = HashSet::new();
+    let mut repeats = 0..REPEATS_MAX;
     let ids = request.transactional_ids.into_iter();
     let states = ids.filter(|id| seen.insert(id.clone()) || repeats.next().is_some()).map(describe).collect();
     DescribeTransactionsResponse::default().with_transaction_states(states)

@@ -43,7 +43,9 @@ pub(in crate::api::controller) fn refused(
 
 impl Decision for DeleteAclsRequest {
     fn decide(self, draft: &mut Draft<'_>) -> DeleteAclsResponse {
-        let (mut removed, mut matches, mut results) = (BTreeSet::new(), 0, Vec::new());
+        let mut removed = BTreeSet::new();
+        let mut matches = 0;
+        let mut results = Vec::new();
         let index = Index::new(draft.image().access().rules.values());
         for filter in self.filters.iter().map(filter) {
             if !filter.is_valid() {

@@ -27,8 +27,9 @@ use crate::network::{Policy, RequestContext, Screening};
 /// The controller's authorizer. Its ACLs are loaded once it is active, or has applied the registration of this
 /// `incarnation`, which the log has after everything that was committed before the process started.
 pub(super) fn authorization(config: &BrokerConfig, member: &Member, incarnation: Uuid) -> Authorization {
-    let (id, committed, leadership) =
-        (BrokerId(config.node_id), member.log().committed(), member.leadership());
+    let id = BrokerId(config.node_id);
+    let committed = member.log().committed();
+    let leadership = member.leadership();
     let image = move || Arc::clone(&committed.borrow().image);
     let newest = image.clone();
     let has_caught_up = move || {

@@ -46,7 +46,8 @@ impl LogDirectory {
     }
 
     fn resize_ballast(&self) -> Result<(), FileError> {
-        let (held_bytes, wanted_bytes) = (self.ballast.held_bytes(), self.ballast.size_bytes());
+        let held_bytes = self.ballast.held_bytes();
+        let wanted_bytes = self.ballast.size_bytes();
         // A missing ballast is rewritten with the directory's other files.
         if held_bytes == wanted_bytes || held_bytes == 0 {
             return Ok(());

@@ -64,7 +64,8 @@ impl Filter<'_> {
         let header = &batch.header;
         let expired = self.is_past_horizon(header);
         let records = batch.read_records(INFLATED_BYTES_MAX)?;
-        let (mut kept, mut has_tombstones) = (0, false);
+        let mut kept = 0;
+        let mut has_tombstones = false;
         for record in records.clone() {
             let record = record?;
             if self.keeps(&record, expired) {

@@ -168,7 +168,9 @@ impl Log {
         };
         let mut segments = Vec::new();
         let mut end_offset = first_dirty;
-        let (mut clean_bytes, mut dirty_bytes, mut oldest_dirty_ms) = (0, 0, None);
+        let mut clean_bytes = 0;
+        let mut dirty_bytes = 0;
+        let mut oldest_dirty_ms = None;
         let next_offsets = all.iter().skip(1).map(|segment| segment.base_offset);
         for (segment, next_offset) in older.into_iter().zip(next_offsets) {
             let age_ms = now_ms.saturating_sub(segment.latest_ms()?);

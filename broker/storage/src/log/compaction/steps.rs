@@ -127,7 +127,8 @@ impl Steps {
     }
 
     fn write_group(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Group, CompactionError> {
-        let (base_offset, bytes_max) = (self.next_offset, bytes_max.min(self.plan.config.segment_bytes));
+        let base_offset = self.next_offset;
+        let bytes_max = bytes_max.min(self.plan.config.segment_bytes);
         let mut output = Output::create(&self.plan.folder, base_offset, &self.plan.config)?;
         let mut replaced = Vec::new();
         while self.next_offset < self.plan.end_offset {
@@ -159,7 +160,9 @@ impl Steps {
         bytes_max: u64,
         stop: &AtomicBool,
     ) -> Result<Estimate, CompactionError> {
-        let (mut filter, mut size_bytes, mut is_changed) = (self.filter(), 0, false);
+        let mut filter = self.filter();
+        let mut size_bytes = 0;
+        let mut is_changed = false;
         let _: ControlFlow<()> = for_each_batch(&self.plan.shared, segment, stop, |batch| {
             let (kept, _) = filter.apply(batch);
             size_bytes += kept.as_ref().map_or(0, |kept| kept.len() as u64);

@@ -29,7 +29,8 @@ pub(in crate::log) fn complete(folder: &Path, base_offset: Offset) -> Result<(),
 
 fn rename(folder: &Path, base_offset: Offset, from: &str, to: &str) -> Result<(), FileError> {
     for kind in ORDER {
-        let (from, to) = (kind.path_with(folder, base_offset, from), kind.path_with(folder, base_offset, to));
+        let from = kind.path_with(folder, base_offset, from);
+        let to = kind.path_with(folder, base_offset, to);
         match io::rename(&from, &to) {
             // Without aborted transactions there is no index of them; and an interrupted swap is done again.
             Err(error) if kind != Kind::Log && is_not_found(&error) => {}

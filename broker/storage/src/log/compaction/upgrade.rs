@@ -54,7 +54,8 @@ fn for_each_batch(
     mut work: impl FnMut(&Bytes) -> Result<(), OpenError>,
 ) -> Result<(), OpenError> {
     let size_bytes = file.size_bytes()?;
-    let (mut position, mut chunk) = (0, Bytes::new());
+    let mut position = 0;
+    let mut chunk = Bytes::new();
     loop {
         let before_bytes = chunk.len();
         let needed_bytes = match take_batch(&mut chunk) {

@@ -88,7 +88,9 @@ pub(crate) fn check_partition(
     report: &mut CheckReport,
 ) -> Result<(), FileError> {
     report.partitions += 1;
-    let (listing, known, epochs) = (Listing::read(folder)?, DamageList::load(folder)?, Epochs::load(folder)?);
+    let listing = Listing::read(folder)?;
+    let known = DamageList::load(folder)?;
+    let epochs = Epochs::load(folder)?;
     if listing.has_swap() {
         report.notes.push(Finding::new(folder.into(), "not checked: the next start completes a compaction"));
         return Ok(());
@@ -159,7 +161,8 @@ impl PartitionCheck<'_> {
         let times: Vec<TimeEntry> = self.index(base_offset, is_synced)?;
         let last = (offsets.last().copied(), times.last().copied());
         let mut indexes = IndexCheck::new(base_offset, &offsets, times);
-        let (mut aborted, mut is_whole) = (Vec::new(), true);
+        let mut aborted = Vec::new();
+        let mut is_whole = true;
         if let Some(state) = State::load(self.folder, base_offset)? {
             self.state = state;
         }
@@ -263,8 +266,8 @@ impl PartitionCheck<'_> {
             self.report.damage.push(Finding { offsets: Some(offsets), ..finding });
         }
         let first = self.listing.segments.first().copied().unwrap_or_default();
-        let (start, synced) =
-            (first.max(self.last_stop.offsets.start), self.evidence.synced.min(self.end_offset));
+        let start = first.max(self.last_stop.offsets.start);
+        let synced = self.evidence.synced.min(self.end_offset);
         if !is_readable || rebuilt.common_end(&self.epochs, start, synced) < synced {
             self.derived(self.folder.join(EPOCHS), "the leader epochs do not match the log");
         }

@@ -185,7 +185,8 @@ impl Producers {
         header: &BatchHeader,
         sequence_max: i32,
     ) -> Result<(), ProducerError> {
-        let (id, found) = (header.producer_id, header.base_sequence);
+        let id = header.producer_id;
+        let found = header.base_sequence;
         if found > sequence_max && !self.0.contains_key(&id) {
             return Err(ProducerError::OutOfOrderSequence { id, expected: sequence_max, found });
         }
@@ -253,19 +254,22 @@ impl Staged<'_> {
             && header.producer_epoch.0 != i16::MAX
             && producer.transaction_start.is_some();
         if ends_another || (header.producer_epoch < producer.epoch && origin != Origin::Replication) {
-            let (current, found) = (producer.epoch, header.producer_epoch);
+            let current = producer.epoch;
+            let found = header.producer_epoch;
             return Err(ProducerError::OldEpoch { id, current, found });
         }
         if let Some(marker) = marker {
             if marker.coordinator_epoch < producer.coordinator_epoch && origin != Origin::Replication {
-                let (current, found) = (producer.coordinator_epoch, marker.coordinator_epoch);
+                let current = producer.coordinator_epoch;
+                let found = marker.coordinator_epoch;
                 return Err(ProducerError::OldCoordinator { id, current, found });
             }
             producer.enter_epoch(header.producer_epoch);
             producer.coordinator_epoch = marker.coordinator_epoch;
             producer.last_timestamp_ms = header.max_timestamp_ms;
             if let Some(first_offset) = producer.transaction_start.take() {
-                let (marker_offset, committed) = (header.base_offset, marker.committed);
+                let marker_offset = header.base_offset;
+                let committed = marker.committed;
                 self.ended.push(Ended { producer_id: id, first_offset, marker_offset, committed });
             }
             return Ok(());

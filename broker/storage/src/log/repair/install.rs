@@ -93,7 +93,8 @@ impl Log {
     }
 
     fn swap_in(&mut self, patch: &Patch, mut indexer: Indexer) -> Result<(), FileError> {
-        let (old, base_offset) = (&patch.old.segment, patch.base_offset);
+        let old = &patch.old.segment;
+        let base_offset = patch.base_offset;
         let replaces = old.base_offset == base_offset;
         if replaces {
             old.hold_open()?;

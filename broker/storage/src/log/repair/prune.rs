@@ -121,7 +121,8 @@ impl Patch {
 
     /// The offsets of each segment before the hole.
     pub(crate) fn earlier_segments(&self) -> Vec<Range<Offset>> {
-        let (start, end) = (self.shared.read().start_offset, self.hole.offsets.start);
+        let start = self.shared.read().start_offset;
+        let end = self.hole.offsets.start;
         let views = self.shared.views_from(start).map(|view| view.bounds.offsets);
         let clipped = views.map(|offsets| offsets.start.max(start)..offsets.end.min(end));
         clipped.take_while(|offsets| !offsets.is_empty()).collect()

@@ -120,11 +120,13 @@ proptest! {
     ) {
         let folder = in_memory();
         let mut log = create(&folder, config());
-        let (mut sequence, mut now_ms) = (0, NOW_MS);
+        let mut sequence = 0;
+        let mut now_ms = NOW_MS;
         for round in rounds {
             round.iter().for_each(|write| apply(&mut log, write, &mut sequence));
             settle(&mut log);
-            let (before, end_offset) = (table(&log), log.reader().end_offset());
+            let before = table(&log);
+            let end_offset = log.reader().end_offset();
             compact(&mut log, now_ms).unwrap();
             prop_assert_eq!(log.reader().offsets().first_dirty, end_offset);
             prop_assert_eq!(&table(&log), &before);

@@ -55,9 +55,11 @@ impl Original {
     /// abort.
     pub(super) fn new() -> Self {
         let home = in_memory();
-        let (mut log, mut older) = (create(&home, config()), Files::new());
+        let mut log = create(&home, config());
+        let mut older = Files::new();
         for round in 0..12 {
-            let (epoch, now_ms) = (LeaderEpoch(round / 4), NOW_MS + i64::from(round));
+            let epoch = LeaderEpoch(round / 4);
+            let now_ms = NOW_MS + i64::from(round);
             let marker = Marker { committed: round % 2 == 0, coordinator_epoch: 0 };
             let marker = BatchBuilder::marker(ProducerId(1), ProducerEpoch(0), marker, now_ms);
             log.append_leader(batch(&["a", "b"]), epoch, Origin::Client, now_ms).unwrap();
@@ -97,7 +99,8 @@ impl Original {
     pub(super) fn assert_same(&self, log: &Log) {
         assert_eq!((self.unreadable(log), log.reader().damage()), (vec![], vec![]));
         let derived = |log: &Log| {
-            let (reader, end) = (log.reader(), log.reader().end_offset());
+            let reader = log.reader();
+            let end = log.reader().end_offset();
             let epochs: Vec<_> = (0..end.0).map(|at| reader.epoch_at(Offset(at))).collect();
             let times: Vec<_> = (0..13).map(|ms| reader.offset_for_timestamp(NOW_MS + ms).unwrap()).collect();
             let producers: Vec<_> =
@@ -136,7 +139,8 @@ impl Replica {
     }
 
     pub(super) fn check(&self) -> CheckReport {
-        let (mut report, before) = (CheckReport::default(), files(self.home.path()));
+        let mut report = CheckReport::default();
+        let before = files(self.home.path());
         check_partition(self.home.path(), self.last_stop, &mut report).unwrap();
         assert_eq!(files(self.home.path()), before, "the check is read-only");
         report
@@ -146,7 +150,8 @@ impl Replica {
     fn harm(&self, original: &Original, name: &str, harm: Harm) -> bool {
         let path = self.home.path().join(name);
         let before = fs::read(&path).unwrap();
-        let (mut content, middle) = (before.clone(), before.len() / 2);
+        let mut content = before.clone();
+        let middle = before.len() / 2;
         match harm {
             Harm::Missing => return fs::remove_file(path).is_ok(),
             Harm::Empty => content.clear(),
@@ -249,7 +254,8 @@ fn only_an_unsynced_tail_is_truncated() {
         |content, batch| content[batch].fill(0xa5),
     ];
     for tear in tears {
-        let (synced, unsynced) = (original.copy(), original.copy().unsynced());
+        let synced = original.copy();
+        let unsynced = original.copy().unsynced();
         [&synced, &unsynced].iter().for_each(|replica| replica.edit(&original, 47, tear));
         assert_eq!((unsynced.check().damage.len(), unsynced.check().notes.len()), (0, 1));
         let reader = unsynced.open().reader();
@@ -264,7 +270,8 @@ fn only_an_unsynced_tail_is_truncated() {
 fn a_batch_inside_a_torn_record_is_not_taken_for_one_of_the_log() {
     let home = in_memory();
     let mut log = create(&home, config());
-    let (mut inner, mut outer) = (BatchBuilder::new(Offset(5)), BatchBuilder::new(Offset(0)));
+    let mut inner = BatchBuilder::new(Offset(5));
+    let mut outer = BatchBuilder::new(Offset(0));
     inner.append(NOW_MS, None, Some(b"payload"));
     outer.append(NOW_MS, Some(&inner.build()), Some(b"torn here"));
     log.append_leader(outer.build(), EPOCH, Origin::Client, NOW_MS).unwrap();
@@ -328,7 +335,8 @@ fn a_truncation_below_the_checkpoints_is_no_loss() {
 fn opening_keeps_foreign_files_and_a_half_restored_segment() {
     let original = Original::new();
     let replica = original.copy();
-    let (folder, notes) = (replica.home.path(), replica.home.path().join("notes.tmp"));
+    let folder = replica.home.path();
+    let notes = replica.home.path().join("notes.tmp");
     fs::write(&notes, "an operator's").unwrap();
     fs::rename(Kind::Log.path(folder, Offset(0)), Kind::Log.path_with(folder, Offset(0), names::PARTIAL))
         .unwrap();
@@ -355,7 +363,8 @@ fn missing_records_do_not_expire_with_the_older_ones_before_them() {
 
 #[test]
 fn a_time_index_of_zeros_is_right_for_a_record_with_timestamp_zero() {
-    let (home, mut batch) = (in_memory(), BatchBuilder::new(Offset(0)));
+    let home = in_memory();
+    let mut batch = BatchBuilder::new(Offset(0));
     let mut log = Log::create(home.path(), TOPIC, Offset(0), config(), NOW_MS).unwrap();
     batch.append(0, None, Some(b"value"));
     log.append_leader(batch.build(), EPOCH, Origin::Client, NOW_MS).unwrap();

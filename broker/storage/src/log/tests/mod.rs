@@ -48,7 +48,8 @@ fn create(folder: &TempDir, config: LogConfig) -> Log {
 }
 
 fn reopen(log: Log, clean: bool) -> Log {
-    let (folder, config) = (log.folder().to_owned(), log.config().clone());
+    let folder = log.folder().to_owned();
+    let config = log.config().clone();
     let last_stop = LastStop { clean, offsets: log.reader().offsets() };
     if clean {
         log.close().unwrap();

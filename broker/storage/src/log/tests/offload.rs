@@ -34,7 +34,8 @@ fn offloaded(folder: &TempDir, offset: i64) -> Log {
 
 /// Opens the log as after a kill, with the checkpoints of an earlier time.
 fn recover(log: Log, offsets: Offsets) -> Log {
-    let (folder, config) = (log.folder().to_owned(), log.config().clone());
+    let folder = log.folder().to_owned();
+    let config = log.config().clone();
     drop(log);
     Log::open_replica(&folder, config, LastStop { clean: false, offsets }, NOW_MS).unwrap()
 }
@@ -51,12 +52,14 @@ fn the_start_and_the_epochs_stay_whichever_call_of_an_offload_fails() {
             for fail_at in 0.. {
                 let folder = in_memory();
                 let mut log = written(&folder);
-                let (before, offsets) = (log.reader().history(), log.reader().offsets());
+                let before = log.reader().history();
+                let offsets = log.reader().offsets();
                 fault::inject(fail_at, kind);
                 let result = offload(&mut log, offset, delete_first);
                 let calls = fault::clear();
                 let log = recover(log, offsets);
-                let (after, case) = (log.reader().history(), format!("{offset}, {kind:?} at {fail_at}"));
+                let after = log.reader().history();
+                let case = format!("{offset}, {kind:?} at {fail_at}");
                 assert_eq!(
                     (after.start, after.end, &after.epochs),
                     (before.start, before.end, &before.epochs),
@@ -147,7 +150,8 @@ fn a_lost_file_is_damage_and_never_moves_the_start() {
     for lost in ["plimsoll.local-start.4", "00000000000000000004.log"] {
         let folder = in_memory();
         let log = offloaded(&folder, 4);
-        let (offsets, path) = (log.reader().offsets(), log.folder().to_owned());
+        let offsets = log.reader().offsets();
+        let path = log.folder().to_owned();
         let damage_count = || {
             let mut report = CheckReport::default();
             check_partition(&path, LastStop { clean: false, offsets }, &mut report).unwrap();

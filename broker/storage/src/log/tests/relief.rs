@@ -31,7 +31,8 @@ fn written(folder: &TempDir, writes: &[Write], compact: bool) -> Log {
 /// More than a block, with keys that are written once between those that are overwritten.
 fn writes() -> Vec<Write> {
     let round = |round: u8| {
-        let (own, committed) = (10 + 3 * round, round.is_multiple_of(2));
+        let own = 10 + 3 * round;
+        let committed = round.is_multiple_of(2);
         let transaction = Write::Transaction { keys: vec![1, own + 2], committed };
         [Write::Put { key: own, codec: 0 }, transaction, Write::Delete { key: round % 3 }]
     };
@@ -136,7 +137,9 @@ fn a_segment_larger_than_a_step_is_compacted_whichever_call_fails() {
 fn a_power_loss_during_a_split_or_a_step_keeps_the_table() {
     let source = in_memory();
     let original = written(&source, &writes(), true);
-    let (before, end_offset, config) = (table(&original), original.reader().end_offset(), original.config());
+    let before = table(&original);
+    let end_offset = original.reader().end_offset();
+    let config = original.config();
     let batches = original.reader().read(Offset(0), usize::MAX, end_offset).unwrap().read().unwrap();
     let disk = QuotaDir::builder().quota(64 << 20).power_loss().build().unwrap();
     // Every call would take minutes on FUSE. A prime step reaches each kind of call in some piece.
@@ -181,7 +184,9 @@ fn deleted_records_leave_their_segment_whichever_call_fails() {
 fn records_behind_the_last_stable_offset_neither_change_nor_supersede_others() {
     let folder = in_memory();
     let mut log = written(&folder, &writes(), true);
-    let (stable, before, size_bytes) = (log.reader().end_offset(), table(&log), log.reader().size_bytes());
+    let stable = log.reader().end_offset();
+    let before = table(&log);
+    let size_bytes = log.reader().size_bytes();
     for key in [10, 13] {
         apply(&mut log, &Write::Put { key, codec: 0 }, &mut 0);
     }
@@ -238,7 +243,8 @@ fn a_split_behind_deleted_damage_keeps_the_other_records() {
     file.write_at(&mut [std::io::IoSlice::new(&[0xff; 8])], 70).unwrap();
     log.save_start_offset(log.reader().end_offset().plus(-60)).unwrap();
     let mut log = reopen(log, true);
-    let (before, size_bytes) = (committed(&log), stored_bytes(&log));
+    let before = committed(&log);
+    let size_bytes = stored_bytes(&log);
     relieve(&mut log).unwrap();
     assert!(stored_bytes(&log) < size_bytes * 2 / 3);
     assert_eq!(committed(&recover(log)), before);
@@ -321,7 +327,9 @@ proptest! {
     fn a_split_changes_no_record_and_steps_keep_the_table(writes in proptest::collection::vec(write(), 20..50)) {
         let folder = in_memory();
         let mut log = written(&folder, &writes, true);
-        let (all, before, visible) = (records(&log, 0), table(&log), committed(&log));
+        let all = records(&log, 0);
+        let before = table(&log);
+        let visible = committed(&log);
         log.roll(NOW_MS).unwrap();
         let plan = log.plan_split(Offset(0), Offset(0), u64::MAX);
         split(&mut log, plan).unwrap();

@@ -56,7 +56,8 @@ fn check_size(size_bytes: usize, config: &LogConfig) -> Result<(), AppendError> 
 }
 
 fn check_header(batch: &Batch, config: &LogConfig, origin: Origin) -> Result<(), AppendError> {
-    let (header, is_client) = (&batch.header, origin == Origin::Client);
+    let header = &batch.header;
+    let is_client = origin == Origin::Client;
     if is_client && header.base_offset != Offset(0) {
         return Err(AppendError::Invalid("the base offset is not 0"));
     }
@@ -89,7 +90,8 @@ fn check_records(
     let mut findings = Findings::new(&batch, config, now_ms);
     let inflated_bytes =
         batch.walk_records(allowed_bytes.min(INFLATED_BYTES_MAX), |record| findings.add(record))?;
-    let (max_timestamp_ms, is_numbered) = (findings.max_timestamp_ms, findings.is_numbered);
+    let max_timestamp_ms = findings.max_timestamp_ms;
+    let is_numbered = findings.is_numbered;
     findings.into_result(incoming.rejected.as_ref())?;
 
     let present = batch.header.attributes.compression().unwrap_or_default();

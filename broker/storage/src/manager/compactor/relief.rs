@@ -43,7 +43,8 @@ impl Compactor {
     ) -> bool {
         let is_urgent = self.directory.is_reserve_low();
         for log in logs.take_while(|_| self.directory.state() == State::Saturated) {
-            let (place, began) = (log.place(), Instant::now());
+            let place = log.place();
+            let began = Instant::now();
             let is_internal = log.topic_partition().topic.is_internal();
             let policy = ReliefPolicy { may_compact: self.is_enabled, is_urgent, is_internal };
             let Some(Some(relief)) = place.change(|log| log.plan_relief(policy, now_ms())) else {
@@ -72,7 +73,8 @@ impl Compactor {
             Relief::Compact(compaction) => self.compact_in_steps(place, compaction),
         };
         self.directory.outdate_checkpoints();
-        let (partition, after_bytes) = (log.topic_partition(), log.size_bytes());
+        let partition = log.topic_partition();
+        let after_bytes = log.size_bytes();
         if after_bytes < before_bytes && !partition.topic.is_internal() {
             tracing::info!(%partition, before_bytes, after_bytes, "freed space in a saturated log directory");
         }

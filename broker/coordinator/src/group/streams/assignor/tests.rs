@@ -16,7 +16,8 @@ fn subtopologies(shapes: &[(i32, bool)]) -> Subtopologies {
 /// Assigns to members in `processes`, of which the first have the tasks in `previous`.
 fn run(subs: &Subtopologies, processes: &[u8], previous: &[Tasks], standbys: usize) -> Vec<Tasks> {
     let ids: Vec<StrBytes> = processes.iter().map(|process| process.to_string().into()).collect();
-    let (none, offsets) = (Tasks::new(), BTreeMap::new());
+    let none = Tasks::new();
+    let offsets = BTreeMap::new();
     let previous = previous.iter().chain(std::iter::repeat(&none));
     let member = |(process_id, previous)| MemberSpec { process_id, previous, offsets: &offsets };
     assign(subs, &ids.iter().zip(previous).map(member).collect::<Vec<_>>(), standbys)
@@ -43,7 +44,8 @@ proptest! {
                     let owners = after.iter().zip(&assigned).filter(|(_, tasks)| tasks.contains(&(role, task.clone())));
                     owners.map(|(process, _)| *process).collect::<Vec<_>>()
                 };
-                let (active, standby) = (hosts(Role::Active), hosts(Role::Standby));
+                let active = hosts(Role::Active);
+                let standby = hosts(Role::Standby);
                 prop_assert_eq!((active.len(), standby.len()), (1, if sub.is_stateful { replicas } else { 0 }));
                 prop_assert_eq!(active.iter().chain(&standby).collect::<BTreeSet<_>>().len(), 1 + standby.len());
             }
@@ -75,9 +77,12 @@ fn standbys_take_over_from_a_member_that_left() {
 
 #[test]
 fn a_task_returns_to_the_state_on_disk() {
-    let (a, b, none) = ("a".into(), "b".into(), Tasks::new());
+    let a = "a".into();
+    let b = "b".into();
+    let none = Tasks::new();
     let task = |partition| (StrBytes::from("0"), partition);
-    let (first, second) = ([(task(0), 5), (task(1), 90)].into(), [(task(0), 70), (task(1), 3)].into());
+    let first = [(task(0), 5), (task(1), 90)].into();
+    let second = [(task(0), 70), (task(1), 3)].into();
     let members = [
         MemberSpec { process_id: &a, previous: &none, offsets: &first },
         MemberSpec { process_id: &b, previous: &none, offsets: &second },
