@@ -99,15 +99,23 @@ impl Files {
     pub(super) fn commit(&self) {
         let mut all = self.unsynced.lock();
         all.retain(|_, unsynced| !unsynced.is_flushed);
-        for unsynced in all.values_mut().filter(|unsynced| unsynced.shortest < unsynced.size) {
-            let size = unsynced.shortest;
-            unsynced.size = size;
-            unsynced.allocated.remove(size.div_ceil(BLOCK_BYTES)..u64::MAX);
-            unsynced.blocks.retain(|block, data| {
-                data.truncate(bytes_in(*block, size));
-                block * BLOCK_BYTES < size
-            });
+        all.values_mut().for_each(Unsynced::commit_truncation);
+    }
+
+    /// Makes the blocks with these bytes durable. Returns whether that changed the durable length.
+    pub(super) fn sync_range(&self, id: InodeId, bytes: Range<u64>) -> Result<bool, Errno> {
+        let mut all = self.unsynced.lock();
+        let Some(unsynced) = all.get_mut(&id) else { return Ok(false) };
+        let size = fstat(unsynced.file.get()?)?.st_size.unsigned_abs();
+        let durable_size = unsynced.size;
+        let is_truncated = unsynced.shortest < durable_size;
+
+        unsynced.sync_range(bytes.start.min(size)..bytes.end.min(size), size);
+        let is_resized = is_truncated || unsynced.size != durable_size;
+        if unsynced.size == size && unsynced.written.blocks() == 0 {
+            all.remove(&id);
         }
+        Ok(is_resized)
     }
 
     /// All files are durable as they are, except for the blocks that a failed sync lost.
@@ -196,6 +204,10 @@ impl Files {
         all.len()
     }
 
+    pub(crate) fn contains(&self, id: InodeId) -> bool {
+        self.unsynced.lock().contains_key(&id)
+    }
+
     pub(super) fn len(&self) -> usize {
         self.unsynced.lock().len()
     }
@@ -248,6 +260,45 @@ impl Unsynced {
             self.boundaries.extend([blocks.start, blocks.end]);
             self.written.insert(blocks);
         }
+    }
+
+    fn commit_truncation(&mut self) {
+        let size = self.shortest;
+        if size < self.size {
+            self.size = size;
+            self.allocated.remove(size.div_ceil(BLOCK_BYTES)..u64::MAX);
+            self.blocks.retain(|block, data| {
+                data.truncate(bytes_in(*block, size));
+                block * BLOCK_BYTES < size
+            });
+        }
+    }
+
+    /// Makes `bytes` durable in a file of `size`. The length becomes durable too, unless unsynced data was appended
+    /// behind them.
+    fn sync_range(&mut self, bytes: Range<u64>, size: u64) {
+        self.commit_truncation();
+        self.written.remove(size.div_ceil(BLOCK_BYTES)..u64::MAX);
+
+        let blocks = blocks_of(bytes.start, bytes.end - bytes.start);
+        for run in within(&self.written, blocks.clone()) {
+            self.allocated.insert(run);
+        }
+        self.written.remove(blocks.clone());
+        self.boundaries.extend([blocks.start, blocks.end]);
+        self.blocks.extract_if(blocks, |_, _| true).for_each(drop);
+
+        let needed = self.size.max(bytes.end);
+        let has_unsynced_tail = within(&self.written, needed / BLOCK_BYTES..u64::MAX).next().is_some();
+        let durable_size = if has_unsynced_tail { needed } else { size };
+        // Preallocated blocks that the length now covers read as zeros if their writes are lost.
+        let covered = self.size.div_ceil(BLOCK_BYTES)..durable_size.div_ceil(BLOCK_BYTES);
+        for block in within(&self.written, covered).flatten().filter(|block| self.allocated.contains(*block))
+        {
+            self.blocks.entry(block).or_default();
+        }
+        self.size = durable_size;
+        self.shortest = durable_size;
     }
 
     /// The changed blocks in ascending order, divided wherever a write began or ended.

@@ -19,6 +19,7 @@ mod reboot;
 mod snapshot;
 mod undo;
 
+use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -91,13 +92,30 @@ impl Record {
             false => data.is_some() || attributes.is_some() || self.names.has_new_name(id),
         };
         if self.model == Model::Ext4 && (is_directory || is_in_transaction()) {
-            self.names.sync_all();
-            self.attributes.clear();
-            self.files.commit();
+            self.commit();
         } else if is_directory {
             self.names.sync(id);
         }
         Ok(())
+    }
+
+    /// Make a part of a file durable, as a synchronous write and `msync` do.
+    pub(crate) fn sync_range(&self, id: InodeId, bytes: Range<u64>, data_only: bool) -> Result<(), Errno> {
+        let is_resized = self.files.sync_range(id, bytes)?;
+        if !data_only {
+            self.attributes.take(id);
+        }
+        if self.model == Model::Ext4 && (!data_only || is_resized || self.names.is_new(id)) {
+            self.commit();
+        }
+        Ok(())
+    }
+
+    /// Commit ext4's running transaction.
+    fn commit(&self) {
+        self.names.sync_all();
+        self.attributes.clear();
+        self.files.commit();
     }
 
     /// Make everything durable.

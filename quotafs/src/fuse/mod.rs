@@ -9,6 +9,7 @@ mod damage;
 mod kernel;
 mod listing;
 mod requests;
+mod sync_scope;
 mod turns;
 mod unwritten;
 mod workers;

@@ -15,6 +15,7 @@ use rustix::io::Errno;
 
 use super::answer::{Answer, attributes};
 use super::damage::{self, pretend, refuse_if_full};
+use super::sync_scope::{self, Scope};
 use super::unwritten::WriteReply;
 use super::{Server, Subjects, call, is_privileged, listing, ranged, run};
 use crate::fault::{Caching, Call, Operation, Plan};
@@ -336,6 +337,7 @@ impl Filesystem for Server {
         let reply = WriteReply { reply, kernel, id, range: offset..offset + data.len() as u64 };
         let write = move |volume: &Volume, offset: u64, data: &[u8]| {
             let written = volume.write(open, offset, data, privileged)?;
+            volume.sync_write(open, offset..offset + written as u64, flags.0)?;
             if kills_privileges {
                 volume.drop_privileges(id)?;
             }
@@ -390,12 +392,18 @@ impl Filesystem for Server {
     fn fsync(&self, request: &Request, number: INodeNo, fh: FileHandle, data_only: bool, reply: ReplyEmpty) {
         let open = handle(fh);
         let operation = if data_only { Operation::Fdatasync } else { Operation::Fsync };
+        let thread = request.pid();
         self.fill(call(operation, request), (inode(number), None), reply, move |volume, _, plan| match plan
             .and_then(Plan::failed_sync)
         {
             Some(aftermath) => volume.fail_sync(open, aftermath),
             None if plan.is_some_and(Plan::is_not_durable) => Ok(()),
-            None => volume.sync(open, data_only),
+            None if !volume.has_unsynced_data(inode(number)) => volume.sync(open, data_only),
+            None => match sync_scope::of_thread(thread) {
+                Scope::File => volume.sync(open, data_only),
+                Scope::Written => volume.sync_ranges(open, &[], data_only),
+                Scope::Mapped(ranges) => volume.sync_ranges(open, &ranges, data_only),
+            },
         });
     }
 

@@ -157,12 +157,21 @@ impl Volume {
 
     fn write_to(&self, handle: &Handle, extents: &Extents, offset: u64, data: &[u8]) -> Result<usize> {
         self.before_change(&handle.inode, extents, offset, data.len() as u64)?;
-        let written = pwrite(&handle.file, data, offset);
+        let written = pwrite(&handle.file, data, offset)?;
         if let Some(record) = self.record.as_ref().filter(|_| handle.synchronous != Synchronous::Nothing) {
             let data_only = handle.synchronous == Synchronous::Data;
-            record.sync((handle.inode.id, handle.inode.kind), data_only, || written.map(drop))?;
+            record.sync_range(handle.inode.id, offset..offset + written as u64, data_only)?;
         }
-        written
+        Ok(written)
+    }
+
+    /// Make a write durable if its own flags ask for more than its descriptor's, as those of `pwritev2` can.
+    pub(crate) fn sync_write(&self, handle: HandleId, bytes: Range<u64>, flags: i32) -> Result<()> {
+        let wanted = synchronous(flags);
+        if wanted == Synchronous::Nothing || wanted == self.handles.get(handle)?.synchronous {
+            return Ok(());
+        }
+        self.sync_ranges(handle, &[bytes], wanted == Synchronous::Data)
     }
 
     /// Whether a write would need new blocks.
@@ -290,14 +299,31 @@ impl Volume {
     /// Make what was written durable.
     pub fn sync(&self, handle: HandleId, data_only: bool) -> Result<()> {
         let handle = self.handles.get(handle)?;
-        let sync = || match (self.is_disposable, data_only) {
-            (true, _) => Ok(()),
-            (false, true) => fdatasync(&handle.file),
-            (false, false) => fsync(&handle.file),
-        };
+        let sync = || self.sync_backing(&handle, data_only);
         match &self.record {
             Some(record) => record.sync((handle.inode.id, handle.inode.kind), data_only, sync),
             None => sync(),
+        }
+    }
+
+    /// Make parts of a file durable.
+    pub(crate) fn sync_ranges(&self, handle: HandleId, ranges: &[Range<u64>], data_only: bool) -> Result<()> {
+        let handle = self.handles.get(handle)?;
+        self.sync_backing(&handle, data_only)?;
+        let Some(record) = &self.record else { return Ok(()) };
+        ranges.iter().try_for_each(|bytes| record.sync_range(handle.inode.id, bytes.clone(), data_only))
+    }
+
+    /// Whether a sync of a part of this file could leave other changes of it unsynced.
+    pub(crate) fn has_unsynced_data(&self, id: InodeId) -> bool {
+        self.record.as_ref().is_some_and(|record| record.files.contains(id))
+    }
+
+    fn sync_backing(&self, handle: &Handle, data_only: bool) -> Result<()> {
+        match (self.is_disposable, data_only) {
+            (true, _) => Ok(()),
+            (false, true) => fdatasync(&handle.file),
+            (false, false) => fsync(&handle.file),
         }
     }
 

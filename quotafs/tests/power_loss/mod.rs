@@ -3,6 +3,7 @@
 mod ext4;
 mod model;
 mod prediction;
+mod ranges;
 mod space;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,81 @@
+//! Finds out which part of a file a sync request is for.
+//!
+//! FUSE's request has no range. The kernel also sends it for `msync(2)`, and after a synchronous write through the
+//! page cache, and neither promises anything for the rest of the file. The caller's system call tells them apart.
+
+use std::ops::Range;
+
+/// The calls that send a sync request if they are synchronous.
+const WRITES: [libc::c_long; 7] = [
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_pwrite64,
+    libc::SYS_pwritev,
+    libc::SYS_pwritev2,
+    libc::SYS_splice,
+    libc::SYS_sendfile,
+];
+
+/// The caller sleeps as soon as it has queued its request. The limit is for one that a signal has woken.
+const READS_MAX: usize = 10_000;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    File,
+    /// The bytes of a write, which were made durable with it.
+    Written,
+    Mapped(Vec<Range<u64>>),
+}
+
+/// The whole file, unless the thread is known to ask for less. Seeing that needs the permission to trace it.
+pub(super) fn of_thread(thread: u32) -> Scope {
+    let maps = || std::fs::read(format!("/proc/{thread}/maps")).ok();
+    system_call(thread).and_then(|call| parse(&call, maps)).unwrap_or(Scope::File)
+}
+
+/// The content of `/proc/ID/syscall`: the call's number, and its arguments in hexadecimal.
+fn system_call(thread: u32) -> Option<String> {
+    for _ in 0..READS_MAX {
+        let call = std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok()?;
+        if !call.starts_with("running") {
+            return Some(call);
+        }
+        std::thread::yield_now();
+    }
+    None
+}
+
+fn parse(call: &str, maps: impl FnOnce() -> Option<Vec<u8>>) -> Option<Scope> {
+    let mut words = call.split_whitespace();
+    let number = words.next()?.parse().ok()?;
+    if WRITES.contains(&number) {
+        return Some(Scope::Written);
+    }
+    if number != libc::SYS_msync {
+        return None;
+    }
+
+    let start = hexadecimal(words.next()?)?;
+    let addresses = start..start.saturating_add(hexadecimal(words.next()?)?);
+    let maps = maps()?;
+    let maps = String::from_utf8_lossy(&maps);
+    let mapped: Vec<_> = maps.lines().filter_map(|mapping| file_bytes(mapping, &addresses)).collect();
+    (!mapped.is_empty()).then_some(Scope::Mapped(mapped))
+}
+
+/// The bytes of a file that a line of `/proc/ID/maps` has at these addresses, if the mapping is shared.
+fn file_bytes(mapping: &str, addresses: &Range<u64>) -> Option<Range<u64>> {
+    let mut fields = mapping.split_whitespace();
+    let (start, end) = fields.next()?.split_once('-')?;
+    let is_shared = fields.next()?.ends_with('s');
+    let offset = hexadecimal(fields.next()?)?;
+
+    let start = hexadecimal(start)?;
+    let common = start.max(addresses.start)..hexadecimal(end)?.min(addresses.end);
+    let in_file = |address: u64| offset.saturating_add(address - start);
+    (is_shared && !common.is_empty()).then(|| in_file(common.start)..in_file(common.end))
+}
+
+fn hexadecimal(text: &str) -> Option<u64> {
+    u64::from_str_radix(text.trim_start_matches("0x"), 16).ok()
+}
