@@ -6,20 +6,20 @@ use storage::{Incoming, Origin};
 use wire::batch::{Batch, BatchBuilder, Marker, NO_SEQUENCE, RecordError};
 use wire::ids::Offset;
 
-/// Entries are put together into batches up to this size. It is far below any `max.message.bytes`.
+/// A batch is closed once it exceeds this size, which is far below the default `max.message.bytes`.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// No record of a coordinator comes near this.
+/// The limit on a batch's decompressed size. Coordinator records are far smaller.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
 
-/// A batch, and what waits for it.
+/// A batch, and the completions of its entries.
 #[derive(Debug)]
 pub(super) struct PendingBatch<T> {
     pub(super) batch: Bytes,
     pub(super) origin: Origin,
-    /// Whether all its entries are ones after which space can be freed.
+    /// Whether every entry in it allows space to be freed.
     pub(super) frees_space: bool,
-    /// Each with the place of its first record in the batch.
+    /// Each entry's completion, with the offset delta of its first record.
     pub(super) thens: Vec<(i64, T)>,
 }
 
@@ -30,8 +30,8 @@ impl<T> PendingBatch<T> {
     }
 }
 
-/// Puts entries into as few batches as their order and their transactions allow. On a full disk, those that free
-/// space get batches of their own, so that they are not refused with the others.
+/// Packs entries into as few batches as their order and their transactions allow. On a full disk, entries
+/// that free space get their own batches, so that they are not rejected with the others.
 pub(super) fn pack<M: CoordinatorShard>(
     entries: Vec<Entry<M::Then>>,
     is_saturated: bool,
@@ -104,7 +104,7 @@ impl<T> Open<T> {
     }
 }
 
-/// Applies a batch of the log.
+/// Replays one batch of the log into the state machine.
 pub(super) fn replay(
     machine: &mut impl CoordinatorShard,
     batch: &Batch,

@@ -6,10 +6,11 @@ use coordinator::journal::Millis;
 use storage::now_ms;
 use tokio::time::Instant;
 
-/// The two clocks are read one after the other, so a smaller difference is no step.
+/// Smaller differences come from reading the two clocks one after the other, not from a clock step.
 const STEP_MS_MIN: Millis = 100;
 
-/// Monotonic milliseconds that began at the wall clock's value. Timeouts use it, and nothing that is stored does.
+/// Monotonic milliseconds, starting from the wall clock's value. Used for timeouts, never for stored
+/// timestamps.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     started: Instant,

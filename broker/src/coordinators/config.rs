@@ -8,7 +8,7 @@ use crate::config::{BrokerConfig, GroupsConfig, NodeConfig};
 /// The coordinator settings.
 #[derive(Clone, Debug)]
 pub struct CoordinatorConfig {
-    /// The listener by which brokers reach each other.
+    /// `inter.broker.listener.name`.
     pub inter_broker_listener: String,
     /// The group settings.
     pub groups: GroupConfig,
@@ -19,7 +19,7 @@ pub struct CoordinatorConfig {
 }
 
 impl CoordinatorConfig {
-    /// Takes from the broker's configuration what concerns coordinators.
+    /// Extracts the coordinator settings from the broker's configuration.
     #[must_use]
     pub fn new(config: &BrokerConfig, node: &NodeConfig) -> Self {
         let count = |count: i32| usize::try_from(count).unwrap_or(0);

@@ -1,10 +1,10 @@
 //! The topics in which coordinators keep their state.
 
-/// The topic of the groups' offsets.
+/// The group coordinator's topic.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// The topic of the transactions.
+/// The transaction coordinator's topic.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
-/// The topic of what share groups have read.
+/// The share coordinator's topic.
 pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 /// Whether a coordinator keeps its state in the topic.

@@ -24,7 +24,7 @@ const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// An appended but uncommitted record has neither succeeded nor failed until the leader epoch changes.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// Why a coordinator cannot begin. It tries again.
+/// The reason why a coordinator failed to load. Loading is retried.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LoadError {
     #[error(transparent)]
@@ -63,8 +63,11 @@ pub(super) async fn load(
     Ok(())
 }
 
-/// Waits until all that was loaded is committed. A response from the rest could be undone by the next election.
-/// Below `min.insync.replicas` nothing is committed, and the coordinator serves reads all the same.
+/// Waits until the loaded records are committed, because the next election could undo a response that relies
+/// on uncommitted ones.
+///
+/// Below `min.insync.replicas` nothing can be committed, so this returns early and the coordinator serves
+/// reads.
 pub(super) async fn until_committed(replica: &Partition) {
     let end = replica.log().end_offset();
     while replica.log().high_watermark() < end
@@ -74,7 +77,7 @@ pub(super) async fn until_committed(replica: &Partition) {
     }
 }
 
-/// Lets time pass, and writes for the machine until it wants nothing more written.
+/// Fires due timers and appends the state machine's entries, until it has none left.
 pub(super) async fn write<M: CoordinatorShard>(
     shard: &Shard<M>,
     replica: &Arc<Partition>,
@@ -93,7 +96,7 @@ pub(super) async fn write<M: CoordinatorShard>(
         if packs.is_empty() {
             return;
         }
-        // Polled, and so queued for the log, in this order.
+        // `join_all` first polls the appends in this order, which is therefore their order in the log.
         let appends = packs.iter().map(|pack| append(shard, replica, pack.incoming(), pack.origin, epoch));
         let outcomes = join_all(appends).await;
         shard.with(|machine, now| {
@@ -126,13 +129,13 @@ async fn append<M: CoordinatorShard>(
     tracing::debug!(partition = %replica.name(), %error, "cannot append coordinator records");
     let refusal = match error.response_error() {
         ResponseError::NotEnoughReplicas => AppendError::Unavailable,
-        // The reserve has no room, and this broker stays the coordinator.
+        // The reserve is full, but this broker remains the coordinator.
         ResponseError::KafkaStorageError if replica.log().is_saturated() => AppendError::Unavailable,
         ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge => AppendError::TooLarge,
         ResponseError::InvalidProducerEpoch => AppendError::Fenced,
         _ => AppendError::NotLeader,
     };
-    // The other two are faults of one request.
+    // `TooLarge` and `Fenced` concern a single request, not the coordinator's health.
     if matches!(refusal, AppendError::Unavailable | AppendError::NotLeader) {
         shard.record_write(Some(error.to_string()));
     }

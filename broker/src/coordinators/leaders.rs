@@ -18,7 +18,8 @@ const LATEST: i64 = -1;
 
 const PRODUCE_TIMEOUT_MS: i32 = 20_000;
 
-/// It has connections of its own: a produce request that waits for replicas delays the responses behind it.
+/// The client has its own connections, because a produce request that waits for replicas delays the responses
+/// behind it.
 #[derive(Debug)]
 pub(crate) struct Leaders {
     peers: Peers,

@@ -24,10 +24,10 @@ use crate::network::Backoff;
 /// The maximum backoff before markers are sent again.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// An attempt that has failed after this long has waited for followers, and so will the next.
+/// An attempt that took this long probably waited for followers, so the next one uses the retry connection.
 const SLOW_ATTEMPT: Duration = Duration::from_secs(1);
 
-/// Sees to the ends of a coordinator's transactions, for as long as it leads.
+/// Writes the markers of a coordinator's ending transactions, for as long as it leads.
 pub(super) async fn end_transactions(
     shard: Arc<Shard<Transactions>>,
     epoch: LeaderEpoch,
@@ -51,7 +51,7 @@ pub(super) async fn end_transactions(
     }
 }
 
-/// Returns when every partition has its marker, or is gone.
+/// Retries until every partition has its marker or has been deleted.
 async fn mark(ending: &Ending, epoch: LeaderEpoch, peers: &Peers, metadata: &watch::Receiver<Metadata>) {
     let mut missing = ending.partitions.clone();
     let mut backoff = Backoff::up_to(BACKOFF_MAX);
@@ -85,7 +85,7 @@ async fn mark(ending: &Ending, epoch: LeaderEpoch, peers: &Peers, metadata: &wat
     }
 }
 
-/// The partitions by who leads them now. Those that were deleted need no marker.
+/// Groups the partitions by their current leader, and removes deleted ones, which need no marker.
 fn by_leader(
     partitions: &mut BTreeSet<TopicPartition>,
     metadata: &Metadata,
@@ -121,14 +121,14 @@ fn marker(ending: &Ending, epoch: LeaderEpoch, partitions: &[TopicPartition]) ->
     }
 }
 
-/// The partitions that need not be told again.
+/// The partitions whose marker need not be sent again.
 fn marked(response: &WriteTxnMarkersResponse) -> Vec<TopicPartition> {
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
     let partitions =
         topics.flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
     let done = partitions.filter(|(_, partition)| match partition.error_code.err() {
         None => true,
-        // A newer transaction of this producer, or a newer coordinator, has seen to it.
+        // A newer producer epoch or coordinator has already ended the transaction.
         Some(ResponseError::InvalidProducerEpoch | ResponseError::TransactionCoordinatorFenced) => true,
         Some(_) => false,
     });

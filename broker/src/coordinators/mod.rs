@@ -1,8 +1,8 @@
 //! The coordinators of this broker: one for each partition of `__consumer_offsets`, `__transaction_state` and
 //! `__share_group_state` that it leads.
 //!
-//! The crate `coordinator` decides; here is what it needs of a broker: its partitions' logs, time, other
-//! brokers.
+//! The state machines are in the `coordinator` crate. This module connects them to the logs, the clock and
+//! other brokers.
 
 mod batches;
 mod clock;
@@ -75,7 +75,7 @@ impl std::fmt::Debug for Coordinators {
 }
 
 impl Coordinators {
-    /// Begins to coordinate what this broker leads.
+    /// Starts a coordinator for each internal partition that this broker leads, now or later.
     #[must_use]
     pub fn start(
         config: CoordinatorConfig,
@@ -145,7 +145,7 @@ impl Coordinators {
         })
     }
 
-    /// Ends all coordination. Who waits for a response is sent to look for the next coordinator.
+    /// Stops all coordinators. Pending requests fail with NOT_COORDINATOR.
     pub async fn stop(&self) {
         self.stop.cancel();
         self.tasks.close();
@@ -158,10 +158,10 @@ impl Coordinators {
         &self.config.groups
     }
 
-    /// Takes a step in the coordinator of a group, and awaits the response.
+    /// Runs `step` on a group's coordinator, and awaits its reply.
     ///
     /// # Errors
-    /// When the coordinator is elsewhere, or not ready.
+    /// When this broker is not the coordinator, or is still loading.
     pub async fn ask_groups<T>(
         &self,
         group_id: &str,
@@ -170,10 +170,10 @@ impl Coordinators {
         self.groups.ask(group_id, step).await
     }
 
-    /// Takes a step in the coordinator of a group that answers at once.
+    /// Runs `step` on a group's coordinator, and returns its result at once.
     ///
     /// # Errors
-    /// When the coordinator is elsewhere, or not ready.
+    /// When this broker is not the coordinator, or is still loading.
     pub fn with_groups<T>(
         &self,
         group_id: &str,
@@ -182,19 +182,19 @@ impl Coordinators {
         Ok(self.groups.find(group_id)?.step(step))
     }
 
-    /// Looks at the groups of every coordinator here.
+    /// Collects results from every group coordinator on this broker.
     ///
     /// # Errors
-    /// When one is not ready.
+    /// When one is still loading.
     pub fn all_groups<T>(&self, look: impl Fn(&Groups) -> Vec<T>) -> Result<Vec<T>, ResponseError> {
         let shards = self.groups.all()?;
         Ok(shards.iter().flat_map(|shard| shard.with(|groups, _| look(groups))).collect())
     }
 
-    /// Takes a step in the coordinator that keeps its groups in `partition`, and awaits the response.
+    /// Runs `step` on the group coordinator of `partition`, and awaits its reply.
     ///
     /// # Errors
-    /// When the coordinator is elsewhere, or not ready.
+    /// When this broker is not the coordinator, or is still loading.
     pub async fn ask_groups_of<T>(
         &self,
         partition: i32,
@@ -205,10 +205,10 @@ impl Coordinators {
         answer.await.map_err(|_| ResponseError::NotCoordinator)
     }
 
-    /// Takes a step in the coordinator of a transactional id, and awaits the response.
+    /// Runs `step` on a transactional id's coordinator, and awaits its reply.
     ///
     /// # Errors
-    /// When the coordinator is elsewhere, or not ready.
+    /// When this broker is not the coordinator, or is still loading.
     pub async fn ask_transactions<T>(
         &self,
         transactional_id: &str,
@@ -217,10 +217,10 @@ impl Coordinators {
         self.transactions.ask(transactional_id, step).await
     }
 
-    /// Takes a step in the coordinator of a transactional id that answers at once.
+    /// Runs `step` on a transactional id's coordinator, and returns its result at once.
     ///
     /// # Errors
-    /// When the coordinator is elsewhere, or not ready.
+    /// When this broker is not the coordinator, or is still loading.
     pub fn with_transactions<T>(
         &self,
         transactional_id: &str,
@@ -229,10 +229,10 @@ impl Coordinators {
         Ok(self.transactions.find(transactional_id)?.step(step))
     }
 
-    /// Looks at the transactions of every coordinator here.
+    /// Collects results from every transaction coordinator on this broker.
     ///
     /// # Errors
-    /// When one is not ready.
+    /// When one is still loading.
     pub fn all_transactions<T>(
         &self,
         look: impl Fn(&Transactions, Millis) -> Vec<T>,
@@ -241,11 +241,10 @@ impl Coordinators {
         Ok(shards.iter().flat_map(|shard| shard.with(|transactions, now| look(transactions, now))).collect())
     }
 
-    /// Takes a step in the coordinator that keeps the deliveries of a share partition, and awaits the
-    /// response.
+    /// Runs `step` on a share partition's coordinator, and awaits its reply.
     ///
     /// # Errors
-    /// When the coordinator is elsewhere, or not ready.
+    /// When this broker is not the coordinator, or is still loading.
     pub async fn ask_share_states<T>(
         &self,
         key: &SharePartitionKey,
@@ -254,10 +253,10 @@ impl Coordinators {
         self.share_states.ask(&coordinator_key(key), step).await
     }
 
-    /// Looks at what the coordinator of a share partition keeps.
+    /// Reads the state of a share partition's coordinator.
     ///
     /// # Errors
-    /// When the coordinator is elsewhere, or not ready.
+    /// When this broker is not the coordinator, or is still loading.
     pub fn with_share_states<T>(
         &self,
         key: &SharePartitionKey,
@@ -281,22 +280,22 @@ impl Coordinators {
         &self.topic_creator
     }
 
-    /// A producer id that nobody has.
+    /// Allocates a producer id.
     ///
     /// # Errors
-    /// When the controller gives none for now.
+    /// When no block of ids can be obtained from the controller.
     pub async fn new_producer_id(&self) -> Result<ProducerId, ResponseError> {
         self.producer_ids.next().await
     }
 
-    /// Describes the coordinators that cannot work.
+    /// Describes the coordinators that cannot load or write their partitions.
     pub(crate) fn problems(&self) -> impl Iterator<Item = String> + use<> {
         [self.groups.problem(), self.transactions.problem(), self.share_states.problem()]
             .into_iter()
             .flatten()
     }
 
-    /// The coordinators' monotonic time. It does not follow a wall clock that is set.
+    /// The coordinators' monotonic time, which ignores steps of the wall clock.
     #[must_use]
     pub fn now(&self) -> Millis {
         self.groups.now()
@@ -310,7 +309,7 @@ impl Coordinators {
         topic.partitions.get(&partition)?.leader
     }
 
-    /// The partition that keeps a group.
+    /// The `__consumer_offsets` partition of a group.
     #[must_use]
     pub fn partition_of_group(&self, group_id: &str) -> Option<TopicPartition> {
         let partitions = self.metadata.borrow().image.topic(OFFSETS_TOPIC)?.partitions.len();
@@ -337,7 +336,7 @@ async fn forget_deleted_topics(
             id(&known, name).is_some_and(|former| id(&image, name) != Some(former))
         };
         for topic in image.changed_topics(&known).filter(is_gone) {
-            // A coordinator that is loading has what is committed later than this all the same.
+            // While any coordinator is loading, `all` fails and this step is skipped.
             for shard in groups.all().unwrap_or_default() {
                 shard.step(|groups, _| groups.forget_topic(topic));
             }

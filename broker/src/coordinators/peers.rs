@@ -1,4 +1,4 @@
-//! Connections to other brokers, and to this one as the others reach it.
+//! Connections to the inter-broker listeners of all brokers, including this one.
 //!
 //! A connection's responses come in order, so a request that waits for one partition would delay all others.
 //! Concurrent requests therefore use several connections.
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The connections to one broker, apart from the one for retries.
 const CONNECTIONS_MAX: usize = 8;
 
-/// Why a broker gave no response. All of them pass: ask again.
+/// The reason why a broker did not respond. All are retriable.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PeerError {
     #[error("broker {0} is not in the cluster")]
@@ -35,7 +35,7 @@ pub(super) enum PeerError {
     Timeout(#[from] tokio::time::error::Elapsed),
 }
 
-/// One connection to a broker, made when it is first needed. Each call holds a reference to it.
+/// A lazily opened connection. Each call holds a reference, so the reference count measures its load.
 type Connection = Arc<tokio::sync::Mutex<Option<Arc<Client>>>>;
 
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ impl Pool {
     }
 }
 
-/// Calls other brokers by the listener that is theirs.
+/// Sends requests to brokers on the inter-broker listener.
 #[derive(Debug)]
 pub(super) struct Peers {
     listener: String,
@@ -87,7 +87,7 @@ impl Peers {
         self.call_on(&connection, broker, request).await
     }
 
-    /// Like [`call`](Self::call), for a request that has failed before. However many wait, they delay no others.
+    /// Like [`call`](Self::call), but on a separate connection, so that slow retries delay no other requests.
     pub(super) async fn retry<R: Request>(
         &self,
         broker: BrokerId,

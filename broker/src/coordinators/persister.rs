@@ -1,4 +1,4 @@
-//! The way to the coordinators that keep what share groups have read, whichever brokers they are on.
+//! Client of the share coordinator.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,13 +27,13 @@ use crate::coordinators::internal_topics::SHARE_STATE_TOPIC;
 use crate::lifecycle::Metadata;
 use crate::network::Backoff;
 
-/// A coordinator that moves is waited for so long, with these pauses.
+/// The time for which a request is retried while its coordinator is unavailable.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The requests that one group's operation has in flight. More would wait on the connection until they time out.
 const IN_FLIGHT_MAX: usize = 256;
 
-/// FindCoordinator's number for a share partition.
+/// FindCoordinator's key type for a share partition.
 const SHARE_PARTITION: i8 = 2;
 
 /// A tagged field of ReadShareGroupState, which asks for the state's write token in place of its epoch. Other
@@ -43,9 +43,9 @@ pub(crate) const WRITE_TOKEN_TAG: i32 = 10_932;
 /// The persisted state of a share partition.
 #[derive(Clone, Debug)]
 pub(crate) struct KeptState {
-    /// The state epoch or the token to write with. It changes when the group begins again.
+    /// The state epoch or write token that writes must carry. It changes when the state is initialized again.
     pub(crate) state_epoch: i32,
-    /// Everything before is done with; `None` where nobody has read yet.
+    /// The share-partition start offset; `None` if the partition's leader has yet to choose it.
     pub(crate) start: Option<Offset>,
     pub(crate) batches: Vec<StateBatch>,
 }
@@ -77,7 +77,7 @@ impl Outcome for WriteShareGroupStateResponse {
     }
 }
 
-/// Asks the share coordinators.
+/// Sends share state requests to each share partition's coordinator.
 #[derive(Debug)]
 pub(crate) struct Persister {
     me: BrokerId,
@@ -90,7 +90,8 @@ impl Persister {
         Self { me, peers, metadata }
     }
 
-    /// Has a group begin with partitions, each at its offset; -1 leaves that to the partition's leader.
+    /// Initializes a group's share partitions. A start offset of -1 leaves the choice to the partition's
+    /// leader.
     pub(crate) async fn initialize(
         &self,
         group_id: &StrBytes,
@@ -113,7 +114,7 @@ impl Persister {
         run_all(each.collect()).await
     }
 
-    /// Forgets what a group has read.
+    /// Deletes the state of a group's share partitions.
     pub(crate) async fn forget(
         &self,
         group_id: &StrBytes,
@@ -159,7 +160,7 @@ impl Persister {
         })
     }
 
-    /// Writes down what has become of records.
+    /// Persists a change of delivery states.
     pub(crate) async fn write(
         &self,
         key: &SharePartitionKey,
@@ -180,7 +181,7 @@ impl Persister {
         self.ask(key, request).await.map(|_| ())
     }
 
-    /// Where a group stands in a partition.
+    /// Reads the summary of a share partition's state.
     pub(crate) async fn summary(&self, key: &SharePartitionKey) -> Result<StateSummary, ResponseError> {
         use read_share_group_state_summary_request::{PartitionData, ReadStateSummaryData};
         let asked = PartitionData::default().with_partition(key.partition).with_leader_epoch(-1);
@@ -198,7 +199,7 @@ impl Persister {
             .ok_or(ResponseError::UnknownServerError)
     }
 
-    /// Asks the coordinator of a share partition, and the next one if it has moved.
+    /// Sends a request to the share partition's coordinator, and retries while it is moving or loading.
     async fn ask<R: Request<Response: Outcome> + Clone>(
         &self,
         key: &SharePartitionKey,

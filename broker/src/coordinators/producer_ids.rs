@@ -20,7 +20,7 @@ impl Coordinators {
     }
 }
 
-/// Hands out the ids of blocks that the controller gives to this broker.
+/// Hands out ids from the blocks that the controller allocates to this broker.
 #[derive(Debug)]
 pub(super) struct ProducerIds {
     me: BrokerId,
@@ -38,7 +38,7 @@ impl ProducerIds {
         Self { me, controllers, broker_status, block: Mutex::new(0..0) }
     }
 
-    /// An id that nobody has.
+    /// The next unused id.
     pub(super) async fn next(&self) -> Result<ProducerId, ResponseError> {
         let mut block = self.block.lock().await;
         if block.is_empty() {

@@ -1,4 +1,4 @@
-//! One coordinator at work: the state machine of a partition that this broker leads.
+//! A loaded coordinator: the state machine of one partition that this broker leads.
 
 use std::time::{Duration, Instant};
 
@@ -8,19 +8,19 @@ use tokio::sync::Notify;
 
 use super::clock::Clock;
 
-/// A failed write that no other has followed is reported for this long.
+/// A failed write is reported for this long, unless another write follows.
 const FAILURE_EXPIRY: Duration = Duration::from_secs(30);
 
-/// A state machine, shared by the requests that go into it and the task that writes for it.
+/// A state machine, shared by request handlers and the task that writes its records.
 #[derive(Debug)]
 pub(super) struct Shard<M> {
     machine: Mutex<M>,
     clock: Clock,
     /// The time and the error of the last write, if it failed.
     failure: Mutex<Option<(Instant, String)>>,
-    /// There may be something to write, or an earlier deadline.
+    /// Wakes the writer task: there may be new entries or an earlier deadline.
     pub(super) stepped: Notify,
-    /// There is something to do besides writing.
+    /// Wakes the background task, which sends markers or persister requests, or trims the log.
     pub(super) persister_requests: Notify,
 }
 
@@ -39,19 +39,19 @@ impl<M: CoordinatorShard> Shard<M> {
         *self.failure.lock() = error.map(|error| (Instant::now(), error));
     }
 
-    /// The reason why it cannot write, if it cannot.
+    /// The error of the last write, if it failed recently.
     pub(super) fn failure(&self) -> Option<String> {
         self.failure.lock().clone().filter(|(at, _)| at.elapsed() < FAILURE_EXPIRY).map(|(_, error)| error)
     }
 
-    /// Takes a step. What it wants written is written soon.
+    /// Runs `step` on the state machine, and wakes the writer task.
     pub(super) fn step<T>(&self, step: impl FnOnce(&mut M, Millis) -> T) -> T {
         let result = self.with(step);
         self.stepped.notify_one();
         result
     }
 
-    /// Takes a step after which nobody needs to look for more to write.
+    /// Runs `step` without waking the writer task, so it must not add entries or deadlines.
     pub(super) fn with<T>(&self, step: impl FnOnce(&mut M, Millis) -> T) -> T {
         let mut machine = self.machine.lock();
         machine.set_wall_offset(self.clock.wall_offset());

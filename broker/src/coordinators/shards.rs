@@ -25,7 +25,7 @@ use crate::replica::{Partition, ReplicaManager};
 /// Background tasks that run while the coordinator leads in an epoch.
 pub(super) type BackgroundTasks<M> = Box<dyn Fn(Led<M>) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// A coordinator, and what it leads.
+/// A coordinator with its replica and leader epoch.
 pub(super) struct Led<M> {
     pub(super) shard: Arc<Shard<M>>,
     pub(super) replica: Arc<Partition>,
@@ -103,7 +103,7 @@ impl<M: CoordinatorShard> Shards<M> {
         Some(format!("broker {broker}'s coordinator cannot {action} {topic}-{partition}{others}: {error}"))
     }
 
-    /// Every coordinator at work here.
+    /// Every coordinator on this broker. Fails if any is still loading.
     pub(super) fn all(&self) -> Result<Vec<Arc<Shard<M>>>, ResponseError> {
         let states = self.states.read();
         let serving = |state: &ShardState<M>| match state {
@@ -113,7 +113,7 @@ impl<M: CoordinatorShard> Shards<M> {
         states.values().map(serving).collect()
     }
 
-    /// Takes a step in the coordinator of `id`, and awaits the response.
+    /// Runs `step` on the coordinator of `id`, and awaits its reply.
     pub(super) async fn ask<T>(
         &self,
         id: &str,
@@ -123,11 +123,11 @@ impl<M: CoordinatorShard> Shards<M> {
         let (reply, answer) = Reply::channel();
         shard.step(|machine, now| step(machine, reply, now));
         drop(shard);
-        // Without a response, the coordinator has gone elsewhere.
+        // The reply is dropped when the coordinator is unloaded.
         answer.await.map_err(|_| ResponseError::NotCoordinator)
     }
 
-    /// Follows the metadata: this broker coordinates what it leads.
+    /// Follows the metadata, and passes each partition's leader epoch to its task.
     pub(super) async fn run(self: Arc<Self>, stop: CancellationToken) {
         let tasks = TaskTracker::new();
         let mut metadata = self.metadata.clone();
@@ -163,7 +163,7 @@ impl<M: CoordinatorShard> Shards<M> {
         led.map(|(number, partition)| (*number, partition.leader_epoch)).collect()
     }
 
-    /// Coordinates one partition whenever this broker leads it, one epoch after the other.
+    /// Runs one partition's coordinator in each epoch in which this broker leads it.
     async fn tend(
         self: Arc<Self>,
         partition: i32,
@@ -213,14 +213,15 @@ impl<M: CoordinatorShard> Shards<M> {
             _ = led.changed() => return,
         }
 
-        // Sessions begin when members can renew them.
+        // Start the session timers only now that members can heartbeat.
         machine.loaded(self.clock.now());
         let shard = Arc::new(Shard::new(machine, self.clock));
         self.stand(partition, Some(ShardState::Serving(Arc::clone(&shard))));
         let office = Led { shard: Arc::clone(&shard), replica: Arc::clone(&replica), epoch };
         let _chores = AbortOnDropHandle::new(tokio::spawn((self.background_tasks)(office)));
         loop {
-            // Seen through to the end: an append that is on its way must not meet the next epoch.
+            // Not cancelled by an epoch change: an in-flight append must finish before the next epoch loads
+            // the log.
             write(&shard, &replica, epoch).await;
             let deadline = shard.with(|machine, _| machine.deadline());
             tokio::select! {

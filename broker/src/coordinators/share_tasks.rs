@@ -19,7 +19,7 @@ use crate::replica::Partition;
 /// The pause between two trims on a full disk. Each syncs a file.
 const SHORT_TRIM_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Does what groups ask for, for as long as their coordinator leads.
+/// Sends the group coordinator's persister requests, for as long as it leads.
 pub(super) async fn run(shard: Arc<Shard<Groups>>, persister: Arc<Persister>) {
     let mut under_way = FuturesUnordered::new();
     loop {
@@ -46,7 +46,7 @@ pub(super) async fn run(shard: Arc<Shard<Groups>>, persister: Arc<Persister>) {
     }
 }
 
-/// Deletes what the share states' log does not need any more.
+/// Advances the start offset of a share state log past its redundant records.
 pub(super) async fn trim_log(
     shard: Arc<Shard<ShareStates>>,
     replica: Arc<Partition>,
@@ -71,7 +71,7 @@ pub(super) async fn trim_log(
         }
         tokio::select! {
             () = shard.persister_requests.notified() => {}
-            // A saturated replica of an internal topic is assigned to its directory's reserve.
+            // Another broker's saturation shows in the metadata, as an assignment to a reserve id.
             changed = metadata.changed() => if changed.is_err() { return },
         }
     }

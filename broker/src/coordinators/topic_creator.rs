@@ -35,7 +35,7 @@ struct Attempt {
     failure: Option<String>,
 }
 
-/// Asks the controller for topics, once at a time for each, however many members miss it.
+/// Asks the controller to create topics, with one attempt in flight for each, however many members need it.
 #[derive(Debug)]
 pub(crate) struct TopicCreator {
     controllers: Arc<Controllers>,
@@ -61,7 +61,8 @@ impl TopicCreator {
         })
     }
 
-    /// Like [`create`](Self::create), with another way to `send` the request, such as in a client's name.
+    /// Like [`create`](Self::create), but with a custom `send`, for example to forward as the client's
+    /// principal.
     pub(crate) fn create_by<F>(
         self: &Arc<Self>,
         topics: Vec<CreatableTopic>,

@@ -1,4 +1,4 @@
-//! The newest metadata as groups see it.
+//! The group coordinator's view of the metadata.
 
 use coordinator::group::{GroupConfig, MigrationPolicy, ProtocolSettings, Topic, Topics};
 use metadata::image::ConfigResource;
@@ -9,7 +9,7 @@ use wire::ids::{BrokerId, TopicId, TopicName};
 use crate::config::{GroupOverrides, GroupsConfig, assignor_name};
 use crate::lifecycle::Metadata;
 
-/// The cluster's topics at any moment.
+/// Looks up topics and group configs in the latest metadata image.
 #[derive(Clone, Debug)]
 pub(super) struct LiveTopics {
     pub(super) metadata: watch::Receiver<Metadata>,
@@ -104,7 +104,7 @@ impl Topics for LiveTopics {
     }
 }
 
-/// The first release is the only broker, of Plimsoll or Kafka, that registers with this range.
+/// Whether the broker runs release 0.1.0. No other release of Plimsoll or Kafka registers this range.
 fn is_of_first_release(broker: &BrokerImage) -> bool {
     broker.features.iter().any(|feature| {
         feature.name == "metadata.version"

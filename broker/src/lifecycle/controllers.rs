@@ -1,4 +1,4 @@
-//! The way to the active controller.
+//! Client of the active controller.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,27 +24,27 @@ pub(crate) struct ActiveController {
     pub(crate) address: Arc<str>,
 }
 
-/// Why the controller gave no response. All of them pass: ask again.
+/// The reason why the controller did not respond. All are retriable.
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
     /// No active controller was found in time.
     #[error("no active controller is known")]
     Unknown,
-    /// It did not answer in time.
+    /// The request timed out.
     #[error("the request to the controller at {0} timed out")]
     Timeout(Arc<str>),
     /// It cannot be reached.
     #[error("cannot connect to the controller at {address}: {source}")]
     Connect {
-        /// Where it should be.
+        /// The controller's address.
         address: Arc<str>,
         /// The underlying error.
         source: ConnectError,
     },
-    /// The connection broke, or the controller is of a version that does not know the request.
+    /// The connection broke, or the controller does not support the request.
     #[error("no response from the controller at {address}: {source}")]
     Call {
-        /// Where it is.
+        /// The controller's address.
         address: Arc<str>,
         /// The underlying error.
         source: CallError,
@@ -69,10 +69,10 @@ impl Controllers {
         Self { active, connection: Mutex::default(), client_id, connector }
     }
 
-    /// Asks the active controller once.
+    /// Sends a request to the active controller, without retries.
     ///
     /// # Errors
-    /// When there is no response. Whether the request was carried out is then unknown.
+    /// When there is no response. The request may still have taken effect.
     pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, ControllerError> {
         let (address, client) = self.connected().await?;
         let answer = ask(address, &client, request, TIMEOUT).await;
@@ -96,7 +96,7 @@ impl Controllers {
         ask(address, &client, request, max_wait + TIMEOUT).await
     }
 
-    /// Where the active controller is, once one is known.
+    /// Waits for the active controller's address.
     async fn address(&self) -> Option<Arc<str>> {
         let mut active = self.active.clone();
         let known = tokio::time::timeout(TIMEOUT, active.wait_for(Option::is_some)).await.ok()?.ok()?;
@@ -106,7 +106,7 @@ impl Controllers {
     async fn connected(&self) -> Result<(Arc<str>, Arc<Client>), ControllerError> {
         let known = self.address().await.ok_or(ControllerError::Unknown)?;
         let mut connection = self.connection.lock().await;
-        // Another controller may lead by now: those before in this line may have waited for one that is gone.
+        // Read the address again: the controller may have changed while this task waited for the lock.
         let address = self.active.borrow().as_ref().map_or(known, |active| Arc::clone(&active.address));
         if let Some((to, client)) = &*connection
             && *to == address

@@ -10,7 +10,7 @@ use metadata::MetadataImage;
 use storage::{DirectoryStatus, State};
 use wire::ids::{BrokerId, DirectoryId};
 
-/// This broker's log directories, as the controller is to know them.
+/// This broker's directory ids, as they should be reported to the controller.
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryIds {
     /// The ids to register, or the placeholder for none.
@@ -36,7 +36,8 @@ impl DirectoryIds {
         for (id, status) in directories.iter().filter_map(|status| Some((status.id?, status))) {
             let is_online = status.unavailable().is_none();
             let is_saturated = status.state == State::Saturated && !status.stalled;
-            // Replicas stay in the ISR if they move back to the directory's own id before the reserve id goes.
+            // Keep the reserve id registered until its replicas have moved back to the directory's own id, so
+            // that they stay in the ISR.
             let is_returning = is_online
                 && registered.contains(&id.reserve())
                 && (!registered.contains(&id) || has_replicas(image, me, id.reserve()));

@@ -1,5 +1,5 @@
-//! BrokerHeartbeat: version 2 (KIP-1066) is newer than kafka-protocol, which reads it as version 1 and keeps
-//! the field that was added as an unknown one.
+//! BrokerHeartbeat version 2 (KIP-1066). The kafka-protocol crate knows only version 1, so the new field is
+//! handled as an unknown tagged field.
 
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
@@ -13,21 +13,21 @@ use crate::network::{ErrorCodes, Subject};
 /// The newest version that kafka-protocol knows.
 const KNOWN: i16 = 1;
 
-/// The number of the field in which a broker names its cordoned directories.
+/// The tag of the field that lists the cordoned directories.
 const CORDONED: i32 = 1;
 const WITH_CORDONED: Layout = Layout { version: 2, flexible: true };
 
-/// A request of version 2 as well.
+/// A heartbeat request of any version up to 2.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BrokerHeartbeat(pub(crate) BrokerHeartbeatRequest);
 
-/// Its response, which has not changed.
+/// The response, which is the same in versions 1 and 2.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BrokerHeartbeatReply(pub(crate) BrokerHeartbeatResponse);
 
 impl BrokerHeartbeat {
-    /// A heartbeat that names the directories which take no new replicas, once they are known. Controllers of
-    /// version 1 skip that.
+    /// Adds the cordoned directories, if they are known. A controller that supports only version 1 ignores
+    /// them.
     pub(crate) fn new(mut request: BrokerHeartbeatRequest, cordoned: Option<Vec<DirectoryId>>) -> Self {
         if cordoned.is_some() {
             let mut field = Vec::new();

@@ -20,7 +20,7 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 #[derive(Debug)]
 pub(crate) struct Identity {
     id: BrokerId,
-    /// A registration with the same one amends the previous registration.
+    /// The incarnation id. Registering again with the same one amends the registration.
     pub(super) incarnation: Uuid,
     /// The last registration was refused because another process has a session.
     is_duplicate: AtomicBool,
@@ -59,7 +59,7 @@ impl Identity {
         }
     }
 
-    /// The reason why this process does not have its id, if it has not.
+    /// Describes the conflict over this broker's id, if there is one.
     pub(crate) fn conflict(&self) -> Option<String> {
         let id = self.id;
         if self.is_copy() {
@@ -80,7 +80,8 @@ impl Identity {
     }
 }
 
-/// A device and an inode name one file only on one machine, and until it boots again.
+/// Derives an incarnation id from the lock file. It includes the boot id, because a device and an inode
+/// identify a file only on one machine and until it reboots.
 fn incarnation_with_lock((device, inode): (u64, u64)) -> Option<Uuid> {
     let boot_id = std::fs::read_to_string(BOOT_ID).ok().filter(|id| !id.trim().is_empty())?;
     Some(incarnation_id(format!("{} {device} {inode}", boot_id.trim()).as_bytes(), rand::random()))

@@ -29,22 +29,22 @@ const TOPIC: &str = "__cluster_metadata";
 const TOPIC_ID: Uuid = Uuid::from_u128(1);
 /// The maximum wait of a metadata fetch.
 const WAIT_MAX: Duration = Duration::from_millis(500);
-/// A controller that has not answered by then is taken for lost.
+/// The timeout after which the fetcher tries another controller.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_BYTES: i32 = 8 << 20;
-/// Between two attempts while no controller leads.
+/// The delay between attempts while no controller leads.
 const BACKOFF: Duration = Duration::from_millis(50);
-/// Between two attempts that are not authorized. Both nodes log each of them.
+/// The delay after an authorization failure. It is longer, because both nodes log each one.
 const UNAUTHORIZED_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The metadata as far as this broker has applied it.
 #[derive(Clone, Debug, Default)]
 pub struct Metadata {
-    /// The cluster.
+    /// The metadata image.
     pub image: Arc<MetadataImage>,
     /// The next offset of the metadata log; 0 before the first fetch.
     pub offset: Offset,
-    /// Up to where the controllers had committed when last asked.
+    /// The metadata log's high watermark, as of the last fetch.
     pub committed: Offset,
 }
 
@@ -74,7 +74,7 @@ enum FetchError {
         "the controller's metadata log went back or was replaced; this broker keeps its last metadata until the original log returns or the broker is restarted"
     )]
     OtherHistory,
-    /// Continue with the controller that leads, as far as it is known.
+    /// The controller is not the leader. Holds the leader's address, if it is known.
     #[error("this controller is not the quorum leader")]
     Moved(Option<Arc<str>>),
 }
@@ -87,10 +87,10 @@ pub(super) struct MetadataFetcher {
     pub(super) cluster_id: String,
     pub(super) client_id: String,
     pub(super) connector: Connector,
-    /// Where controllers may be found: `host:port`.
+    /// The configured `host:port` addresses of controllers.
     pub(super) bootstrap: Vec<Arc<str>>,
-    /// The voters' stored addresses that the configuration replaces; unknown until the metadata is whole. In a
-    /// restored backup they are those of the original cluster.
+    /// The voters' stored addresses that the configuration replaces; unknown until the metadata has caught
+    /// up. In a restored backup they are those of the original cluster.
     pub(super) superseded: Option<BTreeSet<Arc<str>>>,
     pub(super) active: watch::Sender<Option<ActiveController>>,
     pub(super) metadata: watch::Sender<Metadata>,
@@ -104,11 +104,12 @@ impl MetadataFetcher {
         let mut others = BTreeSet::new();
         let mut next = None;
         let mut anchor = None;
-        // Each is said once, not at every one of many attempts.
+        // The errors already logged, so that retries do not repeat them.
         let mut said = BTreeSet::new();
         loop {
             if others.is_empty() {
-                // All that it was started with may have been replaced since.
+                // Also try the voters in the metadata, because every configured controller may have been
+                // replaced.
                 let stored = self.replay.controllers().filter(|address| {
                     self.superseded.as_ref().is_some_and(|superseded| !superseded.contains(address))
                 });
@@ -241,14 +242,15 @@ impl MetadataFetcher {
         Ok(partition)
     }
 
-    /// Begins again from a snapshot. It is shown with the next answer, which says what follows it: replicas
-    /// of topics that are not in it yet would be taken for deleted.
+    /// Replaces the state with a snapshot. The image is published only after the next fetch, which gives the
+    /// high watermark. Otherwise the snapshot would look caught up, and replicas of newer topics would be
+    /// treated as strays.
     fn load(&mut self, snapshot: Bytes, at: Position) -> Result<(), ReplayError> {
         metadata::long_work::over_records(snapshot.len(), || self.replay.load(snapshot, at))
     }
 
-    /// Applies what is committed, and shows it. A response with an error, or of a controller that has only
-    /// begun to lead, does not know how far that is.
+    /// Applies the committed records, and publishes the image. A high watermark below the applied offset, as
+    /// from a newly elected controller, publishes nothing.
     fn take(&mut self, records: Bytes, committed: Offset) -> Result<(), ReplayError> {
         self.replay.take(records, committed)?;
         let offset = self.replay.applied().offset;
@@ -269,7 +271,7 @@ impl MetadataFetcher {
         Ok(())
     }
 
-    /// Learns from a response who leads; an error where it is not the one that answered.
+    /// Updates the known leader epoch from a response. Fails if the responding controller is not the leader.
     fn check_leader(
         &mut self,
         response: &FetchResponse,

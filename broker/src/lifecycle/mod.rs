@@ -39,7 +39,7 @@ pub struct LifecycleConfig {
     pub cluster_id: String,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Where clients and other brokers reach this one.
+    /// The advertised listeners.
     pub listeners: Vec<AdvertisedListener>,
     /// `host:port` of controllers: `controller.quorum.bootstrap.servers`, or those of
     /// `controller.quorum.voters`.
@@ -64,8 +64,8 @@ pub struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// Begins to follow the metadata and to register. The broker is unfenced, and leads, once `ready` is true
-    /// and the metadata is caught up on.
+    /// Starts to follow the metadata and to register. The broker is unfenced once `ready` is true and the
+    /// metadata has caught up.
     #[must_use]
     pub fn start(config: LifecycleConfig, logs: Arc<LogManager>, ready: watch::Receiver<bool>) -> Self {
         Self::start_with(config, logs, ready, Connector::default(), Connector::default())
@@ -119,13 +119,13 @@ impl Lifecycle {
         }
     }
 
-    /// The cluster's metadata, always the newest.
+    /// Watches the latest metadata.
     #[must_use]
     pub fn metadata(&self) -> watch::Receiver<Metadata> {
         self.metadata.clone()
     }
 
-    /// Where the broker stands with the controller.
+    /// Watches the broker's registration status.
     #[must_use]
     pub fn broker_status(&self) -> watch::Receiver<BrokerStatus> {
         self.broker_status.clone()
@@ -137,7 +137,7 @@ impl Lifecycle {
         self.broker_status()
     }
 
-    /// The way to the active controller.
+    /// The client of the active controller.
     #[must_use]
     pub fn controllers(&self) -> Arc<Controllers> {
         Arc::clone(&self.controllers)

@@ -19,7 +19,7 @@ impl Placed {
     /// The most replicas that a controller takes in one request.
     pub(crate) const REQUEST_MAX: usize = 2000;
 
-    /// The request for these assignments. Of several for one replica, the last counts.
+    /// Builds the request. If a replica has several assignments, the last one wins.
     pub(crate) fn request(
         me: BrokerId,
         epoch: Option<BrokerEpoch>,
@@ -44,8 +44,8 @@ impl Placed {
             .with_directories(directories.into_iter().map(directory).collect())
     }
 
-    /// The moves to the reserve ids of `saturated` directories for the in-sync replicas that no healthy one
-    /// can replace. Made before the directories' own ids go offline, they keep those partitions led.
+    /// The assignments that move in-sync replicas without a healthy successor from `saturated` directories to
+    /// their reserve ids. Sending them before those directories go offline keeps the partitions' leaders.
     pub(crate) fn without_successor(
         image: &MetadataImage,
         me: BrokerId,

@@ -1,4 +1,4 @@
-//! Registers the broker and keeps it registered: heartbeats, directories that fill and come back, and leave.
+//! Registers the broker, sends its heartbeats, reports directory changes, and requests a controlled shutdown.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::RangeInclusive;
@@ -40,7 +40,7 @@ const ELECTION_MS: i32 = 5000;
 /// broker.
 const EXTENSIONS: [(&str, RangeInclusive<i16>); 1] = [(LOG_REPORT_FEATURE, 0..=1)];
 
-/// A listener as the controller makes it known.
+/// A listener in the broker's registration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdvertisedListener {
     /// Its name, as in `listeners`.
@@ -53,20 +53,21 @@ pub struct AdvertisedListener {
     pub security_protocol: i16,
 }
 
-/// Where the broker stands with the controller.
+/// The broker's registration status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BrokerStatus {
     /// Its state.
     pub state: State,
     /// The epoch of its registration.
     pub epoch: Option<BrokerEpoch>,
-    /// None of its log directories can serve a replica: it stays fenced until one can. A saturated one can.
+    /// Whether no log directory can serve a replica, which keeps the broker fenced. A saturated directory can
+    /// serve.
     pub is_full: bool,
 }
 
 impl BrokerStatus {
-    /// Whether clients can be served: partitions by a broker that leads, administration by a full one as
-    /// well.
+    /// Whether to accept clients. A broker that is fenced for lack of usable directories still serves admin
+    /// requests.
     #[must_use]
     pub fn can_serve(&self) -> bool {
         self.state == State::Serving || (self.is_full && self.state == State::Fenced)
@@ -81,8 +82,7 @@ enum AskError {
     Refused(ResponseError),
 }
 
-/// The one task that speaks to the controller of this broker's registration, so that what it says has an
-/// order.
+/// The only task that sends registrations and heartbeats, so that they are ordered.
 #[derive(Debug)]
 pub(super) struct Registrar {
     config: LifecycleConfig,
@@ -92,9 +92,9 @@ pub(super) struct Registrar {
     metadata: watch::Receiver<Metadata>,
     ready: watch::Receiver<bool>,
     broker_status: watch::Sender<BrokerStatus>,
-    /// The directories that the controller takes for working.
+    /// The directory ids that the controller considers online.
     registered: HashSet<DirectoryId>,
-    /// A directory has returned whose partitions may still be without a leader.
+    /// Whether a directory has come back whose partitions may still lack a leader.
     has_vacancies: bool,
 }
 
@@ -122,7 +122,7 @@ impl Registrar {
         }
     }
 
-    /// Runs until the controller lets the broker go.
+    /// Runs until the controller allows the shutdown.
     pub(super) async fn run(mut self, stop: CancellationToken) {
         let mut refused = None;
         let mut backoff = Backoff::default();
@@ -133,7 +133,7 @@ impl Registrar {
                 Ok(()) if self.state() == State::Registering || self.has_vacancies => POLL_INTERVAL,
                 Ok(()) => self.config.heartbeat_interval,
                 Err(error) => {
-                    // Said once, not at every attempt.
+                    // Log each error once, not on every retry.
                     let error = error.to_string();
                     if refused.as_ref() != Some(&error) {
                         tracing::warn!(error, "registration or heartbeat failed; retrying");
@@ -162,8 +162,8 @@ impl Registrar {
         });
     }
 
-    /// Until the next report is due. A directory that fills or returns is reported at once: its leaders
-    /// cannot take records until the controller has moved them.
+    /// Waits until the next heartbeat is due. A directory change ends the wait, because leaders in a failed
+    /// directory reject appends until the controller moves them.
     async fn pause(&mut self, pause: Duration, stop: &CancellationToken) {
         let state = self.state();
         if state == State::Left {
@@ -179,8 +179,10 @@ impl Registrar {
         }
     }
 
-    /// Tells what there is to tell. A directory that fails comes first: its leaders cannot take records until
-    /// the controller has moved them. Only an amended registration brings back one that was reported.
+    /// Sends the registration and heartbeats that the current state calls for.
+    ///
+    /// Failed directories are reported first, so that their leaders move quickly. A directory that was
+    /// reported offline returns only through an amended registration.
     async fn report(&mut self) -> Result<(), AskError> {
         if self.identity.is_copy() {
             // No controller accepts a registration without directories, but it shows the conflict to the cluster.
@@ -200,9 +202,8 @@ impl Registrar {
         self.heartbeat(&directories).await
     }
 
-    /// Asks for leaders where only this broker can lead. Apache Kafka's controllers elect nobody by
-    /// themselves when a directory, or a log whose files were deleted, returns to a broker that was there all
-    /// the time.
+    /// Requests elections for leaderless partitions that this broker could lead. Apache Kafka's controllers
+    /// start none when a directory or a log returns to a broker that stayed registered.
     async fn fill_vacancies(&mut self) -> Result<(), AskError> {
         let metadata = self.metadata.borrow().clone();
         if metadata.offset < metadata.committed {
@@ -280,7 +281,8 @@ impl Registrar {
     fn registration(&self, directories: &HashSet<DirectoryId>) -> BrokerRegistrationRequest {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
         let listeners = self.config.listeners.iter().flat_map(|listener| {
-            // Kafka looks a listener up in upper case, and the first release as it was written.
+            // Register both spellings: Kafka looks a listener up in upper case, and release 0.1.0 as it was
+            // written.
             let names = BTreeSet::from([listener.name.to_ascii_uppercase(), listener.name.clone()]);
             names.into_iter().map(move |name| {
                 Listener::default()
@@ -310,7 +312,7 @@ impl Registrar {
             .with_previous_broker_epoch(self.config.previous_epoch.map_or(-1, |epoch| epoch.0))
     }
 
-    /// Reports where the broker is. It asks to be fenced while it lags behind, and while none of its
+    /// Sends a heartbeat. The broker asks to be fenced until it has caught up, and while none of its
     /// directories can serve a replica.
     async fn heartbeat(&mut self, directories: &DirectoryIds) -> Result<(), AskError> {
         let state = self.state();

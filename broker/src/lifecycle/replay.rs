@@ -1,5 +1,5 @@
-//! The metadata log as a broker has it: only in memory, so that no full disk keeps it from hearing of a
-//! deletion.
+//! The broker's copy of the metadata. It is kept only in memory, so that a full disk cannot keep the broker
+//! from learning of a deletion.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use wire::ids::{LeaderEpoch, Offset};
 use wire::records::metadata::{MetadataRecord, VotersRecord};
 use wire::records::schema::SchemaError;
 
-/// Metadata records are small, and written by controllers: no batch of them inflates to more.
+/// The limit on a batch's decompressed size. Controllers write far smaller ones.
 const INFLATED_BYTES_MAX: usize = 64 << 20;
 
 /// Why fetched metadata cannot be used. The log is fetched again, from another controller if there is one.
@@ -38,7 +38,7 @@ pub(super) struct Position {
     pub(super) epoch: LeaderEpoch,
 }
 
-/// Turns fetched batches into images. Only what a majority of the controllers holds is applied.
+/// Turns fetched batches into images. Only committed batches are applied.
 #[derive(Debug, Default)]
 pub(super) struct Replay {
     builder: ImageBuilder,
@@ -49,7 +49,7 @@ pub(super) struct Replay {
 }
 
 impl Replay {
-    /// Where to fetch on.
+    /// The position of the next fetch.
     pub(super) fn fetched(&self) -> Position {
         self.pending.back().map_or(self.applied, |batch| Position {
             offset: batch.header.next_offset(),
@@ -57,23 +57,23 @@ impl Replay {
         })
     }
 
-    /// Up to where the image goes.
+    /// The position up to which batches are applied.
     pub(super) fn applied(&self) -> Position {
         self.applied
     }
 
-    /// The image to show: that before an open transaction.
+    /// The image to publish. It excludes an open metadata transaction.
     pub(super) fn image(&self) -> Arc<MetadataImage> {
         Arc::new(self.builder.image().clone())
     }
 
-    /// Where the log says that controllers are: `host:port`.
+    /// The voters' `host:port` addresses, as recorded in the log.
     pub(super) fn controllers(&self) -> impl Iterator<Item = Arc<str>> {
         let endpoints = self.voters.voters.iter().filter_map(|voter| voter.endpoints.first());
         endpoints.map(|endpoint| wire::address::join(&endpoint.host, endpoint.port).into())
     }
 
-    /// Takes in what was fetched, and applies what is committed.
+    /// Buffers fetched batches, and applies the committed ones.
     pub(super) fn take(&mut self, records: Bytes, high_watermark: Offset) -> Result<(), ReplayError> {
         for batch in Batches::new(records) {
             let batch = batch?;
@@ -91,7 +91,7 @@ impl Replay {
         Ok(())
     }
 
-    /// The controllers' log parts from ours at `end`: what follows was never committed.
+    /// Drops the uncommitted batches after `end`, where the controller's log diverges.
     pub(super) fn truncate(&mut self, end: Position) -> Result<(), ReplayError> {
         if end.offset < self.applied.offset {
             return Err(ReplayError::Diverged { end: end.offset, applied: self.applied.offset });
@@ -102,7 +102,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Begins again from a snapshot, which holds all up to `at`.
+    /// Replaces the state with a snapshot that ends at `at`.
     pub(super) fn load(&mut self, snapshot: Bytes, at: Position) -> Result<(), ReplayError> {
         let mut loaded = Self::default();
         for batch in Batches::new(snapshot) {

@@ -1,6 +1,6 @@
 //! A broker's registration state.
 
-/// Where a broker stands. [`State::transition`] is the only way from one to another:
+/// A broker's registration state. Every change goes through [`State::transition`]:
 ///
 /// | state ↓ event →  | `Registered` | `Answered`, unfenced | `Answered`, fenced | `Forgotten`   | `Stopped`     |
 /// |------------------|--------------|----------------------|--------------------|---------------|---------------|
@@ -9,43 +9,43 @@
 /// | `Serving`        | –            | –                    | **`Fenced`**       | `Registering` | **`Leaving`** |
 /// | `Leaving`        | –            | –                    | –                  | **`Left`**    | –             |
 ///
-/// `Released`, the controller's leave to shut down, ends `Leaving`.
+/// `Released` moves `Leaving` to `Left`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum State {
     /// This incarnation is not registered yet.
     #[default]
     Registering,
-    /// Registered, but no partition is led from here: the metadata is being caught up on, or heartbeats were
+    /// Registered, but not allowed to lead, because it is catching up on metadata or its heartbeats were
     /// late.
     Fenced,
     /// Leads and follows partitions.
     Serving,
-    /// Leaders are being moved to other brokers.
+    /// In controlled shutdown: its leaderships are moving to other brokers.
     Leaving,
-    /// Nothing depends on this broker any more.
+    /// The broker may shut down.
     Left,
 }
 
 /// An event that changes a broker's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// The controller has taken the registration.
+    /// The controller has accepted the registration.
     Registered,
     /// The controller has answered a heartbeat.
     Answered {
-        /// Whether the broker is kept from leading.
+        /// Whether the broker is fenced.
         fenced: bool,
     },
     /// The controller does not know the broker's epoch: the registration is lost.
     Forgotten,
     /// The broker is to shut down.
     Stopped,
-    /// The controller lets the broker go.
+    /// The controller allows the shutdown.
     Released,
 }
 
 impl State {
-    /// The state after `event`: the table above.
+    /// The state after `event`. See the table on [`State`].
     #[must_use]
     pub const fn transition(self, event: Event) -> Self {
         match (self, event) {

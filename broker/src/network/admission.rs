@@ -54,20 +54,20 @@ pub struct Admission {
     overrides: HashMap<IpAddr, usize>,
     /// Whether its listeners are a controller's, which may use the last descriptors.
     is_controller: bool,
-    /// The dynamic limits, and the time at which the last connection was due under them.
+    /// The dynamic limits, and the time at which the creation rate admitted the last connection.
     dynamic: Mutex<Option<(ConnectionLimits, Instant)>>,
     connections: Mutex<HashMap<IpAddr, usize>>,
     queued_bytes: AtomicUsize,
-    /// Notified when the queued bytes are no longer too many.
+    /// Notified when the queued bytes fall below their limit.
     has_room: Notify,
     /// The part of `queued_bytes` that is responses.
     response_bytes: AtomicUsize,
     has_response_room: Notify,
-    /// Held by the one request that may continue arriving although they are.
+    /// Held by the one request that may continue to be read while the limit is exceeded.
     exception: Arc<Semaphore>,
 }
 
-/// A connection's place; given back when dropped.
+/// Counts a connection against the limits until it is dropped.
 #[derive(Debug)]
 pub(super) struct Place {
     admission: Arc<Admission>,
@@ -83,7 +83,7 @@ pub(super) struct RequestMemory {
 }
 
 impl Admission {
-    /// Nobody is connected yet.
+    /// Creates an instance without connections.
     #[must_use]
     pub fn new(limits: Limits) -> Arc<Self> {
         Self::with_overrides(limits, HashMap::new())
@@ -130,7 +130,7 @@ impl Admission {
         dynamic.as_mut().map_or(Duration::ZERO, |(limits, turn)| limits.delay(listener, turn, Instant::now()))
     }
 
-    /// The claim of a listener's connections to the last file descriptors.
+    /// The priority of a listener's connections when file descriptors run low.
     pub(super) fn priority(&self, listener: &str) -> Priority {
         if self.is_controller {
             return Priority::Quorum;
@@ -140,7 +140,7 @@ impl Admission {
         if is_inter_broker { Priority::Cluster } else { Priority::Client }
     }
 
-    /// A place for a connection from `ip`, if there is one.
+    /// Admits a connection from `ip`, unless a limit is reached.
     pub(super) fn admit(self: &Arc<Self>, listener: &str, ip: IpAddr) -> Option<Place> {
         let dynamic = self.dynamic.lock().as_ref().map(|(limits, _)| limits.counts(listener, ip));
         let per_ip = self.overrides.get(&ip.to_canonical()).unwrap_or(&self.limits.connections_per_ip_max);
@@ -155,7 +155,7 @@ impl Admission {
         Some(Place { admission: Arc::clone(self), ip })
     }
 
-    /// Counts the bytes of a request that begins to arrive.
+    /// Starts to count the memory of a new request.
     pub(super) fn request(self: &Arc<Self>) -> RequestMemory {
         RequestMemory { admission: Arc::clone(self), bytes: 0, exception: None }
     }
@@ -183,7 +183,7 @@ impl Admission {
         self.response_bytes.load(Ordering::Acquire) >= self.response_bytes_max()
     }
 
-    /// Waits until they do not.
+    /// Waits until unsent responses are below their part of the budget.
     pub(super) async fn response_room(&self) {
         wait_until(&self.has_response_room, || !self.is_full_of_responses()).await;
     }
@@ -194,7 +194,7 @@ impl Admission {
         self.queued_bytes.load(Ordering::Acquire)
     }
 
-    /// Connections that are open.
+    /// The number of open connections.
     #[must_use]
     pub fn connections(&self) -> usize {
         self.connections.lock().values().sum()
@@ -202,8 +202,8 @@ impl Admission {
 }
 
 impl RequestMemory {
-    /// Waits until more of the request may arrive. One always may: requests that have begun would else wait
-    /// for each other.
+    /// Waits until more of the request may be read. One request may always continue, or partly read requests
+    /// would deadlock.
     pub(super) async fn room(&mut self) {
         let admission = &self.admission;
         while self.exception.is_none() {
@@ -219,7 +219,7 @@ impl RequestMemory {
         }
     }
 
-    /// Notes that `bytes` of the request are there now.
+    /// Records that the request now occupies `bytes`.
     pub(super) fn holds(&mut self, bytes: usize) {
         self.admission.queued_bytes.fetch_add(bytes.saturating_sub(self.bytes), Ordering::AcqRel);
         self.bytes = self.bytes.max(bytes);

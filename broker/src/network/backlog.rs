@@ -8,9 +8,9 @@ use tokio::sync::Notify;
 
 use super::admission::{Admission, subtract, wait_until};
 
-/// A connection's next request begins only while less than this is unsent.
+/// A connection's next request is handled only while fewer response bytes than this are unsent.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
-/// A connection's next request is read only while less than this is unanswered.
+/// A connection's next request is read only while its in-flight requests are smaller than this in total.
 const UNANSWERED_BYTES_MAX: usize = 8 << 20;
 /// While responses exhaust their budget, each must be sent within this time plus its size at the pace below.
 const GRACE: Duration = Duration::from_secs(5);
@@ -25,7 +25,7 @@ pub(super) struct Backlog<'a> {
     has_room: Notify,
 }
 
-/// Counts one request as unanswered until it is dropped.
+/// Counts one request as in flight until it is dropped.
 #[derive(Debug)]
 pub(super) struct Unanswered<'a> {
     backlog: &'a Backlog<'a>,
@@ -63,7 +63,7 @@ impl<'a> Backlog<'a> {
         ResponseMemory { backlog: self, bytes }
     }
 
-    /// Waits until a request of this API may make its response.
+    /// Waits until there is memory for a response of this API.
     pub(super) async fn room(&self, api_key: i16) {
         wait_until(&self.has_room, || self.unsent_bytes() < UNSENT_BYTES_MAX).await;
         if self.admission.is_full_of_responses() && !is_urgent(api_key) {
@@ -71,7 +71,7 @@ impl<'a> Backlog<'a> {
         }
     }
 
-    /// Returns when this connection has kept memory for too long that others wait for.
+    /// Returns when this connection has held response memory for too long while others wait for it.
     pub(super) async fn overdue(&self) {
         loop {
             let unsent_bytes = self.unsent_bytes();

@@ -27,10 +27,10 @@ use super::session::{Outcome, SASL_APIS, Session};
 use super::throttle::{Throttle, timed};
 use super::transport::Transport;
 
-/// Answers that may wait for those before them: of a producer that pipelines, mostly.
+/// The limit on a connection's queued responses. Mostly producers that pipeline reach it.
 const IN_FLIGHT_MAX: usize = 64;
-/// A frame that has begun arrives at this pace at least, after a first grace: what is there of it takes
-/// memory that others wait for.
+/// The minimum rate at which a frame must arrive after a grace period, because a partial frame holds memory
+/// that others need.
 const PACE_BYTES_PER_S: u64 = 64 << 10;
 const GRACE: Duration = Duration::from_secs(30);
 /// The memory counted for each array element of a request: its decoded form, and its part of the response.
@@ -62,7 +62,7 @@ enum ConnectionError {
     Send(#[from] SendError),
 }
 
-/// A request that was begun, and all that ends with its response.
+/// A request that is being handled, with the resources that are released after its response.
 struct Begun<'a> {
     reply: Reply,
     api_key: i16,
@@ -88,8 +88,8 @@ impl Begun<'_> {
     }
 }
 
-/// Serves one connection until its peer leaves or breaks the protocol, or until `stop`: then what has begun
-/// is still answered.
+/// Serves one connection until the peer closes it or violates the protocol, or until `stop`. After `stop`,
+/// in-flight requests still get their responses.
 pub(super) async fn serve<S: Service>(
     stream: TcpStream,
     peer: Peer,
@@ -108,7 +108,7 @@ pub(super) async fn serve<S: Service>(
     let backlog = Backlog::new(&server.admission);
     let (begun, to_answer) = mpsc::channel(IN_FLIGHT_MAX);
     let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
-    // Both halves run in this one task: nothing is woken across threads for a response that is ready.
+    // Reading and writing share one task, so that a ready response needs no cross-thread wake-up.
     let both = async {
         tokio::try_join!(
             read_requests(frames, session, &peer, &server, &backlog, begun, &stop),
@@ -117,7 +117,7 @@ pub(super) async fn serve<S: Service>(
     };
     let served = tokio::select! {
         served = both => served.map(drop),
-        // Some answers wait for others than this node, such as the rest of a group.
+        // Bound the drain, because some responses depend on other parties, such as the rest of a group.
         () = async { stop.cancelled().await; tokio::time::sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
     sender.close();
@@ -126,7 +126,7 @@ pub(super) async fn serve<S: Service>(
     server.service.left(address);
     match served {
         Ok(()) => {}
-        // Peers come and go; only what breaks the protocol is worth an operator's eye.
+        // Lost connections are routine, so they are logged at debug level only.
         Err(error @ (ConnectionError::Send(_) | ConnectionError::Frame(FrameError::Io(_)))) => {
             tracing::debug!(peer = %address, %error, "a connection was lost");
         }
@@ -248,8 +248,8 @@ async fn send_outcome(
     stays_open
 }
 
-/// Reads a frame whose length is known. A short one, which came with its length, needs no room: so members
-/// keep their groups and consumers read on while producers wait.
+/// Reads a frame whose length is known. A short frame that is already buffered does not wait for memory, so
+/// that heartbeats and fetches continue while producers wait.
 async fn read_body(
     frames: &mut FrameReader<impl AsyncRead + Unpin>,
     length: usize,
@@ -279,7 +279,8 @@ async fn answer<S: Service>(
     } else if S::APIS.iter().any(served) {
         Ok(service.call(context, body).await?)
     } else if api_key == ApiVersionsRequest::KEY {
-        // KIP-511: a client newer than we are learns from a response of version 0 what we speak.
+        // KIP-511: reject an unsupported ApiVersions version with a version 0 response that lists the
+        // supported ones.
         let response = ApiVersionsResponse::default()
             .with_error_code(ResponseError::UnsupportedVersion.code())
             .with_api_keys(advertised(S::APIS).into_iter().filter(|api| api.api_key == api_key).collect());
@@ -293,7 +294,7 @@ async fn answer<S: Service>(
 /// The APIs of a service and of the connection itself, as ApiVersions lists them.
 pub(crate) fn advertised(apis: &[Api]) -> Vec<ApiVersion> {
     let entry = |api: &Api| {
-        // librdkafka compresses nothing where Produce does not begin at 0 (KAFKA-18659).
+        // librdkafka disables compression unless Produce is advertised from version 0 (KAFKA-18659).
         let oldest = if api.key == ProduceRequest::KEY { 0 } else { api.versions.min };
         ApiVersion::default()
             .with_api_key(api.key)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Connections may be this far ahead of their rate.
+/// The burst allowed above the connection creation rate.
 const BURST: Duration = Duration::from_secs(1);
 
 /// `max.connections` and its related keys.

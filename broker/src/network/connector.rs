@@ -119,7 +119,7 @@ impl Connector {
         Ok(client)
     }
 
-    /// Callers retry quietly, as they should for a node that is down. A refused login needs an operator.
+    /// Logs failures that need an operator, such as a rejected login. Callers retry other failures quietly.
     fn warn(&self, address: &str, error: &ConnectError) {
         let is_denied =
             matches!(error, ConnectError::Io(error) if error.kind() == io::ErrorKind::PermissionDenied);

@@ -8,7 +8,7 @@ use rustix::process::{Resource, getrlimit};
 const KEPT_DIVISOR: u64 = 8;
 const KEPT_MAX: u64 = 1024;
 
-/// Who a listener's connections are from.
+/// The class of a listener's connections, when file descriptors run low.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Priority {
     Client,

@@ -30,8 +30,7 @@ pub struct ListenerError {
 pub struct SocketOptions {
     /// `socket.listen.backlog.size`.
     pub backlog: u32,
-    /// `socket.receive.buffer.bytes`; without one, the system makes each buffer as large as its connection
-    /// needs.
+    /// `socket.receive.buffer.bytes`; `None` leaves the size to the kernel's autotuning.
     pub receive_buffer_bytes: Option<u32>,
     /// `socket.send.buffer.bytes`, likewise.
     pub send_buffer_bytes: Option<u32>,
@@ -123,13 +122,13 @@ impl Listener {
         &self.name
     }
 
-    /// Where it really listens.
+    /// The bound address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Serves connections until `stop`, then until each has answered what it had begun.
+    /// Serves connections until `stop`, and then waits for them to finish their in-flight requests.
     pub async fn serve<S: Service>(self, server: Arc<Server<S>>, stop: CancellationToken) {
         let connections = TaskTracker::new();
         loop {
@@ -143,7 +142,7 @@ impl Listener {
                     (stream, SocketAddr::new(address.ip().to_canonical(), address.port()))
                 }
                 Err(error) => {
-                    // Out of file descriptors, mostly: accepting again at once would only burn a core.
+                    // Usually EMFILE. Retrying at once would spin.
                     tracing::warn!(listener = %self.name, %error, "cannot accept a connection");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;

@@ -15,7 +15,7 @@ struct ApiLabel {
     api: &'static str,
 }
 
-/// One API's measures, looked up once for each connection's request.
+/// One API's metrics, looked up once for each request.
 #[derive(Clone, Debug)]
 struct ApiMetrics {
     key: i16,
@@ -24,14 +24,14 @@ struct ApiMetrics {
     sent: Counter,
 }
 
-/// The measures of one [`Service`](super::Service), on all its listeners.
+/// The request metrics of one [`Service`](super::Service), over all its listeners.
 #[derive(Clone, Debug)]
 pub struct ServerMetrics {
     apis: Vec<ApiMetrics>,
 }
 
 impl ServerMetrics {
-    /// Adds the measures of `apis` to a registry.
+    /// Registers the metrics of `apis`.
     #[must_use]
     pub fn new(registry: &mut Registry, apis: &[Api]) -> Self {
         // 50 µs to 26 s.

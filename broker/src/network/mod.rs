@@ -1,4 +1,4 @@
-//! Listeners, connections, and how a request finds its handler.
+//! Listeners, connections and request dispatch.
 
 mod admission;
 mod backlog;

@@ -1,7 +1,7 @@
-//! Messages of our own in Kafka's frames: bytes that only their two ends understand.
+//! Plimsoll's own messages, carried as opaque bytes in Kafka frames.
 
-/// Has tuple structs around [`Bytes`](bytes::Bytes) sent as they are, each with the version of the header
-/// before it: 1 for a request, 0 for a response.
+/// Implements the message traits for tuple structs around [`Bytes`](bytes::Bytes). Each name is followed by
+/// its header version: 1 for a request, 0 for a response.
 macro_rules! opaque_message {
     ($($name:ident: $header:literal),*) => {$(
         impl $crate::network::ErrorCodes for $name {}

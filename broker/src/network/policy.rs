@@ -8,7 +8,7 @@ use super::{Answer, RequestContext};
 /// The authorization rule of a request type on the service `S`. A dispatch table takes only types that have
 /// one.
 pub(crate) trait Policy<S>: Request {
-    /// Removes the parts of the request that its sender may not ask for.
+    /// Removes the parts of the request for which the sender is not authorized.
     fn screen(&mut self, service: &S, context: &RequestContext) -> Screening<Self::Response>;
 }
 
@@ -42,7 +42,7 @@ impl<T: Send + 'static> Screening<T> {
             (Self::Amend(change), Answer::Later(response)) => {
                 Answer::Later(response.map(move |response| amended(change, response)).boxed())
             }
-            // It could hold what the change was to hide.
+            // An encoded response may contain what the amendment should hide.
             (Self::Amend(_), Answer::Encoded(_)) => {
                 Answer::Disconnect("an encoded response cannot be filtered".to_owned())
             }

@@ -22,7 +22,7 @@ pub(crate) struct RequestErrors {
     apis: &'static [Api],
     /// By API key and error code. The protocol bounds both.
     counts: Mutex<BTreeMap<(i16, i16), u64>>,
-    /// Gives the names of topics that a response has only the id of.
+    /// Resolves topic ids to names for the log.
     image: Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
 }
 

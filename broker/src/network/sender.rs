@@ -17,7 +17,7 @@ use super::transport::{TlsWriter, Writer};
 /// The size of one read for a TLS connection, which has two of them in memory at a time.
 const COPY_BYTES: usize = 256 << 10;
 
-/// Why a response was not sent whole: the connection has to be closed.
+/// The reason why a response was not completely sent. The connection must be closed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SendError {
     #[error("cannot send: {0}")]
@@ -28,10 +28,10 @@ pub(super) enum SendError {
     Storage(#[from] PartitionError),
 }
 
-/// A connection's end that responses are written to.
+/// The write half of a connection.
 pub(super) struct Sender {
     writer: Writer,
-    /// The socket once more, for the threads of log directories; made when it is first needed.
+    /// A duplicate of the socket for the log directories' I/O threads, created on first use.
     socket: Option<Arc<OwnedFd>>,
 }
 
@@ -40,7 +40,7 @@ impl Sender {
         Self { writer, socket: None }
     }
 
-    /// Sends a frame and says how long it was. It leaves in as few packets as it can: each one wakes its
+    /// Sends a frame and returns its size. It uses as few packets as possible, because each one wakes the
     /// reader.
     pub(super) async fn send(&mut self, frame: Frame) -> Result<usize, SendError> {
         let size_bytes = frame.size_bytes();
@@ -123,14 +123,14 @@ async fn copy(writer: &mut TlsWriter, pieces: Vec<Piece>) -> Result<(), SendErro
     Ok(writer.flush().await?)
 }
 
-/// Has the threads of the logs' directories send records from the page cache.
+/// Sends records from the page cache, on the I/O threads of their log directories.
 async fn transfer(
     stream: &TcpStream,
     socket: &Arc<OwnedFd>,
     mut transfer: Transfer,
 ) -> Result<(), SendError> {
     while !transfer.is_over() {
-        // A reader that is slow is waited for here, not on the threads of the directories.
+        // Wait for a slow reader here, so that it occupies no I/O thread.
         stream.async_io(Interest::WRITABLE, || is_writable(socket)).await?;
         let sent = transfer.go_on(socket).await;
         if sent.is_err() {
@@ -142,7 +142,7 @@ async fn transfer(
     Ok(())
 }
 
-/// Asks the system: the runtime only knows of what it has written itself.
+/// Polls the socket, because Tokio's readiness does not reflect writes from the I/O threads.
 fn is_writable(socket: &OwnedFd) -> io::Result<()> {
     let mut sockets = [PollFd::new(socket, PollFlags::OUT)];
     match poll(&mut sockets, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }))? {

@@ -23,7 +23,7 @@ pub struct Authentication {
     pub by_token: bool,
 }
 
-/// All that a handler may want to know of a request besides its body.
+/// A request's header, and the connection that it came from.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     /// The listener's name, as in `listeners`.
@@ -32,28 +32,28 @@ pub struct RequestContext {
     pub principal: Principal,
     /// The way in which the principal was established.
     pub authentication: Authentication,
-    /// From where.
+    /// The client's address.
     pub peer: SocketAddr,
-    /// The client's own name for itself.
+    /// The client id in the header.
     pub client_id: Option<StrBytes>,
-    /// The API asked for.
+    /// The API key.
     pub api_key: i16,
     /// The version of request and response.
     pub api_version: i16,
-    /// Goes back with the response.
+    /// The correlation id, which the response repeats.
     pub correlation_id: i32,
     /// The client quotas in force, and their effect on the connection.
     pub throttle: Throttle,
 }
 
-/// An API and the versions that are served, hence advertised.
+/// An API and its supported versions.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Api {
     /// The name of its request's type.
     pub request: &'static str,
-    /// Its number.
+    /// The API key.
     pub key: i16,
-    /// From the oldest to the newest.
+    /// The supported versions.
     pub versions: VersionRange,
 }
 
@@ -65,17 +65,17 @@ impl Api {
     }
 }
 
-/// A handler's answer. Requests of one connection are begun in order, each once the one before has returned
-/// its response; responses are sent in order, too.
+/// A handler's result. A connection's requests are handled in order, each after the previous handler has
+/// returned, and responses are sent in the same order.
 pub enum Answer<T> {
     /// The response.
     Now(T),
     /// The ordered part is done (a batch is in its log's queue), so the connection's next request may begin.
     /// The response follows.
     Later(BoxFuture<'static, T>),
-    /// The client wants none (`acks=0`).
+    /// No response is sent (`acks=0`).
     None,
-    /// There can be none, for this reason: the connection is closed, so that the client asks again.
+    /// The connection is closed for this reason, so that the client retries.
     Disconnect(String),
     /// The handler has encoded it itself.
     Encoded(Reply),
@@ -136,11 +136,11 @@ impl Frame {
     }
 }
 
-/// An [`Answer`] made ready to be sent.
+/// An encoded [`Answer`].
 pub enum Reply {
     /// A frame.
     Now(Result<Frame, CodecError>),
-    /// A frame that is still waited for.
+    /// A frame that is not ready yet.
     Later(BoxFuture<'static, Result<Frame, CodecError>>),
     /// Nothing is sent.
     None,

@@ -1,4 +1,4 @@
-//! A listener answers Kafka's requests, in order, to well-behaved clients and others.
+//! Tests of a listener with well-behaved and misbehaving clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -175,7 +175,7 @@ async fn who_is_silent_or_one_too_many_is_disconnected() {
     let mut first = TcpStream::connect(served.address).await.unwrap();
     let mut second = TcpStream::connect(served.address).await.unwrap();
     let mut nothing = [0];
-    // Both see the end: the second at once, the first because it says nothing.
+    // Both are closed: the second at once for the connection limit, the first after the idle timeout.
     for stream in [&mut second, &mut first] {
         let read = tokio::time::timeout(Duration::from_secs(60), stream.read(&mut nothing)).await;
         assert_eq!(read.unwrap().unwrap(), 0);

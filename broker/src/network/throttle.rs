@@ -1,5 +1,5 @@
-//! Throttles a connection that is over a quota. As KIP-219 has it, the response says for how long, and the
-//! connection's next request waits until then.
+//! Throttles a connection that exceeds a quota. As in KIP-219, the response carries the throttle time, and
+//! the next request waits until it has passed.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! An accepted connection's bytes: directly on the socket, or through TLS. Only the plaintext variant gives
-//! access to the socket, so nothing can write past TLS.
+//! access to the socket, so nothing can bypass TLS.
 
 use std::io;
 use std::time::Duration;

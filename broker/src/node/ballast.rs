@@ -41,7 +41,8 @@ impl SharedBallast {
     fn release(&self, path: &Path, cause: &str) -> bool {
         let logs = match &*self.0.lock() {
             Directories::Closed(log_dirs) => {
-                // All that share the space are released, and so start saturated together.
+                // Release the ballast of every directory on that filesystem, so that they all start
+                // saturated.
                 return log_dirs.iter().filter(|directory| release_closed(directory, path, cause)).count()
                     > 0;
             }

@@ -36,10 +36,10 @@ pub enum InitialVotersError {
         directory.display()
     )]
     Unfounded {
-        /// Where the controller's log is to be.
+        /// The metadata directory.
         directory: PathBuf,
     },
-    /// A controller of Apache Kafka was here, and its log has to be imported.
+    /// The directory holds an Apache Kafka controller's log, which must be imported.
     #[error(
         "{} has the metadata log of an Apache Kafka controller, and a new quorum would know none of its topics. \
          `plimsoll server` imports the log of a quorum's only controller, if it is in metadata.log.dir. For a larger \
@@ -73,12 +73,12 @@ pub enum InitialVotersError {
     },
 }
 
-/// Where a controller keeps the quorum's files.
+/// The directory of the quorum's files.
 pub(crate) fn quorum_folder(config: &BrokerConfig) -> PathBuf {
     metadata_dir(config).join(QUORUM_DIRECTORY)
 }
 
-/// The parts of a node that its controller uses, and its broker too.
+/// The components that a node's controller shares with its broker.
 pub(super) struct Shared<'a> {
     pub(super) admission: &'a Arc<Admission>,
     pub(super) security: &'a Arc<NodeSecurity>,
@@ -86,7 +86,7 @@ pub(super) struct Shared<'a> {
     pub(super) ballast: &'a SharedBallast,
 }
 
-/// A controller that is served on its listeners.
+/// A running controller and its listeners.
 #[derive(Debug)]
 pub(super) struct RunningController {
     pub(super) controller: Arc<ControllerNode>,
@@ -129,7 +129,7 @@ impl RunningController {
                 other_controllers(&config.controller_quorum_bootstrap_servers, own, &addresses).await;
         }
         let is_alone = options.bootstrap_servers.is_empty() && voters.keys().all(|id| id.0 == config.node_id);
-        // An empty directory would be in the way of moving the real one back.
+        // Fail before creating the directory: an empty one would be in the way of moving the real one back.
         if let Some(evidence) = options.prior_state.as_ref().filter(|_| is_alone && !folder.exists()) {
             return Err(quorum::StartError::Lost(format!(
                 "{} holds no metadata although {evidence}",
@@ -164,11 +164,11 @@ impl RunningController {
         });
         let stop = CancellationToken::new();
         let connections = TaskTracker::new();
-        // In a log directory, the broker does that.
+        // The broker already restores `meta.properties` in its log directories.
         if let Some(found) = found.filter(|_| !(node.is_broker && log_dirs(config).contains(&directory))) {
             connections.spawn(stop.clone().run_until_cancelled_owned(keep_identity(directory, found)));
         }
-        // On a combined node the broker does that, for all listeners.
+        // On a combined node, the broker reloads the security settings of all listeners.
         if !node.is_broker {
             let controller = Arc::clone(&controller);
             let follow = Arc::clone(security).follow(move || controller.levels());
@@ -180,12 +180,12 @@ impl RunningController {
         Ok(Self { controller, addresses, stop, connections })
     }
 
-    /// Each listener by name, with where it really listens.
+    /// Each listener's name and bound address.
     pub(super) fn addresses(&self) -> &[(String, SocketAddr)] {
         &self.addresses
     }
 
-    /// Answers what has begun, and leaves the quorum.
+    /// Finishes in-flight requests, and stops the controller.
     pub(super) async fn stop(self) {
         self.stop.cancel();
         self.connections.close();
@@ -239,7 +239,7 @@ fn rebuild_identity(config: &BrokerConfig, cluster_id: &str) -> Option<MetaPrope
     Some(identity)
 }
 
-/// Writes the directory's identity again when someone deletes it: the next start needs it.
+/// Rewrites `meta.properties` if it is deleted, because the next start needs it.
 async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
     const INTERVAL: Duration = Duration::from_secs(1);
     loop {
@@ -255,7 +255,7 @@ async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
     }
 }
 
-/// Collects the evidence against bootstrapping a quorum, and the operator's permission to do so nevertheless.
+/// Collects the evidence of an earlier quorum, which forbids bootstrapping unless the operator has forced it.
 fn start_options(config: &BrokerConfig) -> Result<StartOptions, InitialVotersError> {
     let own = quorum_folder(config);
     let mut options = StartOptions::default();

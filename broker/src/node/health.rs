@@ -29,7 +29,8 @@ pub(super) fn has_leader(running: &RunningController) -> Health {
     })
 }
 
-/// What a broker knows of conflicting processes, of the active controller's problems, and of its coordinators.
+/// The problems that a broker reports: conflicting processes, and those of the active controller and its own
+/// coordinators.
 pub(super) fn problems(broker: &RunningBroker) -> Problems {
     let identity = broker.lifecycle.identity();
     let coordinators = Arc::clone(&broker.coordinators);

@@ -1,4 +1,4 @@
-//! Tells a new log directory from one whose disk is not mounted or was replaced.
+//! Distinguishes a new log directory from one whose disk is not mounted or was replaced.
 //!
 //! Both are empty. Formatting the second automatically would restart its partitions at offset 0, and put
 //! acknowledged records below the mount point. So each directory lists the node's other directories.
@@ -33,7 +33,7 @@ pub(super) fn check(log_dirs: &[PathBuf], all: &[PathBuf], cluster_id: &str) -> 
     Err(ConfigError::new("log.dirs", &lost.to_string_lossy(), advice))
 }
 
-/// Lists the directories in each of them. A full or failed one goes without the list.
+/// Writes the list of the other directories into each one. A failed write is only logged.
 pub(super) fn record(all: &[PathBuf]) {
     for directory in all.iter().filter(|_| all.len() > 1) {
         let others = all.iter().filter(|other| *other != directory);

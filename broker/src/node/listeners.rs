@@ -13,7 +13,7 @@ use crate::api::broker::Broker;
 use crate::config::{BrokerConfig, Endpoint, Levels, NodeConfig, host_limits};
 use crate::network::{ConnectionLimits, Listener, NodeSecurity, Server};
 
-/// The delay before an address is tried again that could not be bound.
+/// The delay before retrying a failed bind.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Listeners {

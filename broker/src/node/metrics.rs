@@ -39,7 +39,7 @@ impl ServedMetrics {
             Self { endpoints, is_served: address.is_some(), tasks, stop: stop.clone().drop_guard() };
         metrics.add(ProcessCollector::new(config, &metrics.endpoints));
         if let Some(address) = address {
-            // As in `listeners`, no host stands for all interfaces.
+            // As in `listeners`, an empty host means all interfaces.
             let any_host = if address.starts_with(':') { "0.0.0.0" } else { "" };
             let listener = SocketOptions::default().bind(&format!("{any_host}{address}")).await;
             let (listener, _) =
@@ -99,13 +99,14 @@ impl ServedMetrics {
         move || endpoints.upgrade().map(|endpoints| Vec::from_iter(endpoints.problems())).unwrap_or_default()
     }
 
-    /// Sets the step of start-up that the probes give as their reason.
+    /// Sets the start-up step that failing probes report.
     pub(super) fn starting(&self, step: &'static str) {
         self.endpoints.starting(step);
     }
 
     pub(super) fn started(&self, controller: Option<&RunningController>, broker: Option<&RunningBroker>) {
-        // A broker serves its partitions without a quorum, so only a node without one needs a leader to be ready.
+        // A broker can serve its partitions without a quorum, so only a controller-only node needs a leader
+        // to be ready.
         let readiness = controller.filter(|_| broker.is_none()).map(health::has_leader);
         self.endpoints.set_checks(health::probe(controller, broker), readiness);
     }

@@ -1,4 +1,4 @@
-//! One node: starts the parts that its roles need, in order, and stops them the other way round.
+//! Starts the components that a node's roles need, and stops them in reverse order.
 
 mod ballast;
 mod controller;
@@ -66,7 +66,7 @@ pub enum StartError {
          it from a backup, or rewrite it with version=1, this node.id and the cluster's existing cluster.id"
     )]
     MetaProperties(#[from] MetaPropertiesError),
-    /// No directory says which cluster this is.
+    /// No directory has a `meta.properties`.
     #[error(
         "no log directory is formatted: none has a meta.properties. If this node ran before, check log.dirs and \
          that its disks are mounted. For a new node, a replaced disk or a lost meta.properties, run `plimsoll \
@@ -77,7 +77,7 @@ pub enum StartError {
     /// The log directories cannot be used.
     #[error(transparent)]
     Storage(#[from] storage::StartError),
-    /// The controller's log has no place.
+    /// The quorum's directory cannot be created, or Kafka's log cannot be imported into it.
     #[error("cannot prepare {}: {source}", folder.display())]
     Folder {
         /// The directory.
@@ -167,10 +167,11 @@ impl Node {
         let mut addresses = controller.as_ref().map_or_else(Vec::new, |running| running.addresses().to_vec());
         let mut broker = None;
         if node.is_broker {
-            // A node's own controller is found even where its port was free to choose.
+            // Add the node's own controller by its bound address, because its configured port may be 0.
             let is_plaintext = security.to_controllers().protocol() == SecurityProtocol::Plaintext;
             let own = addresses.iter().filter_map(|(name, address)| {
-                // Certificates and Kerberos principals have the advertised name, and other listeners may differ.
+                // With TLS or SASL, use the advertised name, which certificates and Kerberos principals
+                // contain. Only the first listener qualifies, because the others may have other settings.
                 let named = || wire::address::join(&advertised_address(&node, name).0, address.port());
                 let is_first = config
                     .controller_listener_names
@@ -204,7 +205,7 @@ impl Node {
         &self.cluster_id
     }
 
-    /// Each listener by name, with where it really listens: those for clients first.
+    /// Each listener's name and bound address, with the broker's listeners first.
     #[must_use]
     pub fn addresses(&self) -> &[(String, SocketAddr)] {
         &self.addresses
@@ -351,7 +352,7 @@ impl RunningBroker {
         metrics.starting("waiting for the controller to unfence the broker");
         let server =
             Arc::new(Server { metrics: metrics.add_broker(&broker, &admission), admission, service: broker });
-        // Clients that come earlier would be told of no leaders.
+        // Accept clients only once the broker is unfenced. Earlier ones would get metadata without leaders.
         let mut broker_status = running.lifecycle.broker_status();
         let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
         server.service.await_acls().await;
@@ -362,19 +363,20 @@ impl RunningBroker {
         Ok((addresses, running))
     }
 
-    /// Hands leadership over, answers what has begun, and closes the logs.
+    /// Hands over leadership, finishes in-flight requests, and closes the logs.
     async fn stop(self) {
         let max_wait = if self.hands_over { HANDOVER_MAX } else { Duration::ZERO };
         let epoch = self.lifecycle.broker_status().borrow().epoch;
         self.lifecycle.stop(max_wait).await;
         self.stop.cancel();
         self.shares.stop().await;
-        // Members that wait for their group are sent to its next coordinator.
+        // This completes pending group requests with NOT_COORDINATOR, so that their connections can drain.
         self.coordinators.stop().await;
         self.connections.close();
         self.connections.wait().await;
         self.replicas.stop().await;
-        // Once the process has ended, nobody has deleted files any more.
+        // Deleted files survive only through this process's open descriptors, so restore them before it
+        // exits.
         if self.logs.directories().iter().any(|directory| directory.has_lost_files()) {
             self.logs.restore().await;
         }
@@ -401,14 +403,14 @@ fn cluster_id(config: &BrokerConfig) -> Result<Option<String>, MetaPropertiesErr
         match MetaProperties::read(&directory) {
             Ok(Some(identity)) => cluster_id = cluster_id.or(Some(identity.cluster_id)),
             Ok(None) => tracing::warn!(path = %directory.display(), "directory has no meta.properties"),
-            // If another directory is readable, the storage decides what becomes of this one.
+            // If another directory is readable, the log manager decides how to handle this one.
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
     first_error.filter(|_| cluster_id.is_none()).map_or(Ok(cluster_id), Err)
 }
 
-/// Where clients are told to connect: what is configured, else where the listener is bound.
+/// A listener's advertised endpoint. A configured port of 0 is replaced by the bound one.
 fn advertised(node: &NodeConfig, listener: &Listener) -> AdvertisedListener {
     let (host, port) = advertised_address(node, listener.name());
     let port = if port == 0 { listener.address().port() } else { port };
@@ -420,7 +422,7 @@ fn advertised(node: &NodeConfig, listener: &Listener) -> AdvertisedListener {
     }
 }
 
-/// Where others are told to connect; the port is 0 where a free one will be taken.
+/// A listener's advertised host and port. The port is 0 if the kernel is to choose it.
 pub(crate) fn advertised_address(node: &NodeConfig, listener: &str) -> (String, u16) {
     let endpoints = [&node.advertised, &node.listeners, &node.controller_listeners];
     let endpoint = endpoints.into_iter().flatten().find(|endpoint| endpoint.listener == listener);

@@ -9,7 +9,7 @@ use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, Properties, l
 use crate::network::{Limits, SocketOptions};
 use crate::replica::{FetcherConfig, ReplicaConfig};
 
-/// A topic's settings where it has none of its own.
+/// The broker's defaults for topic configs.
 pub(super) fn log_defaults(config: &BrokerConfig, levels: &Levels) -> Result<LogConfig, ConfigError> {
     let mut defaults = LogConfig {
         producer_id_expiration_ms: i64::from(config.producer_id_expiration_ms),
@@ -54,7 +54,7 @@ pub(super) fn ballast_bytes_per_log(properties: &Properties) -> u64 {
     if properties.contains_key("log.dir.ballast.bytes") { 0 } else { 10 * 1024 }
 }
 
-/// `num.io.threads` if it is set at any level. Its default stands for a size that fits the machine.
+/// `num.io.threads`, if it is set at any level. Otherwise the pool is sized for the machine.
 pub(super) fn io_threads(config: &BrokerConfig, levels: &Levels) -> Option<usize> {
     let levels = [&levels.file, &levels.cluster, &levels.broker];
     let is_set = levels.iter().any(|level| level.contains_key("num.io.threads"));

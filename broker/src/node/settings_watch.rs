@@ -1,4 +1,4 @@
-//! Settings that the log directories have to know of while the broker runs.
+//! Applies dynamic configs to the running broker.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -9,13 +9,13 @@ use wire::ids::Offset;
 use crate::api::broker::Broker;
 use crate::config::is_cordoned;
 
-/// A hold can end by itself.
+/// Settings are also applied periodically, because a hold can expire without a metadata change.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Tells the log directories what is set for them, now and whenever it changes.
+/// Applies the dynamic configs now, and whenever they change.
 pub(super) async fn follow(broker: Arc<Broker>) {
     let mut metadata = broker.metadata.clone();
-    // Before the metadata is whole, nobody knows what is cordoned.
+    // Wait for the metadata to catch up, because it says which directories are cordoned.
     if metadata.wait_for(|known| known.offset > Offset(0) && known.offset >= known.committed).await.is_err() {
         return;
     }
@@ -33,7 +33,8 @@ pub(super) async fn follow(broker: Arc<Broker>) {
                 broker.logs.set_compaction_memory(super::settings::compaction_memory_bytes(&config));
                 let rate = u64::try_from(config.log_scrub_bytes_per_second).unwrap_or_default();
                 broker.logs.configure_scrubber(rate, super::settings::duration(config.log_scrub_interval_ms));
-                // Changes at several levels can add up to a wrong order, although each one was checked.
+                // Changes at several levels can put the disk watermarks out of order, although each change
+                // was validated.
                 let order = config.pressure.check();
                 if let Err(error) = &order
                     && last_order != order

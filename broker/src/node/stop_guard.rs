@@ -1,4 +1,4 @@
-//! Keeps a node that was asked to stop until others can do without it.
+//! Delays a shutdown that would take partitions below `min.insync.replicas`.
 
 use std::time::{Duration, Instant};
 
@@ -10,8 +10,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const NAMED: usize = 5;
 
 impl Node {
-    /// Returns as soon as stopping takes no partition below `min.insync.replicas` that could be spared that,
-    /// at the latest after `controlled.shutdown.wait.ms`.
+    /// Waits, for at most `controlled.shutdown.wait.ms`, while stopping would take a partition below
+    /// `min.insync.replicas` and another of its replicas can still catch up.
     pub async fn until_safe_to_stop(&self) {
         let Some(broker) = &self.broker else { return };
         let since = Instant::now();

@@ -1,4 +1,4 @@
-//! Which partitions need this broker to stay for now.
+//! Finds the partitions for which a controlled shutdown of this broker should wait.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use super::manager::ReplicaManager;
 use super::saturation::is_withdrawn;
 
 impl ReplicaManager {
-    /// The partitions that would have fewer than `min.insync.replicas` in sync without this broker, and more
-    /// once replicas have come that are on their way. A replica whose broker is fenced is not waited for.
+    /// The partitions that would fall below `min.insync.replicas` without this broker, and that have a
+    /// replica which can still join the ISR. Replicas that are fenced or withdrawn do not count.
     #[must_use]
     pub fn dependents(&self) -> Vec<TopicPartition> {
         let me = self.node_id();

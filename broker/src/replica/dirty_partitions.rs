@@ -13,33 +13,33 @@ pub(crate) struct DirtyPartitions {
     notify: Notify,
 }
 
-/// A follower's interest in one partition.
+/// A follower session's subscription to one partition.
 #[derive(Debug)]
 pub(crate) struct Subscription {
     dirty_partitions: Arc<DirtyPartitions>,
-    /// The follower's own number for the partition.
+    /// The partition's slot in the session.
     place: u64,
-    /// It waits among the changed ones already.
+    /// Whether the subscription is already in `changed`.
     is_told: AtomicBool,
 }
 
 /// Whether a change completes a waiting fetch or is sent with the next records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WakePolicy {
-    /// There are records for it, or another leader.
+    /// New records were appended, or the role changed.
     Now,
-    /// Only the high watermark has moved, or who is in sync.
+    /// Only the high watermark, the log start offset or the ISR changed.
     Later,
 }
 
 impl DirtyPartitions {
-    /// An interest in the partition that the follower calls `place`.
+    /// Creates a subscription for the partition in the session's `slot`.
     pub(crate) fn subscription(self: &Arc<Self>, place: u64) -> Arc<Subscription> {
         Arc::new(Subscription { dirty_partitions: Arc::clone(self), place, is_told: AtomicBool::new(false) })
     }
 
-    /// The partitions that have changed since the last call. Look at them after this call, not before, or a
-    /// change can be missed.
+    /// Takes the slots of the partitions that changed since the last call. Read the partitions after this
+    /// call, not before, or a change can be missed.
     pub(crate) fn take(&self) -> Vec<u64> {
         let changed = std::mem::take(&mut *self.changed());
         let place = |subscription: Arc<Subscription>| {
@@ -49,7 +49,7 @@ impl DirtyPartitions {
         changed.into_iter().map(place).collect()
     }
 
-    /// Waits for something urgent.
+    /// Waits for a change marked with [`WakePolicy::Now`].
     pub(crate) async fn notified(&self) {
         self.notify.notified().await;
     }
@@ -76,7 +76,7 @@ impl Subscribers {
         self.lock().retain(|other| !Arc::ptr_eq(other, subscription));
     }
 
-    /// Tells them that the partition has changed. The change is made before this call.
+    /// Marks the partition as changed in each session. Call this after making the change.
     pub(super) fn tell(&self, urgency: WakePolicy) {
         for subscription in &*self.lock() {
             if !subscription.is_told.swap(true, Ordering::SeqCst) {

@@ -1,48 +1,48 @@
-//! Why a replica did not do what was asked, and what Kafka calls that.
+//! Replica errors and their Kafka error codes.
 
 use kafka_protocol::ResponseError;
 use storage::{DirectoryUnavailable, PartitionError, State};
 use wire::ids::BrokerId;
 
-/// Why a replica did not do what was asked.
+/// The reason why an operation on a replica failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicaError {
-    /// This broker has no such partition: the client asks for new metadata.
+    /// This broker has no such partition. The client should refresh its metadata.
     #[error("this broker does not have the partition")]
     UnknownPartition,
-    /// No topic has this id: the client asks for new metadata.
+    /// No topic has this id. The client should refresh its metadata.
     #[error("no topic has this id")]
     UnknownTopicId,
-    /// Another broker leads, or none: the client asks for new metadata.
+    /// This replica is not the leader. The client should refresh its metadata.
     #[error("this broker does not lead the partition")]
     NotLeader,
-    /// The asker's metadata is old.
+    /// The request's leader epoch is older than the replica's.
     #[error("the partition has a newer leader epoch")]
     FencedEpoch,
-    /// The asker knows of a newer epoch than this broker: it tries again.
+    /// The request's leader epoch is newer than the replica's. The client should retry.
     #[error("the leader epoch is not known here yet")]
     UnknownEpoch,
     /// `acks=all` needs more replicas in sync; nothing was appended.
     #[error("{in_sync} replicas are in sync, but min.insync.replicas is {needed}")]
     TooFewInSync {
-        /// In sync now.
+        /// The number of in-sync replicas.
         in_sync: usize,
         /// `min.insync.replicas`.
         needed: usize,
     },
-    /// Appended, but not all in-sync replicas had it in time.
+    /// The records were appended, but not committed before the timeout.
     #[error("timed out waiting for the in-sync replicas")]
     NotCommitted,
     /// The replica's directory is full or offline.
     #[error(transparent)]
     Directory(#[from] DirectoryUnavailable),
-    /// The log has refused, or its directory.
+    /// The log or its directory returned an error.
     #[error(transparent)]
     Log(#[from] PartitionError),
 }
 
 impl ReplicaError {
-    /// Kafka's code.
+    /// The Kafka error code.
     #[must_use]
     pub fn response_error(&self) -> ResponseError {
         match self {

@@ -16,20 +16,20 @@ pub(super) type Key = (Uuid, i32);
 /// The epoch of a request that begins a session.
 const INITIAL_EPOCH: i32 = 0;
 
-/// The session as this end has it.
+/// The follower's state of a fetch session.
 #[derive(Debug, Default)]
 pub(super) struct FetchSession {
     id: i32,
     epoch: i32,
-    /// The partitions that the leader knows of.
+    /// The partitions in the leader's copy of the session.
     told: HashMap<Key, TopicName>,
-    /// Those that the next request names, with what it says.
+    /// The partitions that the next request adds or updates.
     changed: HashMap<Key, (TopicName, FetchPartition)>,
     forgotten: Vec<(Key, TopicName)>,
 }
 
 impl FetchSession {
-    /// Whether the next request names every partition, as the leader knows of none.
+    /// Whether the next request is a full fetch.
     pub(super) fn is_new(&self) -> bool {
         self.epoch == INITIAL_EPOCH
     }
@@ -44,17 +44,17 @@ impl FetchSession {
         self.told.contains_key(&key)
     }
 
-    /// Begins again: what the leader knows is uncertain. The next request ends the last session there.
+    /// Resets the session when the leader's copy is uncertain. The next request closes the old one.
     pub(super) fn restart(&mut self) {
         *self = Self { id: self.id, ..Self::default() };
     }
 
-    /// Wants a partition, or wants it from elsewhere.
+    /// Adds a partition, or updates its fetch position.
     pub(super) fn want(&mut self, topic: &TopicName, id: Uuid, wanted: FetchPartition) {
         self.changed.insert((id, wanted.partition), (topic.clone(), wanted));
     }
 
-    /// Wants a partition no longer.
+    /// Removes a partition from the session.
     pub(super) fn forget(&mut self, key: Key) {
         self.changed.remove(&key);
         if let Some(topic) = self.told.remove(&key) {
@@ -62,7 +62,7 @@ impl FetchSession {
         }
     }
 
-    /// Puts what is to be said into a request.
+    /// Moves the pending changes into a request.
     pub(super) fn fill(&mut self, request: FetchRequest) -> FetchRequest {
         let name = |topic: &TopicName| KafkaTopicName(StrBytes::from_string(topic.as_str().to_owned()));
         let mut topics: HashMap<Uuid, FetchTopic> = HashMap::new();
@@ -74,7 +74,7 @@ impl FetchSession {
             self.told.insert((id, index), topic);
         }
         let mut forgotten: HashMap<Uuid, ForgottenTopic> = HashMap::new();
-        // One that was wanted again meanwhile is named above.
+        // Skip partitions that were added again after they were forgotten.
         for ((id, index), topic) in self.forgotten.drain(..).filter(|(key, _)| !self.told.contains_key(key)) {
             let named = match forgotten.entry(id) {
                 Entry::Occupied(named) => named.into_mut(),
@@ -91,8 +91,8 @@ impl FetchSession {
             .with_forgotten_topics_data(forgotten.into_values().collect())
     }
 
-    /// Takes in the id that a response has. A leader that has no room for a session answers 0, and is told
-    /// everything each time.
+    /// Advances the session after a response. A leader whose cache is full returns id 0, and the next fetch
+    /// is a full one again.
     pub(super) fn answered(&mut self, id: i32) {
         match id {
             0 => self.restart(),

@@ -1,4 +1,4 @@
-//! A partition that is copied from its leader.
+//! A follower's fetch state for one partition.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,17 +20,17 @@ use crate::network::Backoff;
 /// The interval at which a throttled partition checks its quota again.
 const RATE_CHECK: Duration = Duration::from_secs(1);
 
-/// Where a log begins and ends, and the epoch of its last record.
+/// The log start offset, the log end offset and the latest epoch.
 type Position = (Offset, Offset, LeaderEpoch);
 
-/// A replica that follows.
+/// The fetch state of a follower replica.
 #[derive(Debug)]
 pub(super) struct PartitionFetchState {
     pub(super) partition: Arc<Partition>,
     following: Following,
     /// The position in the last fetch request.
     named: Option<Position>,
-    /// It does not have all that is committed.
+    /// Whether the log ends below the leader's high watermark.
     lags: bool,
     /// The log end offset when the leader last responded that the next records are only remote.
     remote_from: Option<Offset>,
@@ -38,7 +38,7 @@ pub(super) struct PartitionFetchState {
 }
 
 impl PartitionFetchState {
-    /// `None` where the replica does not follow that leader.
+    /// Returns `None` if the replica does not follow `leader`.
     pub(super) fn begin(partition: Arc<Partition>, leader: BrokerId, backoff: Backoff) -> Option<Self> {
         let following = partition.following().filter(|following| following.leader == leader)?;
         Some(Self { partition, following, named: None, lags: true, remote_from: None, backoff })
@@ -58,21 +58,21 @@ impl PartitionFetchState {
         (log.start_offset(), log.end_offset(), log.latest_epoch().unwrap_or(LeaderEpoch::NONE))
     }
 
-    /// Whether the leader was last asked for something else than what comes next now.
+    /// Whether the log's position has changed since the last fetch request.
     pub(super) fn has_moved(&self) -> bool {
         self.named != Some(self.position())
     }
 
-    /// Until when the partition has to wait, where copying it is held back. One that has caught up never
-    /// waits: its producers would.
+    /// The end of the partition's throttle delay, if any. A replica that has caught up is never throttled,
+    /// because that would delay producers.
     pub(super) fn throttled_until(&self, throttle: &Throttle, now: Instant) -> Option<Instant> {
         let is_throttled = self.lags && self.partition.throttled().as_follower();
-        // The rate may change meanwhile.
+        // Check again soon, because the quota may change.
         let until = throttle.closed_until(now).map(|until| until.min(now + RATE_CHECK));
         until.filter(|_| is_throttled)
     }
 
-    /// The next fetch of this partition.
+    /// Builds the partition's entry in the next fetch request.
     pub(super) fn wanted(&mut self, bytes_max: i32) -> FetchPartition {
         let position @ (start, end, epoch) = self.position();
         self.named = Some(position);
@@ -85,7 +85,7 @@ impl PartitionFetchState {
             .with_partition_max_bytes(bytes_max)
     }
 
-    /// Says whether the partition can be fetched on at once.
+    /// Applies the leader's response. Returns whether the partition can be fetched again without a backoff.
     pub(super) async fn take(
         &mut self,
         answer: PartitionData,

@@ -36,11 +36,11 @@ pub struct FetcherConfig {
     pub backoff: Duration,
 }
 
-/// A leader that takes this much longer than the wait it was granted is taken for lost.
+/// The time allowed for a response on top of the request's `max_wait_ms`.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The fetch wait while partitions are being added, which bounds the delay of a new one.
 const BUSY_WAIT: Duration = Duration::from_millis(20);
-/// Partitions come and go together: after one, others are expected for so long.
+/// Partitions are added in bursts, so [`BUSY_WAIT`] applies for this long after each one.
 const BUSY: Duration = Duration::from_secs(1);
 /// The interval at which partitions that no longer follow this leader are removed.
 const SWEEP: Duration = Duration::from_secs(1);
@@ -90,7 +90,7 @@ pub(super) struct Fetcher {
     throttles: Arc<Throttles>,
     added: mpsc::UnboundedReceiver<Arc<Partition>>,
     fetch_states: HashMap<Key, PartitionFetchState>,
-    /// The partitions that are left alone until then, after an error.
+    /// The partitions that are backing off or throttled, with the time at which each resumes.
     delayed: BTreeSet<(Instant, Key)>,
     session: FetchSession,
     busy_until: Instant,
@@ -200,7 +200,7 @@ impl Fetcher {
         }
     }
 
-    /// One request and what it brings.
+    /// Sends one fetch and applies its response.
     async fn round(&mut self) -> Result<(), FetchError> {
         while let Ok(partition) = self.added.try_recv() {
             self.add(partition);
@@ -232,8 +232,8 @@ impl Fetcher {
         let wait = if is_busy { BUSY_WAIT } else { self.config.wait_max };
         let wait = resume_at.map_or(wait, |until| wait.min(until.saturating_duration_since(now)));
         let request = self.request(wait);
-        // The leader may hold its response back for long. A partition that is new here cannot wait for that,
-        // as its producers wait for this replica: it gets a new connection, and so a new request, at once.
+        // The leader may hold the fetch for all of `max_wait_ms`. A newly added partition cannot wait that
+        // long, because its producers wait for this replica. Abandon the connection, and send a new fetch.
         let response = tokio::select! {
             biased;
             answer = tokio::time::timeout(wait + RESPONSE_TIMEOUT, client.call(request)) => {
@@ -263,7 +263,7 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Every partition has failed: waits until one may be tried again.
+    /// Waits until a delayed partition is due or a new one is added.
     async fn rest(&mut self, resume_at: Option<Instant>) -> Result<(), FetchError> {
         let until = resume_at.unwrap_or_else(|| Instant::now() + self.config.backoff);
         if let Ok(Some(partition)) = tokio::time::timeout_at(until, self.added.recv()).await {

@@ -34,7 +34,7 @@ impl Fetchers {
         self.count.send_if_modified(|current| std::mem::replace(current, count) != count);
     }
 
-    /// Copies `partition` from its leader for as long as it follows that one.
+    /// Replicates `partition` from its current leader until that leader changes.
     pub(super) fn follow(&self, partition: &Arc<Partition>, spawn: impl FnOnce(BoxFuture<'static, ()>)) {
         let Some(Following { leader, .. }) = partition.following() else { return };
         let mut leaders = self.leaders.lock();
@@ -43,7 +43,7 @@ impl Fetchers {
             spawn(distribute(self.context.clone(), leader, self.count.subscribe(), partitions).boxed());
             added
         });
-        // The receiver ends only with the manager.
+        // Sending fails only when the manager has stopped.
         let _ = added.send(Arc::clone(partition));
     }
 }

@@ -1,15 +1,15 @@
-//! The in-sync replicas of a partition, and the one change to them that may be under way.
+//! A partition's ISR, and the single change to it that may be in flight.
 
 use tokio::time::Instant;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
-/// An ISR that the leader asks the controller for (AlterPartition).
+/// An ISR that the leader proposes to the controller (AlterPartition).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IsrChange {
-    /// The replicas wanted in sync, each with the epoch that it fetched in: one that has restarted since may
-    /// have lost records, and the controller refuses it (KIP-903).
+    /// The proposed members, each with the broker epoch of its last fetch. The controller rejects a replica
+    /// that has restarted since, because it may have lost records (KIP-903).
     pub(crate) isr: Vec<(BrokerId, BrokerEpoch)>,
-    /// The asking leader's epoch.
+    /// The proposing leader's epoch.
     pub(crate) leader_epoch: LeaderEpoch,
     /// The partition epoch that the change builds on.
     pub(crate) partition_epoch: i32,
@@ -21,7 +21,7 @@ pub(super) struct Isr {
     committed: Vec<BrokerId>,
     partition_epoch: i32,
     proposed: Option<Vec<BrokerId>>,
-    /// No proposal before this time, as the last one was refused.
+    /// The end of the backoff after a rejected proposal.
     quiet_until: Option<Instant>,
 }
 
@@ -34,12 +34,12 @@ impl Isr {
         &self.committed
     }
 
-    /// Whether `replica` is in the ISR as the controller has it now, whatever becomes of the proposal.
+    /// Whether `replica` is in the committed or the proposed ISR, Kafka's maximal ISR.
     pub(super) fn may_hold(&self, replica: BrokerId) -> bool {
         self.committed.contains(&replica) || self.proposed.as_ref().is_some_and(|isr| isr.contains(&replica))
     }
 
-    /// Takes what the controller has committed, unless it is older than what is known.
+    /// Adopts an ISR that the controller has committed, unless its partition epoch is stale.
     pub(super) fn commit(&mut self, isr: Vec<BrokerId>, partition_epoch: i32) {
         if partition_epoch > self.partition_epoch {
             *self = Self::new(isr, partition_epoch);
@@ -54,7 +54,7 @@ impl Isr {
         }
     }
 
-    /// Proposes a change, unless one is under way or was just refused.
+    /// Proposes a change, unless one is in flight or the backoff after a rejection has not ended.
     pub(super) fn propose(
         &mut self,
         leader_epoch: LeaderEpoch,

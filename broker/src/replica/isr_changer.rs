@@ -1,4 +1,4 @@
-//! Asks the controller for changed ISRs (AlterPartition), all that have come up in one request.
+//! Sends proposed ISR changes to the controller in batched AlterPartition requests.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub(crate) struct Proposal {
     pub(crate) change: IsrChange,
 }
 
-/// Runs until no partition is left that could propose.
+/// Runs until every sender of proposals is dropped.
 pub(super) async fn run(
     me: BrokerId,
     controllers: Arc<Controllers>,
@@ -50,8 +50,8 @@ pub(super) async fn run(
                     );
                 }
             }
-            // It may have been done all the same: who has joined must hold what is committed, so the leader
-            // continues as if until it knows.
+            // The controller may have committed the change anyway. The proposal stays in flight, so the high
+            // watermark keeps waiting for a replica that it adds.
             Err(error) => {
                 tracing::debug!(%error, partitions = batch.len(), "AlterPartition failed; retrying");
                 backoff.wait().await;
@@ -99,7 +99,7 @@ async fn ask(
     Ok(responses.collect())
 }
 
-/// A proposal as AlterPartition carries it.
+/// Converts a proposal to its AlterPartition entry.
 pub(super) fn partition_data(index: i32, change: &IsrChange) -> PartitionData {
     let member = |(replica, epoch): &(BrokerId, wire::ids::BrokerEpoch)| {
         BrokerState::default().with_broker_id(replica.0.into()).with_broker_epoch(epoch.0)
@@ -131,8 +131,8 @@ pub(super) fn response_event(change: &IsrChange, response: Option<&Answer>, now:
             let isr = response.isr.iter().map(|replica| BrokerId(replica.0)).collect();
             Some(Event::IsrChanged { isr, partition_epoch: response.partition_epoch })
         }
-        // The partition has changed since, maybe by this very proposal, whose response was lost: the metadata
-        // will tell.
+        // The partition has changed, possibly through this proposal if an earlier response was lost. The next
+        // metadata update settles it.
         Some((_, Some(InvalidUpdateVersion | FencedLeaderEpoch | NewLeaderElected))) => None,
         _ => Some(Event::IsrRefused { partition_epoch: change.partition_epoch, now }),
     }

@@ -16,12 +16,12 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const EARLIEST: i64 = -2;
 const EARLIEST_LOCAL: i64 = -4;
 
-/// One partition on its leader. Each request gives `None` if it fails.
+/// Queries one partition on its leader. Each method returns `None` if its request fails.
 #[derive(Debug)]
 pub(super) struct LeaderOffsets {
     pub(super) client: Arc<Client>,
     pub(super) partition: TopicPartition,
-    /// The epoch that the follower knows.
+    /// The follower's current leader epoch.
     pub(super) epoch: LeaderEpoch,
 }
 

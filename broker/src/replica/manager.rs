@@ -1,4 +1,4 @@
-//! Makes the replicas on this broker what the newest metadata says, as far as their directories let it.
+//! Reconciles this broker's replicas with the metadata and with the state of their log directories.
 
 mod damage;
 mod disposition;
@@ -42,9 +42,9 @@ use crate::lifecycle::{Lifecycle, Metadata};
 pub struct ReplicaConfig {
     /// `node.id`.
     pub node_id: BrokerId,
-    /// A topic's settings where it has none of its own.
+    /// The defaults for topic configs.
     pub log_defaults: LogConfig,
-    /// `min.insync.replicas`, where a topic has none of its own.
+    /// The default `min.insync.replicas`.
     pub min_isr: usize,
     /// Consumers are sent to a replica in their own rack: `replica.selector.class` names Kafka's
     /// `RackAwareReplicaSelector` (KIP-392).
@@ -64,7 +64,7 @@ pub struct ReplicaManager {
     partitions: RwLock<HashMap<TopicName, HashMap<i32, Arc<Partition>>>>,
     /// The partitions being reconciled, and whether each needs another pass.
     reconciling: Mutex<HashMap<TopicPartition, bool>>,
-    /// Those whose task has not started. Each is in it at most once.
+    /// The partitions whose reconciliation has not started. Each is queued at most once.
     to_reconcile: mpsc::UnboundedSender<TopicPartition>,
     reconciled: watch::Sender<usize>,
     proposals: mpsc::UnboundedSender<Proposal>,
@@ -146,7 +146,7 @@ impl ReplicaManager {
         self.fetchers.set_count(count);
     }
 
-    /// This broker.
+    /// This broker's id.
     #[must_use]
     pub fn node_id(&self) -> BrokerId {
         self.config.node_id
@@ -164,10 +164,10 @@ impl ReplicaManager {
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(task));
     }
 
-    /// The replica of a partition, named by its topic's id or, where that is nil, by its topic's name.
+    /// Looks up a replica by topic id, or by topic name if the id is nil.
     ///
     /// # Errors
-    /// When this broker has none.
+    /// When this broker has no such replica.
     pub fn find(&self, topic: &str, topic_id: Uuid, partition: i32) -> Result<Arc<Partition>, ReplicaError> {
         let metadata = self.metadata.borrow();
         let topic = if topic_id.is_nil() {
@@ -175,8 +175,8 @@ impl ReplicaManager {
         } else {
             metadata.image.topic_by_id(TopicId(topic_id)).ok_or(ReplicaError::UnknownTopicId)?
         };
-        // A deleted topic of the same name may still have its replica here, and what it took now would go
-        // with it.
+        // Check the topic id: the replica of a deleted topic with the same name may still be here, and
+        // records appended to it would be deleted with it.
         let found = self.get(topic.name.as_str(), partition);
         let exists = topic.partitions.contains_key(&partition);
         let missing = if exists { ReplicaError::NotLeader } else { ReplicaError::UnknownPartition };
@@ -214,7 +214,7 @@ impl ReplicaManager {
         let mut metadata = self.metadata.clone();
         let mut directories = self.logs.watch_directories();
         let is_whole = |metadata: &Metadata| metadata.offset.0 > 0 && metadata.offset >= metadata.committed;
-        // Before the metadata is whole, a topic that is not in it yet would be taken for a stray.
+        // Wait for the metadata to catch up, or the logs of topics that it lacks would be treated as strays.
         if metadata.wait_for(is_whole).await.is_err() || reporter.report_start().await.is_none() {
             return;
         }
@@ -253,7 +253,8 @@ impl ReplicaManager {
         }
     }
 
-    /// A directory that hangs at start-up keeps only its own replicas waiting.
+    /// Reports readiness once all replicas are reconciled. The timeout keeps a hung directory from delaying
+    /// the replicas in other directories.
     async fn report_ready(self: Arc<Self>) {
         const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
         let mut reconciled = self.reconciled.subscribe();
@@ -262,7 +263,7 @@ impl ReplicaManager {
         self.ready.send_replace(true);
     }
 
-    /// Lets leaders notice followers that lag.
+    /// Periodically lets leaders remove lagging followers from the ISR.
     async fn tick(self: Arc<Self>) {
         let mut interval = tokio::time::interval(self.config.lag_max / 2);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -280,7 +281,7 @@ impl ReplicaManager {
         self.logs.directories().iter().any(|directory| directory.state == State::Saturated)
     }
 
-    /// Takes their roles from the replicas whose logs cannot be read, at once.
+    /// Immediately ends the role of each replica whose log is unreadable.
     fn impair(&self) {
         for partition in self.partitions() {
             if let Some(why) = partition.log().unreadable()
@@ -317,7 +318,7 @@ impl ReplicaManager {
         let _ = self.metadata.clone().wait_for(is_over).await;
     }
 
-    /// Where a broker is reached on the listener of that name.
+    /// The host and port of a broker's listener.
     #[must_use]
     pub fn endpoint(&self, broker: BrokerId, listener: &str) -> Option<(String, u16)> {
         let metadata = self.metadata.borrow();
@@ -325,7 +326,7 @@ impl ReplicaManager {
         Some((endpoint.host.clone(), endpoint.port))
     }
 
-    /// An in-sync replica in a consumer's rack, where the leader is in another.
+    /// The preferred read replica: an in-sync replica in the consumer's rack, if the leader is in another.
     #[must_use]
     pub fn nearer_replica(&self, partition: &Partition, rack: &str) -> Option<BrokerId> {
         if !self.config.rack_aware || rack.is_empty() {
@@ -342,7 +343,7 @@ impl ReplicaManager {
         partition.leading(|leader| leader.isr().iter().copied().find(is_near))?
     }
 
-    /// Whether `epoch` is that of the replica's registration, as far as either is known.
+    /// Whether `epoch` matches the broker's registration. True if either is unknown.
     pub(super) fn is_registered(&self, replica: BrokerId, epoch: BrokerEpoch) -> bool {
         epoch.0 < 0 || self.metadata.borrow().image.broker(replica).is_none_or(|broker| broker.epoch == epoch)
     }

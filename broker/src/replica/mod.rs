@@ -1,5 +1,5 @@
-//! The partitions on this broker: who leads, who follows, what is committed, and what becomes of them when a
-//! log directory fills.
+//! This broker's replicas: leadership, replication, the high watermark, and the handling of full log
+//! directories.
 
 mod dependents;
 mod directories;

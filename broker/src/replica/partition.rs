@@ -31,7 +31,7 @@ pub enum Acks {
     All(Instant),
 }
 
-/// The result of an append that has its place in the log.
+/// The pending result of a queued append.
 pub type Appending = BoxFuture<'static, Result<Appended, ReplicaError>>;
 
 /// A replica on this broker.
@@ -40,7 +40,7 @@ pub struct Partition {
     id: TopicIdPartition,
     me: BrokerId,
     log: PartitionLog,
-    /// The settings in effect, once they are the topic's.
+    /// The topic config last applied to the log.
     configured: Mutex<Option<LogConfig>>,
     role: Mutex<Role>,
     purgatory: Arc<Purgatory>,
@@ -53,8 +53,8 @@ pub struct Partition {
     pub(super) remote: RemotePart,
     /// Locked by the task that repairs the log.
     pub(super) repairing: Arc<tokio::sync::Mutex<()>>,
-    /// Held for reading while a leader's append is on its way: another role begins only when all have
-    /// arrived, so that nothing of an old epoch lands behind the records of a new one.
+    /// Read-locked while an append is in flight. A role change takes the write lock, so that no record of an
+    /// old epoch is written after those of a new one.
     appends: Arc<RwLock<()>>,
     proposals: mpsc::UnboundedSender<Proposal>,
 }
@@ -87,7 +87,7 @@ impl Partition {
         })
     }
 
-    /// The partition with its topic's identity.
+    /// The partition's name and topic id.
     #[must_use]
     pub fn id(&self) -> &TopicIdPartition {
         &self.id
@@ -117,7 +117,7 @@ impl Partition {
         matches!(&*self.role(), Role::Impaired(..))
     }
 
-    /// Notes that a follower has everything from `start` up to `from`.
+    /// Records a follower's fetch: its log starts at `start` and ends at `from`.
     pub fn fetched(
         self: &Arc<Self>,
         replica: BrokerId,
@@ -128,13 +128,13 @@ impl Partition {
         self.step(Event::Fetched { replica, broker_epoch, from, start, eligible, now: Instant::now() });
     }
 
-    /// Looks at what the leader knows; `None` where this replica does not lead.
+    /// Calls `read` with the leader state; `None` if this replica is not the leader.
     pub(crate) fn leading<T>(&self, look: impl FnOnce(&Leadership) -> T) -> Option<T> {
         self.role().leadership().map(look)
     }
 
-    /// Whether this replica knows of all that earlier leaders have committed: a new one learns it from its
-    /// followers.
+    /// Whether this replica leads and its high watermark has reached the start of its epoch. Until then, the
+    /// high watermark may be behind that of an earlier leader.
     pub(crate) fn knows_committed(&self) -> bool {
         self.leading(Leadership::knows_committed).unwrap_or_default()
     }
@@ -143,12 +143,12 @@ impl Partition {
         self.role.lock()
     }
 
-    /// Takes the role that the metadata gives. Says whether it is a new one.
+    /// Applies an assignment from the metadata. Returns whether the role changed.
     pub(crate) async fn assign(self: &Arc<Self>, assignment: Assignment) -> bool {
         let _arrived = self.appends.write().await;
         let begins = assignment.leader == Some(self.me)
             && self.leading(Leadership::epoch).is_none_or(|epoch| epoch < assignment.leader_epoch);
-        // Followers with other records of earlier epochs find by it where theirs part from these.
+        // Record the epoch's start offset so that followers can detect divergence.
         if begins && let Err(error) = self.log.begin_epoch(assignment.leader_epoch).await {
             tracing::info!(partition = %self.name(), %error, "cannot become leader of the partition");
             return false;
@@ -165,7 +165,7 @@ impl Partition {
         self.uses_reserve.store(is_allowed, Ordering::Relaxed);
     }
 
-    /// Has the log keep to new settings.
+    /// Applies the topic config to the log, if it has changed.
     pub(crate) async fn configure(&self, config: LogConfig) {
         let is_new = self.configured.lock().as_ref() != Some(&config);
         if is_new {
@@ -178,7 +178,7 @@ impl Partition {
         }
     }
 
-    /// Applies an event and what follows from it. Says whether the role has changed.
+    /// Applies an event to the role, and carries out its effects. Returns whether the role changed.
     pub(crate) fn step(self: &Arc<Self>, event: Event) -> bool {
         let is_append = matches!(event, Event::Appended { .. });
         let is_fetch = matches!(event, Event::Fetched { .. } | Event::Ticked { .. });
@@ -199,7 +199,7 @@ impl Partition {
             self.subscribers.tell(WakePolicy::Later);
         }
         if let Some(change) = outcome.propose {
-            // Nobody listens any more only when the broker stops.
+            // Sending fails only when the broker stops.
             let _ = self.proposals.send(Proposal { partition: Arc::clone(self), change });
         }
         outcome.role_changed
@@ -219,7 +219,7 @@ impl Partition {
         &self.subscribers
     }
 
-    /// Whether copying it is held back.
+    /// Whether replication quotas apply to this replica.
     pub(crate) fn throttled(&self) -> &Throttled {
         &self.throttled
     }
@@ -229,7 +229,7 @@ impl Partition {
         &self.purgatory
     }
 
-    /// Appends as the leader, and awaits what `acks` asks for.
+    /// Appends as the leader, and waits for the acknowledgements that `acks` requires.
     ///
     /// # Errors
     /// See [`ReplicaError`]. After [`ReplicaError::NotCommitted`] the records are in the log.
@@ -242,11 +242,12 @@ impl Partition {
         self.queue(batches, origin, acks).await?.await
     }
 
-    /// The same, but returns once the batches have their place in the log: what is appended from then on
-    /// comes behind them. They arrive also when nobody waits for the result that follows.
+    /// Like [`append`](Self::append), but returns once the batches are queued, which fixes their order in the
+    /// log. They are written even if the returned future is dropped.
     ///
     /// # Errors
-    /// When this replica does not lead, or its directory takes no appends. The other errors follow.
+    /// When this replica is not the leader, or its directory accepts no appends. The returned future reports
+    /// all other errors.
     pub async fn queue(
         self: &Arc<Self>,
         batches: impl Into<Incoming>,
@@ -258,8 +259,9 @@ impl Partition {
             Err(refusal) if origin == Origin::Client && self.lacks_space() => refusal,
             queued => return queued,
         };
-        // A retry of a committed batch needs no space. If it were refused until the batch is consumed and
-        // deleted, a replica that restarts its log behind it could lead and append it again.
+        // A retry of a committed batch needs no space, so acknowledge it. Otherwise the producer could retry
+        // until the batch is deleted, and a replica whose log restarts after it could lead and append it
+        // again.
         let duplicate = self.log.find_duplicate(batches).await;
         let is_committed =
             |it: &Appended| self.leading(|leader| leader.high_watermark() > it.last_offset) == Some(true);
@@ -272,11 +274,11 @@ impl Partition {
         self.leading(|leader| is_saturated || leader.too_few_with_space().is_some()).unwrap_or_default()
     }
 
-    /// As [`append`](Self::append), for one who may write in this epoch only: a coordinator, whose state is
-    /// that of the log it has read.
+    /// Like [`append`](Self::append), but only in the given leader epoch. A coordinator needs this, because
+    /// its state is valid only for the epoch in which it loaded the log.
     ///
     /// # Errors
-    /// As [`append`](Self::append), and when the epoch is over.
+    /// As [`append`](Self::append), and when the leader epoch has changed.
     pub async fn append_in(
         self: &Arc<Self>,
         epoch: LeaderEpoch,
@@ -287,7 +289,7 @@ impl Partition {
         self.queue_in(Some(epoch), batches.into(), origin, acks).await?.await
     }
 
-    /// Queues an append, unless this replica leads in another epoch than `only`.
+    /// Queues an append. If `only` is given, it must be the current leader epoch.
     pub(crate) async fn queue_in(
         self: &Arc<Self>,
         only: Option<LeaderEpoch>,
@@ -322,7 +324,7 @@ impl Partition {
         Ok(committed.boxed())
     }
 
-    /// The epoch to append in, if this replica leads and enough others are in sync.
+    /// Checks that this replica leads and has enough in-sync replicas. Returns the leader epoch.
     fn admit(&self, origin: Origin, acks: Acks) -> Result<LeaderEpoch, ReplicaError> {
         let role = self.role();
         let leader = match &*role {
@@ -337,7 +339,7 @@ impl Partition {
         };
         let needed = leader.min_isr();
         drop(role);
-        // A full directory is the cause that the producer's user can act on.
+        // Report a full directory in preference, because that is the cause that the user can act on.
         let full = self.log.unavailable().filter(|_| is_producer);
         Err(full.map_or(ReplicaError::TooFewInSync { in_sync, needed }, ReplicaError::from))
     }
@@ -371,10 +373,10 @@ impl Partition {
         Ok(leader.high_watermark() > last)
     }
 
-    /// Holds the epoch that a client or follower knows against the replica's own.
+    /// Validates the request's current leader epoch.
     ///
     /// # Errors
-    /// When they differ, or this replica does not lead although `leader_only` asks for it.
+    /// When it differs from the replica's, or `leader_only` is set and this replica is not the leader.
     pub fn check_epoch(&self, known: LeaderEpoch, leader_only: bool) -> Result<(), ReplicaError> {
         let epoch = match &*self.role() {
             Role::Leader(leader) => leader.epoch(),
@@ -432,15 +434,15 @@ impl Partition {
         self.log.set_start_offset(leader_start).await.map(drop)
     }
 
-    /// Moves the log's start, at most to the high watermark, and has the followers move theirs. Returns where
-    /// it is now.
+    /// Advances the log start offset, at most to the high watermark, and notifies the followers. Returns the
+    /// new offset.
     pub(crate) async fn set_start_offset(&self, offset: Offset) -> Result<Offset, PartitionError> {
         let start = self.log.set_start_offset(offset).await?;
         self.subscribers.tell(WakePolicy::Later);
         Ok(start)
     }
 
-    /// Cuts off what the leader does not have: its log has `end` as the end of `epoch` (KIP-595).
+    /// Truncates the log to where it diverges from the leader's, in which `epoch` ends at `end` (KIP-595).
     pub(super) async fn diverged(
         &self,
         from: Following,
@@ -463,7 +465,7 @@ impl Partition {
         Ok(())
     }
 
-    /// The leader no longer has, or never had, what comes next here: continues from where it begins.
+    /// Handles OFFSET_OUT_OF_RANGE by restarting the log at the leader's log start offset.
     pub(super) async fn out_of_range(
         &self,
         from: Following,

@@ -20,8 +20,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// A follower is caught up when it has all that the leader had when it last asked: under steady load it
-    /// never has all that the leader has now.
+    /// Records a fetch. A follower counts as caught up as of its previous fetch if it has reached the
+    /// leader's log end offset of that time. Under steady load it never reaches the current one.
     pub(super) fn fetched(&mut self, from: Offset, leader_end: Offset, now: Instant) {
         if from >= leader_end {
             self.caught_up = now;

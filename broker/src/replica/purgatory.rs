@@ -1,4 +1,4 @@
-//! Requests that wait until a partition has moved on: a produce for its commit, a fetch for records.
+//! Delayed requests: a produce that waits for its commit, or a fetch that waits for records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,11 +26,8 @@ pub(crate) enum Awaited {
 /// A snapshot of a partition's offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct OffsetSnapshot {
-    /// Where the log ends.
     pub(crate) end: Offset,
-    /// Up to where it is committed.
     pub(crate) high_watermark: Offset,
-    /// Up to where no transaction is open.
     pub(crate) last_stable: Offset,
 }
 
@@ -49,7 +46,7 @@ impl Awaited {
 #[derive(Debug, Default)]
 pub(crate) struct Purgatory {
     waiting: Mutex<Waiting>,
-    /// Spares the lock when nobody waits, as on most appends.
+    /// The number of watchers. Most appends find none, and skip the lock.
     occupied: AtomicUsize,
 }
 
@@ -79,12 +76,12 @@ impl Purgatory {
         Watcher { purgatory: Arc::clone(self), number }
     }
 
-    /// Wakes those whose wait is over.
+    /// Wakes the watchers whose condition holds.
     pub(crate) fn reached(&self, reached: OffsetSnapshot) {
         self.wake(|awaited| awaited.is_reached(reached));
     }
 
-    /// Wakes all: the partition is no longer what it was.
+    /// Wakes every watcher, as after a role change.
     pub(crate) fn wake_all(&self) {
         self.wake(|_| true);
     }
@@ -112,7 +109,7 @@ impl Purgatory {
     }
 }
 
-/// A place in the waiting room, given up when dropped.
+/// Unregisters the watcher on drop.
 #[derive(Debug)]
 pub(crate) struct Watcher {
     purgatory: Arc<Purgatory>,

@@ -91,7 +91,7 @@ impl Partition {
         Some(self.remote.log.get_or_init(|| storage.tier.log(self.log().clone())))
     }
 
-    /// The same, if it was used before.
+    /// The remote part of the log, if it has been opened.
     pub(crate) fn used_remote_log(&self) -> Option<&Arc<RemoteLog>> {
         self.remote.log.get()
     }
@@ -195,7 +195,7 @@ impl Partition {
         Ok(self.search_remote(timeout, search).await?.or(local))
     }
 
-    /// The first record with the latest time.
+    /// The first record with the largest timestamp.
     pub(crate) async fn max_timestamp(
         &self,
         timeout: Option<Duration>,
@@ -206,7 +206,8 @@ impl Partition {
         Ok(self.search_remote(timeout, search).await?.or(local))
     }
 
-    /// Must follow the local search, so that it covers the records that were offloaded during that one.
+    /// Searches remote storage. Call this after the local search, so that it covers records that were
+    /// offloaded during that search.
     async fn search_remote<F: Future<Output = Result<Option<TimedOffset>, RemoteError>>>(
         &self,
         timeout: Option<Duration>,

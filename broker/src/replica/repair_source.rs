@@ -1,5 +1,6 @@
-//! The other copies of a partition, as a repair reads them: its replicas, leaders or not, with the Fetch request
-//! that Kafka provides for verifying replicas, and remote storage.
+//! The sources from which a repair reads: the partition's other replicas, and remote storage.
+//!
+//! Replicas are read with the Fetch that Kafka provides for replica verification, which followers serve too.
 
 use std::sync::Arc;
 use std::time::Duration;

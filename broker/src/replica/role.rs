@@ -21,9 +21,9 @@ const UNKNOWN_EPOCH: BrokerEpoch = BrokerEpoch(-1);
 pub(crate) struct Assignment {
     /// The elected leader, if there is one.
     pub(crate) leader: Option<BrokerId>,
-    /// Counts the leaders.
+    /// Incremented on each leader change.
     pub(crate) leader_epoch: LeaderEpoch,
-    /// Counts every change of the partition's record.
+    /// Incremented on each change of the partition's metadata.
     pub(crate) partition_epoch: i32,
     /// The replicas that hold every committed record.
     pub(crate) isr: Vec<BrokerId>,
@@ -60,7 +60,7 @@ pub(crate) enum Role {
     Impaired(DirectoryUnavailable, Option<Suspended>),
     /// Copies the leader's log.
     Follower(Following),
-    /// Takes the partition's records.
+    /// Accepts appends, and tracks the followers.
     Leader(Leadership),
 }
 
@@ -100,81 +100,63 @@ pub(crate) struct Suspended {
 /// An input of the state machine.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// The image has the partition so.
+    /// A new assignment from the metadata image.
     Assigned {
-        /// This broker.
         me: BrokerId,
-        /// The partition's record.
         assignment: Assignment,
-        /// Where the replica's log ends.
+        /// The log end offset.
         end: Offset,
-        /// Up to where it is known to be committed.
+        /// The log's high watermark.
         high_watermark: Offset,
-        /// The time.
         now: Instant,
     },
-    /// The replica's directory takes no records.
+    /// The replica's directory is unavailable.
     Impaired(DirectoryUnavailable),
-    /// The replica is gone from this broker.
+    /// The replica was removed from this broker.
     Deleted,
     /// The leader's log has grown.
     Appended {
-        /// Where it ends now.
+        /// The new log end offset.
         end: Offset,
-        /// The time.
         now: Instant,
     },
-    /// A follower asks for records.
+    /// A follower has fetched.
     Fetched {
-        /// The follower.
         replica: BrokerId,
-        /// Its registration.
         broker_epoch: BrokerEpoch,
-        /// From where: it holds all before.
+        /// The fetch offset. The follower has every record below it.
         from: Offset,
-        /// Where its log begins.
+        /// The follower's log start offset.
         start: Offset,
         /// Whether the controller would let it join the ISR.
         eligible: bool,
-        /// The time.
         now: Instant,
     },
-    /// Time has passed.
+    /// The periodic check for lagging followers.
     Ticked {
-        /// The time.
         now: Instant,
         /// `replica.lag.time.max.ms`.
         lag_max: Duration,
     },
-    /// The controller has taken a proposed ISR.
-    IsrChanged {
-        /// The ISR now.
-        isr: Vec<BrokerId>,
-        /// The partition's epoch now.
-        partition_epoch: i32,
-    },
-    /// The controller has refused the proposal made in this partition epoch.
-    IsrRefused {
-        /// The proposal's.
-        partition_epoch: i32,
-        /// The time.
-        now: Instant,
-    },
+    /// The controller has committed a proposed ISR.
+    IsrChanged { isr: Vec<BrokerId>, partition_epoch: i32 },
+    /// The controller has rejected the proposal made in `partition_epoch`.
+    IsrRefused { partition_epoch: i32, now: Instant },
 }
 
 /// The effects of an event.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// The high watermark has moved here.
+    /// The new high watermark, if it advanced.
     pub(crate) high_watermark: Option<Offset>,
-    /// Ask the controller for this ISR.
+    /// An ISR change to send to the controller.
     pub(crate) propose: Option<IsrChange>,
-    /// The replica has another role, or another leader: who waits for the old one must look again.
+    /// The role or the leader changed, so delayed requests must check their partition again.
     pub(crate) role_changed: bool,
 }
 
 impl Role {
-    /// Takes in an event; see the table above.
+    /// Applies an event. See the table on [`Role`].
     pub(crate) fn transition(&mut self, event: Event) -> Outcome {
         let former_epoch = self.epoch();
         let led = self.leadership().map(|leader| (leader.epoch, leader.high_watermark));
@@ -328,17 +310,17 @@ impl Leadership {
         self.epoch
     }
 
-    /// Up to where every in-sync replica holds the log.
+    /// The offset below which every in-sync replica has the log.
     pub(crate) fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Whether the high watermark has passed all that was there when this broker began to lead.
+    /// Whether the high watermark has reached the start offset of this leader epoch.
     pub(crate) fn knows_committed(&self) -> bool {
         self.high_watermark >= self.epoch_start
     }
 
-    /// Whether no in-sync follower has records from before `start` any more.
+    /// Whether every in-sync follower's log start offset has reached `start`.
     pub(crate) fn is_followed_from(&self, start: Offset) -> bool {
         let mut in_sync = self.followers.iter().filter(|f| self.isr.may_hold(f.replica));
         in_sync.all(|f| f.start >= start)
@@ -354,7 +336,7 @@ impl Leadership {
         self.followers.iter().map(move |follower| follower.lag(self.end, now))
     }
 
-    /// The in-sync replicas that the controller knows of.
+    /// The ISR as committed by the controller.
     pub(crate) fn isr(&self) -> &[BrokerId] {
         self.isr.committed()
     }
@@ -369,15 +351,17 @@ impl Leadership {
         self.isr.committed().len() >= self.min_isr
     }
 
-    /// The number of in-sync replicas with space, if it is too small and saturated ones make up for it.
-    /// Producers must then be refused whatever their `acks`: those replicas could copy their records only
-    /// into the reserve, and no marker behind them could be committed.
+    /// The number of in-sync replicas with space, if that is below `min.insync.replicas` and saturated
+    /// replicas are serving.
+    ///
+    /// Producers must then be rejected whatever their `acks`. Their records would fill the saturated
+    /// replicas' reserve, and later transaction markers could not be committed.
     pub(crate) fn too_few_with_space(&self) -> Option<usize> {
         let with_space = self.isr().iter().filter(|replica| !self.saturated.contains(replica)).count();
         (!self.saturated.is_empty() && with_space < self.min_isr).then_some(with_space)
     }
 
-    /// `min.insync.replicas` as it counts here.
+    /// `min.insync.replicas`, capped at the number of replicas.
     pub(crate) fn min_isr(&self) -> usize {
         self.min_isr
     }
@@ -437,7 +421,7 @@ impl Leadership {
         }
     }
 
-    /// A follower that has all that is committed may join.
+    /// Proposes to add a follower that has reached the high watermark and the start of this epoch.
     fn expand(&mut self, replica: BrokerId, end: Offset, now: Instant) -> Option<IsrChange> {
         let followers = &self.followers;
         let has_all = end >= self.high_watermark.max(self.epoch_start);
@@ -461,8 +445,8 @@ impl Leadership {
         self.isr.propose(self.epoch, now, |replica| epoch_of(followers, replica), |isr| isr.retain(stays))
     }
 
-    /// Commits what all in-sync replicas hold, those that are about to join included. While fewer than
-    /// `min.insync.replicas` are in sync nothing more is committed (KIP-966).
+    /// Advances the high watermark to the lowest log end offset in the maximal ISR. It does not advance while
+    /// fewer than `min.insync.replicas` are in sync (KIP-966).
     fn advance(&mut self) -> Option<Offset> {
         if !self.has_min_isr() {
             return None;
@@ -492,7 +476,7 @@ fn end_proposal(isr: &mut Isr, event: Event) {
     }
 }
 
-/// The epoch that `replica` fetched in.
+/// The broker epoch of the follower's last fetch.
 fn epoch_of(followers: &[Progress], replica: BrokerId) -> BrokerEpoch {
     followers.iter().find(|f| f.replica == replica).map_or(UNKNOWN_EPOCH, |f| f.broker_epoch)
 }

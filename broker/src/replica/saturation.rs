@@ -58,8 +58,8 @@ impl ReplicaView<'_> {
         !is_handing_over && (self.is_internal || self.is_first_choice())
     }
 
-    /// Replicas that were in sync last lack only an uncommitted tail. Any other may lag by more than its
-    /// reserve holds, and serves only if those are too few.
+    /// Whether this replica is preferred for serving. Recently in-sync replicas lack only an uncommitted
+    /// tail. Any other may lag by more than its reserve holds, so it serves only if those are too few.
     fn is_first_choice(&self) -> bool {
         let PartitionImage { replicas, isr, eligible, last_eligible, leader, .. } = self.partition;
         let is_complete = |replica: &BrokerId| isr.contains(replica) || eligible.contains(replica);

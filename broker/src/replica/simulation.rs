@@ -46,18 +46,18 @@ struct World {
     now: Duration,
     rules: StaticMinIsr,
     sessions: Sessions,
-    /// Each version of the metadata, with the offset behind it.
+    /// Each version of the metadata, with its end offset.
     versions: Vec<(MetadataImage, Offset)>,
     topic: TopicId,
     /// Whether saturated replicas treat the topic as a coordinator's.
     is_internal: bool,
     brokers: BTreeMap<i32, Broker>,
     messages: Vec<Message>,
-    /// Records that a producer waits for: on which broker, in which epoch, at which offset.
+    /// Unacknowledged records: the broker, leader epoch, offset and value of each.
     produced: Vec<(i32, LeaderEpoch, usize, u64)>,
     acknowledged: BTreeMap<usize, u64>,
     next_record: u64,
-    /// The broker that has taken records in each epoch.
+    /// The broker that accepted appends in each epoch.
     leaders: BTreeMap<LeaderEpoch, i32>,
     /// The broker that reaches no other, and no controller.
     cut_off: Option<i32>,
@@ -168,7 +168,7 @@ impl World {
         }
     }
 
-    /// With nothing wrong any more, the reassignment completes and all replicas come to the same log.
+    /// Ends all faults, and runs until the reassignment completes and the logs are equal.
     fn heal(&mut self) {
         for _ in 0..500 {
             self.now += Duration::from_millis(500);

@@ -1,4 +1,4 @@
-//! The figures of replicas that metrics are made from.
+//! Replica statistics for metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! Copying that is held back, so that replicas on the move leave the disks and the network to clients
-//! (KIP-73).
+//! Replication quotas, which leave disk and network bandwidth to clients during a reassignment (KIP-73).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use wire::ids::{BrokerId, TopicPartition};
 
-/// A rate for what is copied to other brokers, and one for what is copied from them.
+/// The broker's leader and follower replication quotas.
 #[derive(Debug, Default)]
 pub(crate) struct Throttles {
     pub(crate) leader: Throttle,
@@ -27,14 +26,14 @@ struct FollowerRates {
     for_moves: Option<u64>,
 }
 
-/// Which of the two count for a partition.
+/// Whether the leader and follower quotas apply to a replica.
 #[derive(Debug, Default)]
 pub(crate) struct Throttled {
     leader: AtomicBool,
     follower: AtomicBool,
 }
 
-/// Lets so many bytes a second pass, on average: whatever passes at once is waited for afterwards.
+/// A limit on the average byte rate. A burst is allowed, and delays what follows it.
 #[derive(Debug, Default)]
 pub(crate) struct Throttle(Mutex<Flow>);
 
@@ -46,7 +45,7 @@ struct Flow {
 }
 
 impl Throttles {
-    /// Takes the rates that are set for this broker, or for all.
+    /// Applies this broker's dynamic rates, or else the cluster-wide ones.
     pub(super) fn configure(&self, image: &MetadataImage, me: BrokerId) {
         let rate = |key: &str| {
             let own = image.config(&ConfigResource::Broker(Some(me)), key);
@@ -69,7 +68,7 @@ impl Throttles {
 }
 
 impl Throttled {
-    /// Takes the topic's lists of `partition:broker`.
+    /// Applies the topic's lists of throttled replicas, whose entries are `partition:broker`.
     pub(super) fn configure(&self, image: &MetadataImage, partition: &TopicPartition, me: BrokerId) {
         let topic = ConfigResource::Topic(partition.topic.clone());
         let this = format!("{}:{me}", partition.partition);
@@ -83,12 +82,12 @@ impl Throttled {
         self.follower.store(is_throttled, Ordering::Relaxed);
     }
 
-    /// Whether copies to others count.
+    /// Whether the leader quota applies.
     pub(crate) fn as_leader(&self) -> bool {
         self.leader.load(Ordering::Relaxed)
     }
 
-    /// Whether copies from the leader count.
+    /// Whether the follower quota applies.
     pub(super) fn as_follower(&self) -> bool {
         self.follower.load(Ordering::Relaxed)
     }
@@ -106,7 +105,7 @@ impl Throttle {
         self.0.lock()
     }
 
-    /// With another rate, what has passed is forgotten.
+    /// Sets the rate. A change also ends the current delay.
     pub(crate) fn set_rate(&self, bytes_per_s: Option<u64>) {
         let mut flow = self.flow();
         if flow.bytes_per_s != bytes_per_s {
@@ -114,7 +113,7 @@ impl Throttle {
         }
     }
 
-    /// Notes that so much has passed.
+    /// Records transferred bytes.
     pub(crate) fn pass(&self, bytes: usize, now: Instant) {
         let mut flow = self.flow();
         if let Some(bytes_per_s) = flow.bytes_per_s {
@@ -123,7 +122,7 @@ impl Throttle {
         }
     }
 
-    /// When more may pass; `None` when it may now.
+    /// The end of the current delay, if the rate is exceeded.
     pub(crate) fn closed_until(&self, now: Instant) -> Option<Instant> {
         let flow = self.flow();
         flow.open_at.filter(|open_at| *open_at > now)

@@ -1,4 +1,4 @@
-//! Builds a batch of dead letters: one record for each record that was given up, with headers that name it.
+//! Builds a batch of dead letters: one for each archived record, with headers that identify that record.
 
 use bytes::Bytes;
 use coordinator::journal::Millis;
@@ -42,8 +42,8 @@ impl<'a> DeadLetterBatch<'a> {
         }
     }
 
-    /// Covers the offsets in `stored`, batches of the source from the first dead letter on. An offset without
-    /// a record, which compaction has removed, gets no dead letter.
+    /// Adds dead letters for the source batches in `stored`, which start at the first dead letter. Offsets
+    /// that compaction has removed get none.
     pub(super) fn add_stored(&mut self, stored: Bytes, copies_records: bool) {
         for batch in Batches::new(stored).map_while(Result::ok) {
             if self.next > self.letters.last || !self.add_batch(&batch, copies_records) {

@@ -1,4 +1,4 @@
-//! Writes the records that a share group has given up to its dead-letter queue (KIP-1191).
+//! Writes a share group's rejected and undeliverable records to its dead-letter queue (KIP-1191).
 //!
 //! A record is persisted as archiving before it is written, and as archived after. So it reaches the queue at
 //! least once, also if the leader changes.
@@ -15,7 +15,7 @@ use super::{SharePartition, Shares};
 use crate::config::GroupOverrides;
 use crate::network::Backoff;
 
-/// The topic config by which a topic agrees to be a dead-letter queue.
+/// The topic config that allows a topic to be used as a dead-letter queue.
 const ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
 
 /// The amount of the source partition that is read for one batch of dead letters.
@@ -26,7 +26,7 @@ enum DeadLetterError {
     /// The records are archived without a dead letter, as in Kafka.
     #[error("{0}")]
     Refused(String),
-    /// The records wait.
+    /// The write is retried, and the records stay in the archiving state.
     #[error("{0}")]
     Retriable(String),
 }

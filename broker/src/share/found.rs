@@ -5,18 +5,18 @@ use storage::AbortedTransaction;
 use wire::batch::{Batch, BatchError, Batches};
 use wire::ids::Offset;
 
-/// The batches of a read, and which of them are for members.
+/// The batches of one log read.
 #[derive(Debug)]
 pub(super) struct Found {
     bytes: Bytes,
-    /// Each with where it begins and ends in `bytes`.
+    /// The deliverable batches: the first and last offset of each, and its range in `bytes`.
     batches: Vec<((Offset, Offset), std::ops::Range<usize>)>,
     /// The offset after the last batch.
     pub(super) end: Offset,
 }
 
 impl Found {
-    /// Leaves out markers, and what belongs to one of `aborted`.
+    /// Parses a read, and skips control batches and those of `aborted` transactions.
     pub(super) fn new(bytes: Bytes, aborted: &[AbortedTransaction]) -> Result<Self, BatchError> {
         let mut batches = Vec::new();
         let mut end = Offset(0);
@@ -32,12 +32,12 @@ impl Found {
         Ok(Self { bytes, batches, end })
     }
 
-    /// The first and last offsets of the batches for members.
+    /// The first and last offset of each deliverable batch.
     pub(super) fn offsets(&self) -> Vec<(Offset, Offset)> {
         self.batches.iter().map(|(offsets, _)| *offsets).collect()
     }
 
-    /// The batches that hold what lies from `first` to `last`.
+    /// The batches that contain the offsets from `first` to `last`.
     pub(super) fn records(&self, first: Offset, last: Offset) -> Bytes {
         let mut batches = self.batches.iter().filter(|((from, to), _)| *to >= first && *from <= last);
         let begin = batches.next().map(|(_, range)| range.clone());

@@ -1,5 +1,6 @@
-//! Share groups at the leaders of the partitions that they read (KIP-932): members get records here, and say
-//! here what has become of them. `coordinator::share` decides, the share coordinators keep it.
+//! Share partitions on their leader (KIP-932), where members acquire and acknowledge records.
+//!
+//! The state machine is in `coordinator::share`, and the share coordinators persist its state.
 
 mod dead_letter_batch;
 mod dead_letters;
@@ -77,14 +78,14 @@ impl Shares {
         })
     }
 
-    /// Ends all deliveries. What members have comes back to them, or to others, once another broker leads.
+    /// Closes all share partitions. The next leader redelivers the records that members have acquired.
     pub(crate) async fn stop(&self) {
         self.stop.cancel();
         self.tasks.close();
         self.tasks.wait().await;
     }
 
-    /// The time by which members hold records.
+    /// The clock for acquisition locks.
     pub(crate) fn now(&self) -> Millis {
         self.coordinators.now()
     }
@@ -103,9 +104,8 @@ impl Shares {
         ShareSettings::of(group_id, &self.metadata.borrow().image, &self.config, self.replicas.node_id())
     }
 
-    /// The partitions as the group reads them, each as soon as it is known where the group stands in it:
-    /// those first, in their order, that are open already. The others are opened also if nobody waits for
-    /// them any more.
+    /// Opens the share partitions concurrently. Those already open are yielded first, in order. The others
+    /// continue to open even if the stream is dropped.
     pub(crate) fn open_all(
         self: &Arc<Self>,
         group_id: &StrBytes,
@@ -157,8 +157,8 @@ impl Shares {
         open.clone().filter(|found| found.is_current(epoch))
     }
 
-    /// The partition as the group reads it, if this broker leads it. Reads where the group was where that is
-    /// not known here.
+    /// Opens a share partition that this broker leads, and loads its state from the share coordinator if
+    /// needed.
     pub(crate) async fn open(self: &Arc<Self>, group_id: &StrBytes, partition: Shared) -> Opened {
         let (replica, epoch) = self.replica(partition)?;
         let (topic_id, partition) = partition;
@@ -199,7 +199,7 @@ impl Shares {
         }
     }
 
-    /// The partition as the group reads it, if anyone does here.
+    /// The share partition, if it is open.
     pub(crate) async fn find(
         &self,
         group_id: &StrBytes,
@@ -211,8 +211,8 @@ impl Shares {
         open.clone().filter(|found| !found.is_closed())
     }
 
-    /// Gives up a place that nobody uses. Places are only shared out under the lock, so none can come to use
-    /// it meanwhile.
+    /// Removes a slot that is not in use. Slots are cloned only under the lock, so no new user can appear
+    /// meanwhile.
     fn forget(&self, key: &SharePartitionKey) {
         let mut places = self.places.lock();
         let is_used = places.get_mut(key).is_some_and(|place| match Arc::get_mut(place) {

@@ -1,4 +1,4 @@
-//! One partition as one share group reads it, on the broker that leads it.
+//! A share partition: one group's delivery state for one partition, on its leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use super::found::Found;
 use super::settings::Begin;
 use crate::replica::{Awaited, Partition, Purgatory, Watcher};
 
-/// Without members for so long, it is forgotten: what matters is written down.
+/// A share partition that is idle for this long is closed. Its state is already persisted.
 const IDLE_MAX: Duration = Duration::from_secs(600);
 
 /// A member's fetch limits.
@@ -26,9 +26,9 @@ const IDLE_MAX: Duration = Duration::from_secs(600);
 pub(crate) struct Wanted {
     pub(crate) bytes_max: usize,
     pub(crate) records_max: i64,
-    /// Not even to complete a batch are there more.
+    /// Whether `records_max` applies even in the middle of a batch.
     pub(crate) is_limit_strict: bool,
-    /// Records that are best acknowledged together.
+    /// The request's `batch_size`: the preferred number of records in each acquired range.
     pub(crate) portion: i64,
 }
 
@@ -42,7 +42,7 @@ impl Wanted {
     }
 }
 
-/// Records for a member.
+/// The records that a member has acquired.
 #[derive(Clone, Debug)]
 pub(crate) struct AcquiredBatches {
     pub(crate) acquired: Vec<Acquired>,
@@ -63,20 +63,20 @@ pub(crate) struct SharePartition {
     pub(super) replica: Arc<Partition>,
     epoch: LeaderEpoch,
     state_epoch: i32,
-    /// `None` once this is no longer the place to ask.
+    /// `None` once the share partition is closed.
     deliveries: Mutex<Option<Deliveries>>,
     /// Held during a read, so that two members do not read the same records.
     reading: tokio::sync::Mutex<()>,
-    /// There may be something to write, or an earlier deadline.
+    /// Wakes [`run`](Self::run): there may be a state change to write, or an earlier deadline.
     pub(super) stepped: Notify,
-    /// There may be records for the dead-letter queue.
+    /// Wakes the dead-letter writer after a state change is persisted.
     pub(super) persisted: Notify,
-    /// Members that wait for records that others give back.
+    /// The fetches that wait for other members to release records.
     purgatory: Arc<Purgatory>,
 }
 
 impl SharePartition {
-    /// Continues where the group was when the partition was last led.
+    /// Loads the share partition's persisted state.
     pub(super) async fn begin(
         shares: &Shares,
         key: SharePartitionKey,
@@ -109,7 +109,7 @@ impl SharePartition {
         deliveries.as_mut().map(step).ok_or(ResponseError::NotLeaderOrFollower)
     }
 
-    /// Whether it can be asked while the partition is led in `epoch`.
+    /// Whether it is open, and was loaded in leader epoch `epoch`.
     pub(super) fn is_current(&self, epoch: LeaderEpoch) -> bool {
         self.epoch == epoch && !self.is_closed()
     }
@@ -118,12 +118,12 @@ impl SharePartition {
         self.deliveries.lock().is_none()
     }
 
-    /// Closes it where the group was made to begin elsewhere meanwhile: its members are to continue from
-    /// there.
+    /// Closes the share partition if its persisted state was reset or deleted, so that the next fetch loads
+    /// it again.
     pub(crate) async fn check(&self, shares: &Shares) -> Result<(), ResponseError> {
         match shares.persister.read(&self.key, self.epoch).await {
             Ok(kept) if kept.state_epoch == self.state_epoch => {}
-            // The first error says that the state was deleted.
+            // INVALID_REQUEST means that the state was deleted.
             Ok(_) | Err(ResponseError::InvalidRequest | ResponseError::FencedLeaderEpoch) => self.close(),
             Err(error) => return Err(error),
         }
@@ -136,7 +136,7 @@ impl SharePartition {
         self.purgatory.wake_all();
     }
 
-    /// Gives a member records, if there are any for it.
+    /// Acquires records for a member, if any are available.
     pub(crate) async fn fetch(
         &self,
         shares: &Shares,
@@ -176,7 +176,8 @@ impl SharePartition {
                 self.replica.traffic.add_consumed(records.len());
                 return Ok(Some(AcquiredBatches { acquired, records }));
             }
-            // There was nothing but markers. Else others have as much as they may.
+            // No progress means that the limit on in-flight records is reached. Otherwise the read had
+            // nothing deliverable, such as only markers, so read on.
             if next == Some(from) {
                 return Ok(None);
             }
@@ -208,7 +209,7 @@ impl SharePartition {
         ]
     }
 
-    /// Takes a member's word on records, and returns once it is written down.
+    /// Applies a member's acknowledgements, and returns once they are persisted.
     pub(crate) async fn acknowledge(
         &self,
         shares: &Shares,
@@ -225,15 +226,14 @@ impl SharePartition {
         answer.await.map_err(|_| ResponseError::NotLeaderOrFollower)?
     }
 
-    /// A member is gone.
+    /// Releases the records of a member that has left.
     pub(crate) fn abandon(&self, member: &StrBytes) {
-        // Where it is closed, there is nothing to give back.
+        // A closed share partition has nothing to release.
         let _ = self.with(|deliveries| deliveries.abandon(member));
         self.stepped.notify_one();
     }
 
-    /// Writes down what becomes of records, and takes back what members do not finish, for as long as this
-    /// broker leads.
+    /// Persists state changes and expires acquisition locks, until the share partition closes.
     pub(super) async fn run(self: Arc<Self>, shares: Arc<Shares>) {
         let mut used_at = shares.now();
         loop {
@@ -255,7 +255,7 @@ impl SharePartition {
             if let Some((complete_count, change)) = change {
                 let epochs = (self.state_epoch, self.epoch);
                 let written = shares.persister.write(&self.key, epochs, change, complete_count).await;
-                // The group was deleted or begins again, or another broker leads.
+                // The state was deleted or reset, or another broker leads.
                 let is_over = matches!(
                     written,
                     Err(ResponseError::FencedStateEpoch
@@ -285,7 +285,7 @@ impl SharePartition {
     }
 }
 
-/// Where a group begins that has not read the partition before.
+/// The start offset of a new share partition.
 async fn first_offset(replica: &Partition, begin: Begin, now: Millis) -> Result<Offset, ResponseError> {
     let log = replica.log();
     match begin {

@@ -1,4 +1,4 @@
-//! Share sessions: a member says once which partitions it reads from this broker, then only what has changed.
+//! Share sessions: a member lists its partitions once, and then sends only changes.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
@@ -11,14 +11,14 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use wire::ids::TopicId;
 
-/// A session that was used since then keeps its place.
+/// A session used within this time is not evicted.
 const IDLE_MIN: Duration = Duration::from_secs(120);
 
-/// The epoch of a request that begins a session, and of one that ends it.
+/// The session epochs that open and close a session.
 const BEGINS: i32 = 0;
 const ENDS: i32 = -1;
 
-/// A partition as a member names it.
+/// A topic id and a partition index.
 pub(crate) type Shared = (TopicId, i32);
 
 /// A member of a share group.
@@ -31,15 +31,15 @@ pub(crate) struct Member {
 /// The effect of a request on its session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SessionAction {
-    /// It continues: these are its partitions, those first that were served least lately.
+    /// The session continues with these partitions, least recently served first.
     Read(Vec<Shared>),
-    /// It ends, and the member gives back what it has of these partitions.
+    /// The session is closed, and the member's records in these partitions must be released.
     End(Vec<Shared>),
 }
 
 #[derive(Debug)]
 struct Session {
-    /// The connection that it was begun on, and ends with.
+    /// The connection that opened the session. The session ends when it closes.
     peer: SocketAddr,
     next_epoch: i32,
     used: Instant,
@@ -63,8 +63,8 @@ impl ShareSessions {
         self.sessions.lock()
     }
 
-    /// Takes in a request of `epoch` that adds and forgets partitions. A member that begins its session again
-    /// keeps its acquired records, as in Kafka.
+    /// Applies a request's session epoch and its added and forgotten partitions. A member that opens a new
+    /// session keeps its acquired records, as in Kafka.
     pub(crate) fn next(
         &self,
         member: &Member,
@@ -106,13 +106,13 @@ impl ShareSessions {
         Ok(SessionAction::Read(session.partitions.clone()))
     }
 
-    /// Ends the sessions of a connection; each had these partitions.
+    /// Removes the sessions of a closed connection, and returns their members and partitions.
     pub(crate) fn left(&self, peer: SocketAddr) -> Vec<(Member, Vec<Shared>)> {
         let ended = self.lock().extract_if(|_, session| session.peer == peer).collect::<Vec<_>>();
         ended.into_iter().map(|(member, session)| (member, session.partitions)).collect()
     }
 
-    /// A partition with records is served last the next time, so that none is starved.
+    /// Moves a partition that returned records to the back of the session, so that none is starved.
     pub(crate) fn served(&self, member: &Member, partition: &Shared) {
         if let Some(session) = self.lock().get_mut(member)
             && let Some(at) = session.partitions.iter().position(|known| known == partition)

@@ -11,14 +11,14 @@ use crate::config::{BrokerConfig, GroupOverrides, duration_of};
 /// The level of `share.version` from which every broker knows the persisted state of a dead letter.
 const DEAD_LETTER_SHARE_VERSION: i16 = 2;
 
-/// Where a group begins with a partition (`share.auto.offset.reset`).
+/// `share.auto.offset.reset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Begin {
-    /// With what is written from now on.
+    /// Start at the high watermark.
     Latest,
-    /// With the oldest record.
+    /// Start at the log start offset.
     Earliest,
-    /// With the first record that is not older.
+    /// Start at the first record within this age.
     Since(Duration),
 }
 
@@ -27,7 +27,7 @@ pub(super) enum Begin {
 pub(super) struct ShareSettings {
     pub(super) limits: DeliveryLimits,
     pub(super) begin: Begin,
-    /// No records of open or aborted transactions (`share.isolation.level`).
+    /// Whether `share.isolation.level` is `read_committed`.
     pub(super) committed_only: bool,
     /// `share.renew.acknowledge.enable`
     pub(super) may_renew: bool,

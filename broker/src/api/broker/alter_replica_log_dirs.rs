@@ -82,7 +82,7 @@ async fn relocate(broker: &Broker, partition: &TopicPartition, to: DirectoryId) 
         RelocateError::UnknownPartition(_) if !exists(broker, partition) => {
             ResponseError::UnknownTopicOrPartition
         }
-        // Kafka's tool asks again until a replica that is new to this broker is there.
+        // Kafka's tool retries this error until a newly assigned replica exists.
         RelocateError::UnknownPartition(_) => ResponseError::ReplicaNotAvailable,
         RelocateError::UnknownDirectory(_) => ResponseError::LogDirNotFound,
         RelocateError::Unavailable(_) | RelocateError::Stopped => ResponseError::KafkaStorageError,

@@ -1,4 +1,4 @@
-//! ApiVersions: what is served, so that every client finds a version that both know.
+//! ApiVersions: lists the supported APIs and versions.
 
 use std::sync::Arc;
 

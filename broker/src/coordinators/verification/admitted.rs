@@ -9,17 +9,17 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 use wire::ids::{LeaderEpoch, ProducerId, TopicId, TopicPartition};
 
-/// More are not remembered: their coordinators are asked again.
+/// Beyond this many entries, unused ones are dropped and must be verified again.
 const KNOWN_MAX: usize = 1 << 16;
 
-/// Where a transaction stands with one partition.
+/// The verification state of a transaction in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VerificationState {
-    /// Its coordinator is being asked.
+    /// The coordinator has not confirmed it yet.
     Asking,
-    /// It may write.
+    /// It is verified, and may write.
     Admitted,
-    /// It has ended here, or is about to.
+    /// Its marker has been written, or is about to be.
     Over,
 }
 
@@ -34,17 +34,17 @@ struct Verification {
     state: Arc<RwLock<VerificationState>>,
 }
 
-/// The right to write to a partition in a transaction: its end does not overtake who has one. To be given up
-/// as soon as what is written has its place in the log.
+/// Permits a transactional write, and holds back the transaction's marker. Drop it as soon as the write is
+/// queued in the log.
 pub type VerificationGuard = OwnedRwLockReadGuard<VerificationState>;
 
-/// The transactions that write here and have not ended, by partition, producer id and producer epoch.
+/// The ongoing transactions in local partitions, by partition, producer id and producer epoch.
 #[derive(Debug, Default)]
 pub(in crate::coordinators) struct Admitted(Mutex<BTreeMap<(TopicPartition, ProducerId, i16), Verification>>);
 
 impl Admitted {
-    /// Notes that a transaction wants to write. It must be known from before its coordinator is asked, or the
-    /// transaction could end between the response and the write.
+    /// Returns a transaction's entry, creating it if needed. Call this before asking the coordinator, or a
+    /// marker could arrive unnoticed between its response and the write.
     pub(super) fn entry(
         &self,
         partition: &TopicPartition,
@@ -80,7 +80,8 @@ impl Admitted {
     ) -> T {
         let is_in_use = |entry: &Verification| Arc::strong_count(&entry.state) > 1;
         let mut entries = self.0.lock();
-        // Not on every call: one large request may keep more than the limit in use.
+        // Sweep only at multiples of the limit, because one large request may keep more than the limit in
+        // use.
         if entries.len() >= KNOWN_MAX && entries.len().is_multiple_of(KNOWN_MAX) {
             entries.retain(|_, entry| is_in_use(entry));
         }
@@ -97,8 +98,7 @@ impl Admitted {
         access(entry)
     }
 
-    /// Ends a producer's transaction in a partition, once all that may still write have their place in the
-    /// log.
+    /// Ends a producer's transaction in a partition, after waiting for all its guards to be dropped.
     pub(super) async fn end(&self, partition: &TopicPartition, producer: ProducerId) {
         let ended: Vec<_> = {
             let mut entries = self.0.lock();
@@ -112,7 +112,7 @@ impl Admitted {
     }
 }
 
-/// Notes the coordinator's word, unless the transaction has ended while it was asked.
+/// Marks the transaction as verified, unless it ended while the coordinator was being asked.
 pub(super) async fn note_admitted(state: &RwLock<VerificationState>) {
     let mut state = state.write().await;
     if *state == VerificationState::Asking {
@@ -120,7 +120,7 @@ pub(super) async fn note_admitted(state: &RwLock<VerificationState>) {
     }
 }
 
-/// Lets a transaction write that was admitted and has not ended since.
+/// Returns a guard if the transaction is verified and has not ended since.
 pub(super) async fn enter(state: Arc<RwLock<VerificationState>>) -> Result<VerificationGuard, ResponseError> {
     let guard = state.read_owned().await;
     if *guard == VerificationState::Admitted { Ok(guard) } else { Err(ResponseError::ConcurrentTransactions) }

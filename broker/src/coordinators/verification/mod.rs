@@ -1,6 +1,7 @@
-//! Whether a transaction may write to a partition that this broker leads. Its coordinator knows, and must
-//! know of every partition that it has to tell of the transaction's end: otherwise records would stay open
-//! forever (KIP-890).
+//! Verifies that a transaction may write to a partition (KIP-890).
+//!
+//! The coordinator must know every partition of a transaction. One that it does not know would get no marker,
+//! and the transaction would hang there forever.
 
 mod admitted;
 
@@ -27,20 +28,20 @@ pub(super) use admitted::Admitted;
 pub use admitted::VerificationGuard;
 use admitted::{Leadership, VerificationState, enter, note_admitted};
 
-/// The end of the producer's last transaction may be on its way to the partitions still: that is worth a
-/// short wait.
+/// The time for which CONCURRENT_TRANSACTIONS is retried, while the previous transaction's markers are being
+/// written.
 const WAIT_TIMEOUT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// A transaction that wants to write.
+/// The transaction to verify.
 #[derive(Clone, Debug)]
 pub struct VerificationRequest {
     /// `transactional.id`
     pub transactional_id: StrBytes,
     /// The producer.
     pub producer: Producer,
-    /// The producer leaves it to the brokers to tell its coordinator where it writes (`transaction.version`
-    /// 2).
+    /// Whether the broker adds the partition to the transaction (`transaction.version` 2), instead of only
+    /// verifying it.
     pub adds_itself: bool,
 }
 
@@ -48,7 +49,7 @@ pub struct VerificationRequest {
 pub type VerificationResults = BTreeMap<TopicPartition, Result<VerificationGuard, ResponseError>>;
 
 impl Coordinators {
-    /// Asks a transaction's coordinator about partitions, unless it has answered before.
+    /// Verifies partitions with the transaction's coordinator, unless they are already verified.
     pub async fn admit(
         &self,
         verification: &VerificationRequest,
@@ -75,8 +76,8 @@ impl Coordinators {
                 }
             }
         }
-        // Taken in the partitions' order, and with nothing else awaited: else two requests could wait for
-        // each other.
+        // Take the guards in partition order, and await nothing else meanwhile, or two requests could
+        // deadlock.
         let mut verifications = VerificationResults::new();
         for (partition, state) in entries {
             let admission = match refused.remove(&partition) {
@@ -100,7 +101,7 @@ impl Coordinators {
         Some((topic.id, topic.partitions.get(&partition.partition)?.leader_epoch))
     }
 
-    /// Waits a moment where the producer's last transaction is still ending.
+    /// Asks the coordinator, and retries briefly while the producer's previous transaction is ending.
     async fn ask_until_settled(
         &self,
         verification: &VerificationRequest,

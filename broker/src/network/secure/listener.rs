@@ -67,7 +67,7 @@ impl ListenerSecurity {
         self.loaded.read().clone()
     }
 
-    /// The inputs of [`prepare`](Self::prepare), to tell whether it is worth another attempt.
+    /// The inputs of [`prepare`](Self::prepare). A failed load is retried when they change.
     pub(super) async fn sources(
         &self,
         properties: &Properties,

@@ -1,5 +1,5 @@
-//! Fetches of followers. A follower names its partitions once (KIP-227); from then on a fetch looks only at
-//! those that have changed, so that it costs by what happens and not by how many partitions there are.
+//! Serves follower fetches. A follower lists its partitions once (KIP-227). Later fetches read only the
+//! partitions that changed, so their cost does not grow with the number of idle partitions.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -18,29 +18,29 @@ use super::read::{Fetch, Responses, diverging, known_epoch, refused};
 use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Key, forgotten, named, next_epoch};
 use crate::replica::{DirtyPartitions, Partition, ReplicaManager, Subscription, Throttle};
 
-/// A following broker.
+/// The broker that sent a replica fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Follower {
     pub(crate) id: BrokerId,
     pub(crate) epoch: BrokerEpoch,
 }
 
-/// A session that its follower has not used for so long is lost to it.
+/// A session that is idle for this long is evicted when its follower opens another.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
-/// The sessions of all followers, by their ids. Each follower has as many as it has connections.
+/// The fetch sessions of all followers, by session id. A follower has one for each connection.
 #[derive(Debug, Default)]
 pub struct FollowerSessions(Mutex<HashMap<i32, Arc<Session>>>);
 
 #[derive(Debug)]
 struct Session {
-    /// 0 for a request that wants no session.
+    /// 0 for a sessionless fetch.
     id: i32,
     follower: BrokerId,
     used: Mutex<Instant>,
     dirty_partitions: Arc<DirtyPartitions>,
-    /// Held by a request until it is answered. One that comes while the last still waits, on a connection
-    /// that its follower has given up, begins a new session.
+    /// Locked for the duration of a fetch. A follower that abandons a waiting fetch reconnects and opens a
+    /// new session, so it does not wait for this lock.
     state: tokio::sync::Mutex<State>,
 }
 
@@ -51,11 +51,11 @@ struct State {
     places: HashMap<Key, u64>,
     wanted: HashMap<u64, Wanted>,
     next_place: u64,
-    /// The partitions to look at, those first that were served least lately.
+    /// The slots to read, least recently served first.
     pending: VecDeque<u64>,
     /// Whether the controller would let the follower join an ISR, as of its current request.
     is_eligible: bool,
-    /// The partitions that are looked at again once it would.
+    /// The slots to read again once the follower is eligible.
     awaiting_eligibility: HashSet<u64>,
 }
 
@@ -81,7 +81,7 @@ struct Wanted {
     was_served: bool,
 }
 
-/// A replica whose changes are told to a session.
+/// A replica to which the session is subscribed.
 #[derive(Debug)]
 struct Watched {
     partition: Arc<Partition>,
@@ -95,7 +95,7 @@ impl Drop for Watched {
 }
 
 impl FollowerSessions {
-    /// Answers a follower's fetch: its session's id, and what there is to tell.
+    /// Serves a follower's fetch. Returns the session id and the responses of the partitions that changed.
     pub(crate) async fn answer(
         &self,
         replicas: &ReplicaManager,
@@ -128,7 +128,7 @@ impl FollowerSessions {
         let mut sessions = self.0.lock();
         match epoch {
             FINAL_EPOCH | INITIAL_EPOCH => {
-                // A follower that has restarted does not name its last session.
+                // A restarted follower does not close its previous session, so evict its idle ones.
                 sessions.retain(|_, session| {
                     session.id != id && (session.follower != follower || !session.is_forgotten())
                 });
@@ -156,7 +156,7 @@ impl Session {
 }
 
 impl State {
-    /// Takes in what a request changes.
+    /// Validates the session epoch, and applies the request's added, updated and forgotten partitions.
     fn begin(&mut self, mut request: FetchRequest) -> Result<(), ResponseError> {
         if request.session_epoch > INITIAL_EPOCH && request.session_epoch != self.next_epoch {
             return Err(ResponseError::InvalidFetchSessionEpoch);
@@ -202,7 +202,7 @@ impl State {
         dirty_partitions.take().into_iter().for_each(|place| self.pend(place));
     }
 
-    /// Notes how far the follower is: it has all before the offset that it asks from.
+    /// Records the follower's progress: it has every record below its fetch offset.
     fn note(
         &mut self,
         replicas: &ReplicaManager,
@@ -214,7 +214,8 @@ impl State {
         if eligible {
             std::mem::take(&mut self.awaiting_eligibility).into_iter().for_each(|place| self.pend(place));
         }
-        // The fetches of a restored copy say nothing about the registered follower's log.
+        // A fetch with another broker epoch, as from a restored copy of the broker, says nothing about the
+        // registered follower's log.
         let is_registered = replicas.is_registered(follower.id, follower.epoch);
         for place in &self.pending {
             if let Some(wanted) = self.wanted.get_mut(place) {
@@ -228,8 +229,7 @@ impl State {
         }
     }
 
-    /// Reads what the pending partitions have for the follower. Those that have nothing are pending no
-    /// longer.
+    /// Reads the pending partitions, and removes those that need no further read from the queue.
     async fn look(&mut self, replicas: &ReplicaManager, fetch: &Fetch, follower: Follower) -> Responses {
         let mut responses = Responses::new();
         let mut total = 0;
@@ -265,8 +265,8 @@ impl State {
         responses
     }
 
-    /// Remembers what the follower is told. Partitions with records are served last the next time, so that
-    /// none is starved.
+    /// Records the offsets sent to the follower. Partitions that returned records move to the back of the
+    /// queue, so that none is starved.
     fn tell(&mut self, responses: &Responses, throttle: &Throttle) {
         for (key, answer, records) in responses {
             let wanted = self.places.get(key).and_then(|place| self.wanted.get_mut(place));
@@ -305,14 +305,15 @@ impl Wanted {
             && from <= partition.log().end_offset()
             && diverging(partition, asked).is_ok_and(|diverging| diverging.is_none())
         {
-            // It may be elected as soon as it joins, and must not serve deleted records then.
+            // The follower may be elected as soon as it joins the ISR, and must not serve deleted records
+            // then.
             let start = Offset(asked.log_start_offset);
             let has_start = start < Offset(0) || start >= partition.log().start_offset();
             partition.fetched(follower.id, follower.epoch, (start, from), eligible && has_start);
         }
     }
 
-    /// Whether the follower is to wait, as it is not in sync and has had its share (KIP-73).
+    /// Whether the follower is out of sync and the leader's replication quota is exhausted (KIP-73).
     fn is_throttled(&self, replicas: &ReplicaManager, follower: Follower) -> bool {
         self.replica.as_ref().is_some_and(|Watched { partition, .. }| {
             partition.throttled().as_leader()
@@ -329,14 +330,14 @@ impl Wanted {
     ) -> Result<(PartitionData, StoredRecords), ResponseError> {
         let Some(Watched { partition, .. }) = &self.replica else {
             let found = replicas.find(&self.key.topic, self.key.topic_id, self.asked.partition);
-            // It came since this request did, or there is none.
+            // The replica does not exist, or was created after this request arrived.
             return Err(
                 found.map_or_else(|error| error.response_error(), |_| ResponseError::NotLeaderOrFollower)
             );
         };
         let answer = fetch.read(replicas, partition, &self.asked, total).await;
         if answer.is_err() {
-            // The next request looks for the replica again: this one may have been deleted.
+            // The replica may have been deleted, so the next request looks it up again.
             self.replica = None;
         }
         answer

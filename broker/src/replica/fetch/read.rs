@@ -1,4 +1,4 @@
-//! Reads what a fetch asks for, and waits while there is too little.
+//! Reads the partitions of a fetch, and waits for `min_bytes`.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,34 +22,34 @@ use crate::replica::{Awaited, Partition, ReplicaError, ReplicaManager, Watcher};
 /// The kind of reader, which sets the highest readable offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reader {
-    /// Another broker: to the end of the log.
+    /// A follower, which reads up to the log end offset.
     Follower(Follower),
-    /// A repair or a tool that compares replicas: to the end of the log, whatever the replica's role.
+    /// A repair or a tool that compares replicas. It reads up to the log end offset, in any role.
     Debugging,
-    /// A consumer, to the high watermark.
+    /// A `read_uncommitted` consumer, which reads up to the high watermark.
     Uncommitted,
-    /// A consumer that wants no open or aborted transactions (`read_committed`), to the last stable offset.
+    /// A `read_committed` consumer, which reads up to the last stable offset.
     Committed,
 }
 
-/// One fetch, apart from the partitions that it asks for.
+/// The parameters of a fetch, without its partitions.
 #[derive(Debug)]
 pub(crate) struct Fetch {
     pub(crate) reader: Reader,
-    /// Answered by then, with whatever there is.
+    /// The time at which the fetch completes, even with fewer than `bytes_min`.
     pub(crate) deadline: Instant,
-    /// Waits for this many bytes.
+    /// The request's `min_bytes`.
     pub(crate) bytes_min: usize,
-    /// At most this many, unless a single batch is larger.
+    /// The request's `max_bytes`. The first batch may exceed it.
     pub(crate) bytes_max: usize,
-    /// The consumer's rack, empty if it has not told.
+    /// The consumer's rack, or empty.
     pub(crate) rack: String,
     /// Whether the request names topics by id.
     pub(crate) uses_topic_ids: bool,
 }
 
-/// A reader that wants more than there is would otherwise have everything read again with each record that
-/// comes.
+/// The delay between reads while a fetch is below `min_bytes`. Without it, every append would cause all
+/// partitions to be read again.
 const LINGER: Duration = Duration::from_millis(5);
 
 /// Each partition's response, with a placeholder for its records, and the records.
@@ -59,7 +59,7 @@ fn size_bytes(responses: &Responses) -> usize {
     responses.iter().map(|(.., records)| records.size_bytes()).sum()
 }
 
-/// An error or a divergence is reported at once.
+/// Whether the fetch can complete. An error, a divergence or a preferred read replica completes it at once.
 fn is_enough(responses: &Responses, bytes_min: usize) -> bool {
     let told = |(_, answer, _): &(Key, PartitionData, StoredRecords)| {
         answer.error_code != 0
@@ -70,7 +70,7 @@ fn is_enough(responses: &Responses, bytes_min: usize) -> bool {
 }
 
 impl Fetch {
-    /// Answers for each partition.
+    /// Runs the fetch, and returns a response for each partition.
     pub(crate) async fn run(&self, replicas: &ReplicaManager, wanted: &[Wanted]) -> Responses {
         let found: Vec<_> = wanted
             .iter()
@@ -88,7 +88,7 @@ impl Fetch {
         responses
     }
 
-    /// Reads until there is enough, or the deadline has passed.
+    /// Reads until `bytes_min` is reached or the deadline has passed.
     async fn read_enough(
         &self,
         replicas: &ReplicaManager,
@@ -96,7 +96,7 @@ impl Fetch {
         wanted: &[Wanted],
     ) -> Responses {
         let responses = self.read_all(replicas, found, wanted).await;
-        // As in Kafka, a fetch of remote records waits for them, but not for more.
+        // As in Kafka, a remote fetch waits for its first records, and ignores `min_bytes`.
         let remote_wait = found
             .iter()
             .zip(wanted)
@@ -161,7 +161,7 @@ impl Fetch {
         responses
     }
 
-    /// Refuses a follower that is no replica, and a consumer that has read from a later epoch than the log's.
+    /// Rejects a follower that is not a replica, and a consumer whose last fetched epoch is ahead of the log.
     fn check_reader(&self, partition: &Partition, asked: &FetchPartition) -> Result<(), ResponseError> {
         let is_ahead = || Some(LeaderEpoch(asked.last_fetched_epoch)) > partition.log().latest_epoch();
         match self.reader {
@@ -222,12 +222,13 @@ impl Fetch {
         }
         let bytes_max = usize::try_from(asked.partition_max_bytes).unwrap_or_default();
         let bytes_max = bytes_max.min(self.bytes_max.saturating_sub(total));
-        // The first batch of a response is sent whatever its size, so that a reader always gets on (KIP-74).
+        // The first batch of a response is sent whatever its size, so that the reader makes progress
+        // (KIP-74).
         if from >= upto || (bytes_max == 0 && total > 0) {
             return Ok((answer, StoredRecords::default()));
         }
         let Some((records, aborted)) = self.find(partition, from..upto, bytes_max, total == 0).await? else {
-            // A repair must not take that for the end of the records.
+            // A repair must not mistake an empty response for the end of the log.
             return if self.reader == Reader::Debugging {
                 Err(ResponseError::KafkaStorageError)
             } else {
@@ -283,7 +284,7 @@ impl Fetch {
     }
 }
 
-/// Any negative epoch stands for none.
+/// The request's current leader epoch. Any negative value means none.
 pub(super) fn known_epoch(asked: &FetchPartition) -> LeaderEpoch {
     LeaderEpoch(asked.current_leader_epoch).max(LeaderEpoch::NONE)
 }
@@ -300,7 +301,7 @@ pub(super) fn refused(error: ResponseError) -> (PartitionData, StoredRecords) {
     (answer, StoredRecords::default())
 }
 
-/// Where the logs part, if what the reader has last was not written here (KIP-595).
+/// The diverging epoch, if the reader's log does not match this one at its fetch offset (KIP-595).
 pub(super) fn diverging(
     partition: &Partition,
     asked: &FetchPartition,
@@ -312,7 +313,7 @@ pub(super) fn diverging(
     let log = partition.log();
     let (epoch, end) = match log.end_offset_for_epoch(last) {
         Some(found) => found,
-        // No record here is of that epoch or a later one.
+        // The log has no record of that epoch or a later one.
         None if log.latest_epoch().is_none_or(|latest| latest < last) => {
             (log.latest_epoch().unwrap_or_default(), log.end_offset())
         }

@@ -1,4 +1,4 @@
-//! Fetch sessions (KIP-227): a client says once which partitions it wants, then only what has changed.
+//! Consumer fetch sessions (KIP-227): a client lists its partitions once, and then sends only changes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -11,11 +11,11 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// `min.incremental.fetch.session.eviction.ms`: a session that was used since then keeps its place.
+/// `min.incremental.fetch.session.eviction.ms`: a session used within this time is not evicted.
 const IDLE_MIN: Duration = Duration::from_secs(120);
-/// The epoch of a request that wants no session, or ends one.
+/// The session epoch of a request that is sessionless or closes its session.
 pub(super) const FINAL_EPOCH: i32 = -1;
-/// The epoch of a request that wants a new session.
+/// The session epoch of a request that opens a session.
 pub(super) const INITIAL_EPOCH: i32 = 0;
 
 /// A partition as a fetch names it: by topic id from version 13 on, by name before.
@@ -33,17 +33,17 @@ impl Key {
     }
 }
 
-/// A partition that a client wants records of, and from where.
+/// A partition to fetch, with its fetch offset and limits.
 pub(crate) type Wanted = (Key, FetchPartition);
 
 /// All partitions of a fetch, including those from its session.
 #[derive(Debug)]
 pub(crate) struct Context {
-    /// The session that it belongs to, 0 for none.
+    /// The session id, or 0 for a sessionless fetch.
     pub(crate) session_id: i32,
-    /// Only what has changed is answered.
+    /// Whether the response omits unchanged partitions.
     incremental: bool,
-    /// The partitions, those first that were served least lately.
+    /// The partitions, least recently served first.
     pub(crate) wanted: Vec<Wanted>,
 }
 
@@ -53,7 +53,7 @@ struct Session {
     next_epoch: i32,
     used: Instant,
     uses_topic_ids: bool,
-    /// Each partition's place in `wanted`.
+    /// Each partition's key in `wanted`.
     places: HashMap<Key, u64>,
     wanted: BTreeMap<u64, Entry>,
     next_place: u64,
@@ -68,7 +68,7 @@ struct Entry {
     was_known: bool,
 }
 
-/// All sessions of this broker.
+/// The broker's cache of consumer fetch sessions.
 #[derive(Debug)]
 pub struct Sessions {
     /// `max.incremental.fetch.session.cache.slots`.
@@ -77,7 +77,7 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// Room for `max` sessions.
+    /// Creates a cache for at most `max` sessions.
     #[must_use]
     pub fn new(max: usize) -> Self {
         Self { max, open: Mutex::default() }
@@ -87,7 +87,7 @@ impl Sessions {
         self.open.lock()
     }
 
-    /// Puts together what a request asks for.
+    /// Opens, updates or closes the request's session, and returns all partitions to fetch.
     pub(crate) fn begin(
         &self,
         request: FetchRequest,
@@ -123,7 +123,7 @@ impl Sessions {
         Ok(Context { session_id: id, incremental: true, wanted })
     }
 
-    /// A new session's id, or 0 when there is no room for one.
+    /// Opens a session and returns its id, or 0 if the cache is full.
     fn open(&self, wanted: &[Wanted], uses_topic_ids: bool, now: Instant) -> i32 {
         let mut sessions = self.lock();
         if sessions.len() >= self.max {
@@ -151,8 +151,8 @@ impl Sessions {
         id
     }
 
-    /// Whether a response has to name this partition: with no session, or when there is anything to tell.
-    /// Partitions with records are served last the next time, so that none is starved.
+    /// Removes unchanged partitions from an incremental response. Partitions that returned records move to
+    /// the back of the session, so that none is starved.
     pub(crate) fn responses<T>(&self, context: &Context, responses: &mut Vec<(Key, PartitionData, T)>) {
         if context.session_id == 0 {
             return;
@@ -163,7 +163,7 @@ impl Sessions {
     }
 }
 
-/// Of a partition that is named more than once, the last request counts, in the place of the first.
+/// Removes duplicate partitions. The last entry wins, at the position of the first.
 fn distinct(all: impl Iterator<Item = Wanted>) -> Vec<Wanted> {
     let mut places = HashMap::new();
     let mut wanted = Vec::<Wanted>::new();
@@ -226,7 +226,8 @@ impl Session {
         let has_records = answer.records.as_ref().is_some_and(|records| !records.is_empty());
         let Some(place) = self.places.get_mut(key) else { return true };
         let Some(entry) = self.wanted.get_mut(place) else { return true };
-        // Kafka's session remembers the topic's name, so a deleted topic is unknown by that.
+        // Kafka's session remembers the topic's name, so it reports a deleted topic as
+        // UNKNOWN_TOPIC_OR_PARTITION.
         if answer.error_code != ResponseError::UnknownTopicId.code() {
             entry.was_known = true;
         } else if entry.was_known {

@@ -18,9 +18,10 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) enum Fitness {
     /// It is intact, or no replica is better.
     Any,
-    /// It leaves the leadership to another replica.
+    /// It may follow, but another replica must lead.
     Follower,
-    /// Its end is lost, so a fetch from there would acknowledge records that it lacks.
+    /// It may take no role. Its tail is lost, so a fetch from its end would acknowledge records that it
+    /// lacks.
     None,
 }
 
@@ -62,7 +63,7 @@ impl ReplicaManager {
             let Some((broker, directory)) = image.broker(id).zip(wanted.directory_of(id)) else {
                 return false;
             };
-            // A lost end is worth waiting for a broker that is down, but not for a disk that has failed.
+            // If the tail is lost, also wait for a fenced broker, but never for a failed disk.
             let is_available =
                 is_tail(&damage) && broker.fenced || broker.is_active() && broker.has_directory(directory);
             id != me && directory != DirectoryId::LOST && is_available
@@ -91,7 +92,8 @@ impl ReplicaManager {
         partition.log().truncate_unsynced(wanted.leader_epoch).await.map(drop)
     }
 
-    /// Has the controller move the leadership away from a replica whose log cannot be opened.
+    /// Assigns a replica whose log cannot be opened to the LOST directory, so that the controller elects
+    /// another leader.
     pub(super) fn report_offline(&self, id: &TopicIdPartition, assigned: Option<DirectoryId>) {
         self.assign_directory(id, assigned, DirectoryId::LOST);
     }
@@ -109,7 +111,7 @@ impl ReplicaManager {
     }
 }
 
-/// The replicas that the controller may elect because it takes them to have every committed record.
+/// The replicas that the controller may elect, because it assumes that they have every committed record.
 pub(super) fn electable(partition: &PartitionImage) -> impl Iterator<Item = BrokerId> {
     let last_known = partition.last_eligible.iter().filter(|_| partition.leader.is_none());
     partition.isr.iter().chain(&partition.eligible).chain(last_known).copied()

@@ -70,8 +70,10 @@ impl ReplicaManager {
         self.logs.strays(is_own).into_iter().max_by_key(rank)
     }
 
-    /// Gives a replica without a log its stray back, if it has one. Returns false if the replica must stay
-    /// offline, because an empty log would hide records that may be in a stray.
+    /// Adopts the replica's stray log, if there is one.
+    ///
+    /// Returns false if the replica must stay offline, because an empty log would hide records that may be in
+    /// a stray.
     pub(super) async fn adopt_stray(
         &self,
         id: &TopicIdPartition,

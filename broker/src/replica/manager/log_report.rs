@@ -22,12 +22,12 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The controller keeps reports in memory only, so they are repeated for its successor.
 const REPEAT: Duration = Duration::from_secs(1);
 
-/// A broker's logs, as far as reports are concerned.
+/// The view of a broker's logs from which reports are built.
 pub(in crate::replica) trait LocalLogs {
     /// The state of a replica's log; `None` while the replica leads or follows, since its log can still grow.
     fn state(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState>;
 
-    /// The state that stands for a missing log in an election; `None` while the log may still turn up.
+    /// The state to report for a missing log in an election; `None` while the log may still be found.
     fn resolve_missing(&self, _id: &TopicIdPartition) -> Option<LogState> {
         Some(LogState::Open(LogEnd::EMPTY))
     }

@@ -1,4 +1,4 @@
-//! Makes one partition after another what the metadata says.
+//! Reconciles each partition's replica with the metadata.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -21,9 +21,9 @@ use crate::replica::partition::Partition;
 use crate::replica::role::Event;
 use crate::replica::saturation::{ReplicaView, has_reserve};
 
-/// Before a log is made again that could not be, though its directory is well.
+/// The delay before retrying a log creation that failed in an online directory.
 const AGAIN: Duration = Duration::from_secs(1);
-/// The tasks that may wait for their first turn. Those that wait for a disk do not count.
+/// The limit on tasks that are spawned but not yet polled. Tasks that wait for a disk do not count.
 const UNSTARTED_MAX: usize = 64;
 
 impl ReplicaManager {
@@ -82,8 +82,8 @@ impl ReplicaManager {
         self.reconciling.lock()
     }
 
-    /// Has a partition made what the metadata says, in a task of its own, so that one in a directory that
-    /// hangs blocks no other.
+    /// Schedules a partition's reconciliation. Each runs in its own task, so that a hung directory blocks no
+    /// other partition.
     pub(super) fn reconcile(self: &Arc<Self>, partition: TopicPartition) {
         match self.reconciling().entry(partition.clone()) {
             Entry::Occupied(mut again) => {
@@ -97,8 +97,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Starts the tasks as fast as the runtime gets to them. All at once, they would delay heartbeats and
-    /// requests, and each would take memory while it waits.
+    /// Spawns the tasks only as fast as the runtime polls them. Spawning all at once would delay heartbeats
+    /// and requests, and each waiting task would use memory.
     pub(super) async fn start_reconciliations(self: Arc<Self>, mut queue: UnboundedReceiver<TopicPartition>) {
         let unstarted = Arc::new(Semaphore::new(UNSTARTED_MAX));
         while let Some(partition) = queue.recv().await {
@@ -176,7 +176,8 @@ impl ReplicaManager {
             return;
         }
         if fitness == Fitness::None || directory == DirectoryId::LOST && wanted.leader == Some(me) {
-            // It lacks records that others have: the controller elects one of them as soon as it is told.
+            // This replica lacks records that others have. The controller elects one of them once it sees the
+            // LOST directory assignment.
             return;
         }
         if partition.assign(assignment(&view)).await {
@@ -241,7 +242,8 @@ impl ReplicaManager {
             return self.report_offline(id, assigned);
         }
         tracing::warn!(partition = %name, %error, "cannot create the replica's log; retrying when a directory comes online");
-        // The controller takes a replica on a reserve id, or on none yet, for one that works.
+        // The controller assumes that a replica works if it is unassigned or assigned to a reserve id. Assign
+        // it to the saturated directory's own id, which counts as offline.
         let has_online = self.logs.directories().iter().any(|it| it.state == State::Online);
         let saturated = self.logs.directories().into_iter().filter(|it| it.state == State::Saturated);
         let is_meant = |own: &DirectoryId| {
@@ -250,14 +252,16 @@ impl ReplicaManager {
         if let Some(own) = saturated.filter_map(|it| it.id).find(is_meant) {
             self.assign_directory(id, assigned, own);
         }
-        // No directory comes back where none is away: the process has too many files open.
+        // The directory is online, so the process has run out of file descriptors. No directory event will
+        // trigger a retry.
         if matches!(&error, CreateError::Unavailable(why) if why.state == State::Online) {
             tokio::time::sleep(AGAIN).await;
             self.reconcile(name.clone());
         }
     }
 
-    /// A directory that is assigned but is none of ours was replaced, unless one of ours cannot tell its id.
+    /// Chooses the directory for a new log. An assigned id that no directory has means a replaced disk,
+    /// unless some directory's id is unreadable.
     fn placement(&self, assigned: Option<DirectoryId>) -> Placement {
         let Some(assigned) = assigned else { return Placement::Any };
         let directories = self.logs.directories();

@@ -1,4 +1,4 @@
-//! The task that repairs a damaged log, and the operator's command that gives records up.
+//! Repairs damaged logs, and drops damaged records at an operator's request.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -64,7 +64,7 @@ impl ReplicaManager {
         found.filter(|found| found.replicas.contains(&self.config.node_id)).cloned()
     }
 
-    /// The remote part of a log whose records may have copies there.
+    /// The remote log, if it may hold copies of the partition's records.
     pub(crate) fn remote_copies(&self, partition: &Partition) -> Option<Arc<RemoteLog>> {
         let log = partition.log();
         let is_tiered =
@@ -96,7 +96,7 @@ impl ReplicaManager {
             let mut backoff = Backoff::up_to(BACKOFF_MAX);
             while manager.needs_repair(&partition) {
                 let result = manager.repair(&partition).await;
-                // The replica that this one leaves the leadership to may have failed meanwhile.
+                // Reconcile again, because the replica that was to lead instead of this one may have failed.
                 manager.reconcile(partition.name().clone());
                 backoff.wait().await;
                 match result {
@@ -112,8 +112,8 @@ impl ReplicaManager {
         });
     }
 
-    /// Tries each damaged range once. Only the leader gives up what a power loss has taken from every copy, so that
-    /// all replicas get the same markers.
+    /// Tries to repair each damaged range once. Only the leader drops records that every copy lost in a power
+    /// loss, so that all replicas get the same markers.
     async fn repair(&self, partition: &Partition) -> Result<(), PartitionError> {
         let _permit = self.repairs.acquire().await;
         let assignment = self.assignment_of(partition);
@@ -144,7 +144,7 @@ impl ReplicaManager {
                 Ok(()) => {
                     tracing::info!(partition = %name, first_offset, last_offset, "repaired damaged records")
                 }
-                // A lack of room for one range does not keep the others from being tried.
+                // Keep the first error, such as a lack of space, and try the remaining ranges.
                 Err(RepairError::Log(error)) => outcome = outcome.and(Err(error)),
                 Err(_) if attempt.unreachable().any(is_awaited) => {}
                 Err(_) if partition.log().mark_unrepairable(&offsets) => tracing::error!(

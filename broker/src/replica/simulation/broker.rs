@@ -155,7 +155,7 @@ impl World {
         let min_isr = self.brokers[&id].min_isr(me, &image);
         let is_internal = self.is_internal;
         let view = ReplicaView { image: &image, partition, me, min_isr, is_internal };
-        // A saturated disk makes no log for a producer's topic.
+        // A saturated disk creates logs only for internal topics.
         let lacks_log = disk == Disk::Saturated && !has_log && !is_internal;
         let directory = match disk {
             Disk::Stalled => DirectoryId::LOST,

@@ -65,7 +65,7 @@ impl World {
         answer
     }
 
-    /// The first release wrote no cluster-wide `min.insync.replicas`, and accepted one for a single broker.
+    /// Release 0.1.0 wrote no cluster-wide `min.insync.replicas`, and accepted one for a single broker.
     pub(super) fn bootstrap_as_first_release(&mut self) {
         self.decide(|draft| {
             for (name, levels) in SUPPORTED_FEATURES {
@@ -201,7 +201,7 @@ impl World {
     }
 }
 
-/// A set's order would make runs differ for one seed.
+/// Sorts the ids, because a hash set's order would make runs with the same seed differ.
 fn sorted(directories: impl Iterator<Item = DirectoryId>) -> Vec<Uuid> {
     let mut ids: Vec<_> = directories.map(|directory| directory.0).collect();
     ids.sort_unstable();

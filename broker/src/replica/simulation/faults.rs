@@ -62,8 +62,7 @@ impl World {
         }
     }
 
-    /// Whether the controller may be counting on records that are gone. No rule makes it safe to remove
-    /// replicas then.
+    /// Whether the controller may be relying on records that are lost. Removing any replica is unsafe then.
     pub(super) fn has_hidden_loss(&self) -> bool {
         self.lost_power.is_some() || self.brokers.values().any(|broker| broker.has_unreported_loss)
     }
@@ -120,8 +119,8 @@ impl World {
         self.lost_power = Some(id);
     }
 
-    /// Whether `other` stays a replica, and has all that was or may yet be acknowledged on the strength of
-    /// `id`'s copy.
+    /// Whether `other` remains a replica, and has every record that was or may yet be acknowledged because
+    /// `id` has it.
     fn backs_up(&self, other: BrokerId, id: i32) -> bool {
         let is_assigned = |image: &MetadataImage| {
             image.partition(self.topic, 0).is_some_and(|partition| partition.replicas.contains(&other))

@@ -1,9 +1,9 @@
-//! A log as the simulation has it.
+//! A simulated log.
 
 use metadata::controller::LogEnd;
 use wire::ids::{LeaderEpoch, Offset};
 
-/// A record: the epoch that it was appended in, and what makes it different from all others.
+/// A record's leader epoch and its unique value.
 pub(super) type Record = (LeaderEpoch, u64);
 
 /// A log, and where each epoch begins in it.

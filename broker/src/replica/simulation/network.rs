@@ -46,7 +46,7 @@ pub(super) enum Message {
 }
 
 impl Message {
-    /// Whether it comes from this broker or goes to it.
+    /// Whether the broker sends or receives this message.
     pub(super) fn concerns(&self, broker: i32) -> bool {
         match self {
             Self::Fetch { from: id, following, .. } | Self::Answer { to: id, following, .. } => {
@@ -111,7 +111,7 @@ impl World {
                 }
                 let result = self.alter(from, broker_epoch, &change);
                 if self.random.random_bool(0.1) {
-                    // The response is lost: the leader asks again.
+                    // The response is lost, so the leader retries.
                     self.messages.push(Message::Alter { from, incarnation, broker_epoch, change });
                 } else {
                     self.messages.push(Message::Altered { to: from, incarnation, change, result });
@@ -133,7 +133,7 @@ impl World {
         }
     }
 
-    /// A leader's answer to a follower.
+    /// Builds a leader's response to a fetch.
     fn serve(
         &mut self,
         from: i32,
@@ -170,7 +170,7 @@ impl World {
             }
         };
         let incarnation = self.brokers[&from].incarnation;
-        // A process that has begun since gets no response to what the last one asked.
+        // A restarted process gets no response to its predecessor's request.
         if self.brokers[&from].epoch == broker_epoch {
             self.messages.push(Message::Answer { to: from, incarnation, following, end, answer });
         }

@@ -38,7 +38,7 @@ impl World {
                 self.reassign(Some(target));
             }
             6 | 7 if !self.has_hidden_loss() => self.reassign(None),
-            // Lowering the guarantee is no way to survive a power loss that has already happened.
+            // Changing the config cannot undo a power loss that has already happened.
             _ if self.lost_power.is_some() => {}
             8..11 => self.alter_min_isr(&ConfigResource::Topic(TOPIC.into())),
             11 | 12 => self.alter_min_isr(&ConfigResource::Broker(None)),
