@@ -6,8 +6,8 @@ use std::task::{Context, Poll};
 use futures::future::JoinAll;
 use tokio::task::coop::has_budget_remaining;
 
-/// As `futures::future::join_all`, which takes quadratic time under Tokio: once a task has used up its budget
-/// of operations, each further future is still polled in vain, in every turn of the task.
+/// Like `futures::future::join_all`, but linear under Tokio. That function is quadratic, because it keeps
+/// polling the remaining futures after the task has used up its cooperative budget.
 pub(crate) fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) -> JoinAll<WithinBudget<F>> {
     futures::future::join_all(futures.into_iter().map(|future| WithinBudget(Box::pin(future))))
 }
@@ -22,7 +22,7 @@ impl<F: Future> Future for WithinBudget<F> {
         if has_budget_remaining() {
             return self.0.as_mut().poll(context);
         }
-        // A future that wakes itself at once makes the set of futures end its turn.
+        // `FuturesUnordered` yields when futures wake themselves, which ends the task's turn.
         context.waker().wake_by_ref();
         Poll::Pending
     }

@@ -18,9 +18,9 @@ use tracing_subscriber::{Registry, reload};
 
 pub(crate) use repeats::report_suppressed;
 
-/// The name of the level that counts for all loggers without one of their own, as Log4j has it.
+/// The root logger, whose level applies to loggers without their own, as in Log4j.
 const ROOT: &str = "root";
-/// Each part of the broker has a logger, named as its crate.
+/// Each crate has a logger of its name.
 const LOGGERS: [&str; 6] = ["broker", "coordinator", "metadata", "security", "storage", "wire"];
 /// openraft logs each failed call as an error, also while the other controllers are starting. The controller
 /// itself reports lost contact and failed storage, so this logger is off unless it or the root is lowered.
@@ -35,7 +35,7 @@ pub enum LogLevelError {
          a module in them"
     )]
     Logger(String),
-    /// Nor such a level.
+    /// There is no such level.
     #[error("`{0}` is not a log level: use OFF, ERROR, WARN, INFO, DEBUG or TRACE")]
     Level(String),
 }
@@ -51,8 +51,8 @@ static LOG: OnceLock<Log> = OnceLock::new();
 /// Ctrl-S, must not block the node.
 const LINES_MAX: usize = 16_384;
 
-/// Begins to log to standard error, from `level` on: for people where that is a terminal, else as JSON lines
-/// if `json`. What still waits to be written is written when the guard is dropped.
+/// Starts logging to standard error at `level`, as JSON lines if `json` is set. Dropping the guard flushes
+/// the queued lines.
 pub fn start(level: Level, json: bool) -> WorkerGuard {
     let levels = BTreeMap::from([(ROOT.to_owned(), LevelFilter::from_level(level))]);
     let (filter, handle) = reload::Layer::new(targets(&levels));
@@ -65,7 +65,7 @@ pub fn start(level: Level, json: bool) -> WorkerGuard {
     } else {
         registry.with(lines.with_ansi(std::io::stderr().is_terminal()).with_target(false)).try_init()
     };
-    // In a test, another one may have begun.
+    // In tests, a subscriber may already be installed.
     if started.is_ok() {
         let _ = LOG.set(Log { levels: Mutex::new(levels), filter: handle });
         if let Err(error) = repeats::report_periodically() {
@@ -87,7 +87,7 @@ pub fn current() -> Vec<(String, String)> {
     all.into_iter().map(|(name, level)| (name, level.to_string().to_uppercase())).collect()
 }
 
-/// Sets the levels of some loggers; `None` gives one back to its parent. All are changed, or none.
+/// Sets the levels of some loggers, all or none. `None` makes a logger inherit its parent's level.
 ///
 /// # Errors
 /// When one of the loggers or levels does not exist.
@@ -96,7 +96,7 @@ pub fn change(changes: &[(&str, Option<&str>)], validate_only: bool) -> Result<(
     let mut levels = log.levels.lock();
     let changed = changed(levels.clone(), changes)?;
     if !validate_only {
-        // It fails only when the log has ended, with the process.
+        // This fails only if the subscriber is gone, at process exit.
         let _ = log.filter.reload(targets(&changed));
         *levels = changed;
     }
@@ -126,7 +126,7 @@ fn changed(
 
 fn targets(levels: &BTreeMap<String, LevelFilter>) -> Targets {
     let root = levels.get(ROOT).copied().unwrap_or(LevelFilter::INFO);
-    // Other crates tell at INFO what only their authors want to know.
+    // The INFO messages of dependencies are of no use to operators.
     let others = if root == LevelFilter::INFO { LevelFilter::WARN } else { root };
     let own = levels.iter().filter(|(name, _)| *name != ROOT);
     Targets::new()

@@ -1,15 +1,15 @@
-//! The memory that the process may use, and the parts of it for what grows with the load.
+//! The process's memory budget, and its shares for the buffers that grow with load.
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use rustix::process::{Resource, getrlimit};
 
-/// The part of the budget for each of: a broker's requests and responses, a controller's, and the keys of compactions.
-/// Buffers grow by doubling, and work that has begun is finished, so each can take more for a moment.
+/// A broker's requests and responses, a controller's, and compaction's keys each get the budget divided by
+/// this. Each can briefly exceed its share, because buffers grow by doubling and started work is finished.
 const SHARE_DIVISOR: u64 = 8;
 
-/// The least of the limits on the process's memory.
+/// The lowest of the limits on the process's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Budget {
     pub(crate) bytes: u64,

@@ -1,5 +1,5 @@
-//! The files that this process was started from: someone may delete them while it runs, and the next start
-//! would fail.
+//! Watches the executable and the config file. If one is deleted while the process runs, the next start would
+//! fail.
 
 use std::fs::File;
 use std::io;
@@ -13,13 +13,13 @@ const INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 struct ProgramFile {
     path: PathBuf,
-    /// Keeps the content, whatever becomes of the name.
+    /// The open descriptor keeps the content after the file is unlinked.
     file: File,
 }
 
 static FILES: OnceLock<Vec<ProgramFile>> = OnceLock::new();
 
-/// Keeps the executable and the configuration open, and says so when one of them is deleted.
+/// Keeps the executable and the configuration open, and logs it when one of them is deleted.
 pub fn watch(configuration: &Path) {
     let open = |path: PathBuf| Some(ProgramFile { file: File::open(&path).ok()?, path });
     let configuration = std::path::absolute(configuration).ok();
@@ -41,7 +41,7 @@ pub fn watch(configuration: &Path) {
     }
 }
 
-/// Those that were deleted. One that was replaced is an update, which the next start takes.
+/// The files that were deleted. A replaced file counts as an update, and is not listed.
 #[must_use]
 pub fn missing() -> Vec<PathBuf> {
     deleted().map(|file| file.path.clone()).collect()
@@ -52,7 +52,7 @@ fn deleted() -> impl Iterator<Item = &'static ProgramFile> {
     FILES.get().into_iter().flatten().filter(is_gone)
 }
 
-/// Writes those again that were deleted, and says what became of each.
+/// Rewrites the deleted files, and returns the result for each.
 pub fn restore() -> Vec<(PathBuf, io::Result<()>)> {
     deleted().map(|file| (file.path.clone(), file.restore())).collect()
 }
@@ -62,7 +62,7 @@ impl ProgramFile {
         let folder = self.path.parent().unwrap_or(Path::new("/"));
         std::fs::create_dir_all(folder)?;
         let mut copy = tempfile::NamedTempFile::new_in(folder)?;
-        // The position in the file is everyone's: a way to it of one's own has its own.
+        // Reopen the file through /proc, because the descriptor's offset is shared.
         let source = format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&self.file));
         io::copy(&mut File::open(source)?, &mut copy)?;
         copy.as_file().set_permissions(self.file.metadata()?.permissions())?;

@@ -53,7 +53,7 @@ pub(super) fn describe(
             .with_resource_name(resource.resource_name.clone());
         match described {
             Ok(mut configs) => {
-                // An empty list of keys means all, as no list does.
+                // An empty list of keys means all keys, like a null list.
                 let keys: HashSet<_> = resource.configuration_keys.iter().flatten().collect();
                 configs.retain(|config| keys.is_empty() || keys.contains(&config.name));
                 result.with_configs(configs)
@@ -72,7 +72,7 @@ struct View<'a> {
 }
 
 impl View<'_> {
-    /// `admit` is asked once the resource is known to exist.
+    /// `admit` is called once the resource is known to exist.
     fn resource(
         &self,
         asked: &DescribeConfigsResource,
@@ -146,7 +146,8 @@ impl View<'_> {
         keys.into_iter().map(|key| self.result(&key.key, entry(key))).collect()
     }
 
-    /// The default of all brokers has only the keys that are set for it, and no other level.
+    /// The cluster-wide defaults list only the keys that are set at that level, without synonyms from other
+    /// levels.
     fn cluster_defaults(&self) -> Vec<DescribeConfigsResourceResult> {
         let levels = Levels { cluster: self.levels.cluster.clone(), ..Levels::default() };
         let set = BROKER.iter().chain(INERT).filter(|key| levels.cluster.contains_key(key.name));
@@ -212,7 +213,7 @@ fn loggers() -> Vec<DescribeConfigsResourceResult> {
     log_levels::current().into_iter().map(result).collect()
 }
 
-/// The protocol's number of a kind of value.
+/// The protocol's code for a config type.
 fn type_number(kind: Kind) -> i8 {
     match kind {
         Kind::Boolean => 1,

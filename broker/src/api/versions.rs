@@ -62,7 +62,8 @@ pub(super) fn refused(error: ResponseError) -> ApiVersionsResponse {
     ApiVersionsResponse { error_code: error.code(), ..ApiVersionsResponse::default() }
 }
 
-/// Checks the form of the software's name and version (KIP-511), and that cluster and node come together.
+/// Validates the client software's name and version (KIP-511), and that the cluster id and node id are both
+/// set or both absent.
 fn is_valid(request: &ApiVersionsRequest, version: i16) -> bool {
     let is_word = |text: &str| {
         let is_alphanumeric = |character: char| character.is_ascii_alphanumeric();

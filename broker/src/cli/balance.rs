@@ -1,4 +1,4 @@
-//! `plimsoll rebalance`, and the watermarks that it and `plimsoll broker drain` keep.
+//! `plimsoll rebalance`, and the disk watermarks that it and `plimsoll broker drain` respect.
 
 use std::collections::BTreeMap;
 

@@ -146,7 +146,7 @@ fn check_metadata(directory: &Path, is_forced: bool) -> anyhow::Result<()> {
     }
 }
 
-/// Says what to type next.
+/// Prints the node's address and the first commands to try.
 fn greet(node: &Node, advertised: Option<&(String, u16)>, kept: Option<&Path>) {
     let address = match (advertised, node.addresses().first()) {
         (Some((host, 0)), Some((_, bound))) => wire::address::join(host, bound.port()),
@@ -162,7 +162,7 @@ fn greet(node: &Node, advertised: Option<&(String, u16)>, kept: Option<&Path>) {
     }
 }
 
-/// Gives a new directory its identity.
+/// Writes `meta.properties` to a new directory.
 fn format(directory: &Path) -> anyhow::Result<()> {
     if storage::MetaProperties::read(directory)?.is_none() {
         let identity = storage::MetaProperties {

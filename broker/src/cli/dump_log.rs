@@ -47,7 +47,7 @@ impl DumpLog {
         let mut printer =
             Printer { options: &self, out: BufWriter::new(std::io::stdout().lock()), is_damaged: false };
         match self.paths.iter().chain(&self.files).try_for_each(|path| printer.path(path)) {
-            // The reader, such as `head`, has seen enough.
+            // The reader, such as `head`, has closed the pipe.
             Err(error) if error.downcast_ref().map(std::io::Error::kind) == Some(ErrorKind::BrokenPipe) => {}
             result => result?,
         }

@@ -1,4 +1,4 @@
-//! The forecasts and watermarks in the output of `plimsoll log-dirs`.
+//! The forecasts and disk watermarks in the output of `plimsoll log-dirs`.
 
 use std::fmt::Write as _;
 use std::time::Duration;

@@ -129,7 +129,7 @@ impl Format {
             {
                 record(initial_voters, &quorum, &mut identity, is_new)?;
             }
-            // It comes last: without it, the directory is formatted again.
+            // Write `meta.properties` last, so that an interrupted run formats the directory again.
             if is_new {
                 identity.format(&directory)?;
                 println!("formatted {} for cluster {}", directory.display(), self.cluster_id);

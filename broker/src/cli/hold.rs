@@ -15,7 +15,7 @@ use wire::client::Client;
 
 use super::connection::CommandConfig;
 
-/// The resource type of brokers; without a name all of them are meant.
+/// The config resource type of brokers. An empty name means the cluster-wide default.
 const BROKER: i8 = 4;
 const SET: i8 = 0;
 const DELETE: i8 = 1;

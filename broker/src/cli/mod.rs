@@ -187,8 +187,8 @@ fn block_on(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(work)
 }
 
-/// Lets the process open as many files as it may. The 1,024 that most systems begin with are soon used up by
-/// logs and connections, and a log that cannot be opened takes its directory offline.
+/// Raises `RLIMIT_NOFILE` to its hard limit. Logs and connections soon use up the usual 1,024 descriptors,
+/// and a log that cannot be opened takes its directory offline.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let maximum = getrlimit(Resource::Nofile).maximum;
@@ -197,8 +197,8 @@ fn raise_file_limit() {
     }
 }
 
-/// Runs a node until the process is asked to end, and others can do without it. Asked once more it stops
-/// anyway, and asked again while it stops, the process ends at once.
+/// Runs a node until a signal arrives and it is safe to stop. A second signal skips that wait, and a signal
+/// during shutdown exits at once.
 async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;

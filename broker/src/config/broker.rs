@@ -1,4 +1,4 @@
-//! The broker's keys: this table is what is known of them, typed access included.
+//! The table of broker keys, from which the typed [`BrokerConfig`] is generated.
 
 use storage::log::defaults;
 

@@ -60,7 +60,7 @@ pub(super) fn of_node(config: &BrokerConfig, node: &NodeConfig) -> Vec<(bool, Co
     }
     if node.is_broker && !node.listeners.iter().any(|endpoint| endpoint.is_named(&node.inter_broker_listener))
     {
-        // The first release let a single node run without one.
+        // Release 0.1.0 let a single node run without an inter-broker listener.
         let is_alone = node.is_controller && node.voters.len() <= 1 && node.controllers.len() <= 1;
         let allowed = "one of listeners is expected, for replication and transaction markers";
         errors.push((

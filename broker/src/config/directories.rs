@@ -7,7 +7,7 @@ use super::BrokerConfig;
 /// Stands for all directories in `cordoned.log.dirs`.
 const ALL: &str = "*";
 
-/// The directories of the logs, each once.
+/// The log directories, without duplicates.
 pub(crate) fn log_dirs(config: &BrokerConfig) -> Vec<PathBuf> {
     let mut directories: Vec<PathBuf> = Vec::new();
     for directory in config.log_dirs.as_ref().unwrap_or(&config.log_dir) {
@@ -19,7 +19,7 @@ pub(crate) fn log_dirs(config: &BrokerConfig) -> Vec<PathBuf> {
     directories
 }
 
-/// Where a controller keeps its log.
+/// The directory of a controller's metadata log.
 pub(crate) fn metadata_dir(config: &BrokerConfig) -> PathBuf {
     let configured = config.metadata_log_dir.as_ref().map(PathBuf::from);
     configured.or_else(|| log_dirs(config).into_iter().next()).unwrap_or_default()

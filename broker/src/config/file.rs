@@ -34,13 +34,13 @@ pub(super) struct Loaded {
     pub(super) lines: BTreeMap<String, usize>,
     /// The keys with a value from a config provider, which may be a secret.
     pub(super) provided: BTreeSet<String>,
-    /// The keys with a value that Kafka decodes differently: it is UTF-8, and not ASCII.
+    /// The keys whose value has non-ASCII UTF-8 characters, which Kafka decodes differently.
     pub(super) utf8: BTreeSet<String>,
     /// The keys whose value cannot be determined, each with the cause. They are not in `properties`.
     pub(super) unreadable: BTreeMap<String, String>,
 }
 
-/// Reads a file, then lays `overrides` (`key=value`) over it and resolves the variables of `config.providers`.
+/// Reads a file, applies `overrides` (`key=value`), and resolves the variables of `config.providers`.
 ///
 /// # Errors
 /// See [`FileError`].
@@ -91,7 +91,8 @@ impl Loaded {
         loaded
     }
 
-    /// Kafka reads UTF-8 as Latin-1, so it has created its directories under other names than the file shows.
+    /// Kafka reads the file as Latin-1, so it has created non-ASCII directories under other names. Finds
+    /// those.
     fn find_kafkas_directories(&mut self) {
         let existing = |path: &str| {
             let latin1: String = path.bytes().map(char::from).collect();
@@ -119,7 +120,7 @@ impl Loaded {
     }
 }
 
-/// The keys that have no effect: unknown ones, and Kafka's that set something which is not here.
+/// The keys that have no effect: unknown ones, and Kafka's keys that are not implemented.
 pub fn without_effect(properties: &Properties) -> impl Iterator<Item = &str> {
     properties.keys().map(String::as_str).filter(|name| support(name) != Some(Support::Implemented))
 }

@@ -1,4 +1,4 @@
-//! A group's keys, and the broker's keys that stand in where a group sets nothing.
+//! The group keys, and the broker keys that supply their defaults.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -104,7 +104,7 @@ pub fn check_group(name: &str, value: &str) -> Result<(), ConfigError> {
     Err(ConfigError::new(name, value, allowed))
 }
 
-/// The age in `by_duration:` and an ISO 8601 duration of days, hours, minutes and seconds.
+/// Parses `by_duration:` followed by an ISO 8601 duration of days, hours, minutes and seconds.
 #[must_use]
 pub fn duration_of(value: &str) -> Option<Duration> {
     let duration = value.strip_prefix("by_duration:P").filter(|duration| !duration.is_empty())?;

@@ -21,7 +21,7 @@ impl<'a> GroupOverrides<'a> {
         Self { image, group: ConfigResource::Group(group_id.to_owned()), broker }
     }
 
-    /// The dynamic value of a group's key, or of the broker's key that stands in for it.
+    /// The dynamic value of a group's key, or of the broker key that supplies its default.
     pub(crate) fn text(&self, key: &str) -> Option<&'a str> {
         let inherited = || self.broker_text(group_key(key)?.synonyms.first()?.0);
         self.image.config(&self.group, key).map(str::trim).or_else(inherited)

@@ -25,11 +25,11 @@ pub struct Key {
 pub enum Kind {
     /// `true` or `false`.
     Boolean,
-    /// A 32-bit number that is not smaller.
+    /// A 32-bit integer with this minimum.
     Int(i32),
-    /// A 32-bit number from the first to the second.
+    /// A 32-bit integer in this inclusive range.
     Between(i32, i32),
-    /// A 64-bit number that is not smaller.
+    /// A 64-bit integer with this minimum.
     Long(i64),
     /// A number from 0 to 1.
     Ratio,
@@ -37,9 +37,9 @@ pub enum Kind {
     Text,
     /// One of these words.
     OneOf(&'static [&'static str]),
-    /// Texts with commas between them.
+    /// A comma-separated list.
     List,
-    /// Some of these words with commas between them, or none.
+    /// A comma-separated list of these words, which may be empty.
     SomeOf(&'static [&'static str]),
 }
 
@@ -54,7 +54,7 @@ pub enum Update {
     ClusterWide,
 }
 
-/// A value that its key does not take.
+/// An invalid config value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{key}={value} is not valid: {allowed}")]
 pub struct ConfigError {
@@ -139,7 +139,7 @@ pub(super) fn items(value: &str) -> impl Iterator<Item = &str> {
 
 /// The Rust type of a key's value.
 pub(super) trait Value: Sized {
-    /// Reads a text that [`Key::check`] has accepted, or the lack of one.
+    /// Parses a value that [`Key::check`] has accepted. `text` is `None` if the key is not set.
     fn read(text: Option<&str>) -> Option<Self>;
 }
 

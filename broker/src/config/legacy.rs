@@ -1,4 +1,4 @@
-//! Translates the keys and values that Kafka reads as others.
+//! Translates deprecated keys and legacy values as Kafka does.
 
 use super::key::{Properties, items};
 
@@ -24,7 +24,7 @@ pub(super) fn translate(properties: &mut Properties) {
             properties.entry((*key).to_owned()).or_insert_with(|| value.clone());
         }
     }
-    // A broker.id that differs stays, to be refused.
+    // A `broker.id` that differs from `node.id` is kept, so that validation rejects it.
     if properties.get("broker.id") == properties.get("node.id") {
         properties.remove("broker.id");
     }

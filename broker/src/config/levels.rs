@@ -9,18 +9,18 @@ use super::inert::INERT;
 use super::key::{ConfigError, Key, Properties, Update};
 use super::topic::{TOPIC, TopicKey};
 
-/// Where a value comes from, by the protocol's numbers, the stronger one first.
+/// The source of a value, with the protocol's codes. Apart from `Group`, a lower code takes precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// Set for the topic.
     Topic = 1,
-    /// Set for this broker while it ran.
+    /// A dynamic config of this broker.
     Broker = 2,
-    /// Set for all brokers while they ran.
+    /// A dynamic cluster-wide default.
     Cluster = 3,
     /// From `server.properties` or the command line.
     File = 4,
-    /// Set nowhere.
+    /// The built-in default.
     Default = 5,
     /// Set for the group.
     Group = 8,
@@ -51,9 +51,9 @@ pub struct Entry {
 pub struct Levels {
     /// From `server.properties` and the command line.
     pub file: Properties,
-    /// Set for all brokers while they ran.
+    /// The dynamic cluster-wide defaults.
     pub cluster: Properties,
-    /// Set for this broker while it ran.
+    /// The dynamic configs of this broker.
     pub broker: Properties,
 }
 
@@ -89,7 +89,7 @@ impl Levels {
         BrokerConfig::read(&merged)
     }
 
-    /// One of the broker's keys.
+    /// Resolves a broker key.
     #[must_use]
     pub fn broker_entry(&self, key: &'static Key) -> Entry {
         let value = self.settings(key).into_iter().next().and_then(|setting| setting.value);
@@ -103,13 +103,13 @@ impl Levels {
         Entry { value: value.or_else(|| key.default.map(str::to_owned)), settings }
     }
 
-    /// One of a topic's keys, where the topic itself has `own`.
+    /// Resolves a topic key. `own` is the topic's own value, if any.
     #[must_use]
     pub fn topic_entry(&self, key: &'static TopicKey, own: Option<&str>) -> Entry {
         self.entry(key, own.map(|value| setting(key.key.name, value, Source::Topic)))
     }
 
-    /// One of a group's keys, where the group itself has `own`.
+    /// Resolves a group key. `own` is the group's own value, if any.
     #[must_use]
     pub fn group_entry(&self, key: &'static TopicKey, own: Option<&str>) -> Entry {
         self.entry(key, own.map(|value| setting(key.key.name, value, Source::Group)))
@@ -133,7 +133,7 @@ impl Levels {
         Entry { value, settings }
     }
 
-    /// All keys of a topic with their values in effect, where the topic itself has what `own` finds.
+    /// Every topic key with its effective value. `own` looks up the topic's own values.
     pub fn topic<'a>(
         &'a self,
         own: impl Fn(&str) -> Option<&'a str> + 'a,

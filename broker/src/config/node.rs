@@ -54,13 +54,13 @@ pub struct NodeConfig {
     pub is_controller: bool,
     /// The listeners for clients and brokers.
     pub listeners: Vec<Endpoint>,
-    /// The listeners for the controller's peers and for brokers that ask it.
+    /// The listeners for other controllers and for brokers' requests to the controller.
     pub controller_listeners: Vec<Endpoint>,
-    /// Where others are told to connect; a listener that is not here is advertised as it is.
+    /// `advertised.listeners`. A listener that is not listed is advertised with its own address.
     pub advertised: Vec<Endpoint>,
-    /// The listener by which brokers reach each other.
+    /// The name of the inter-broker listener.
     pub inter_broker_listener: String,
-    /// A fixed quorum; empty where the directories say who is in it.
+    /// The voters of a static quorum; empty for a dynamic one.
     pub voters: Vec<Voter>,
     /// `host:port` of controllers.
     pub controllers: Vec<String>,
@@ -106,7 +106,7 @@ impl NodeConfig {
         }
         let inter_broker_listener = inter_broker_listener(config, is_broker.then_some(&listeners))?;
         let voters = voters(&config.controller_quorum_voters)?;
-        // Port 0 is this node's own, which is known once it listens.
+        // Skip port 0, which is this node's own controller. Its address is known only once it listens.
         let mut controllers: Vec<String> = voters
             .iter()
             .map(|voter| voter.address.clone())

@@ -46,7 +46,7 @@ keys! {
 }
 
 impl PressureConfig {
-    /// Checks that a filling directory passes the watermarks in the order low, high, critical.
+    /// Checks that a filling directory passes the disk watermarks in the order low, high, critical.
     ///
     /// # Errors
     /// At the first key that is out of order.

@@ -166,7 +166,7 @@ impl Review<'_> {
         self.refuse_all(tiering::check_store(config, properties).err());
         self.check_listener_keys(properties, config);
         let errors = listener_errors(config);
-        // What follows from a missing or refused value would only mislead.
+        // Skip the cross-checks after a missing or invalid value, because their errors would only mislead.
         let is_blocked = |key: &str| self.findings.iter().any(|found| found.blocks && found.key == key);
         let inputs =
             ["process.roles", "node.id", "zookeeper.connect", "listeners", "controller.quorum.voters"];

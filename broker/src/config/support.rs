@@ -8,7 +8,8 @@ use super::listener_keys::{LISTENER, listener_key};
 use super::topic::TopicKey;
 use super::unimplemented::{IRRELEVANT, KeyGroup, REFUSED, UNSUPPORTED};
 
-/// The prefixes of the settings of Kafka's plugins for tiered storage. The store's client checks its own, the second.
+/// The prefixes of the settings of Kafka's tiered storage plugins. The store's client validates those under
+/// `rsm.config.`.
 const TIERED_PREFIXES: [&str; 3] = ["rlmm.config.", "rsm.config.", "remote.log.metadata."];
 /// Kafka reads these per listener too. Plimsoll has one value for all.
 const PER_LISTENER: [&str; 2] = ["max.connections", "max.connection.creation.rate"];

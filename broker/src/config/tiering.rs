@@ -9,7 +9,7 @@ use super::key::Kind::{Boolean, Int, Long, Text};
 use super::key::{ConfigError, Properties};
 use super::table::keys;
 
-/// Precedes the options of the store's client.
+/// The prefix of the options for the store's client.
 pub(super) const OPTION_PREFIX: &str = "rsm.config.";
 const URL: &str = "remote.log.storage.url";
 

@@ -1,4 +1,4 @@
-//! A topic's keys, and the broker's keys that stand in where a topic sets nothing.
+//! The topic keys, and the broker keys that supply their defaults.
 
 use storage::log::defaults;
 
@@ -127,10 +127,10 @@ impl TopicKey {
         TOPIC.iter().find(|key| key.key.name == name)
     }
 
-    /// A value of the synonym that `factor` belongs to, in this key's unit.
+    /// Converts a synonym's value to this key's unit, by multiplying it with `factor`.
     pub(super) fn convert(value: &str, factor: i64) -> String {
         match value.trim().parse::<i64>() {
-            // -1 is no duration but "forever" in every unit.
+            // -1 means no limit in every unit, so it is not scaled.
             Ok(number) if factor != 1 && number >= 0 => number.saturating_mul(factor).to_string(),
             _ => value.trim().to_owned(),
         }

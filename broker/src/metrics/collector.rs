@@ -39,7 +39,7 @@ struct StateLabel {
     state: &'static str,
 }
 
-/// Where the partitions stand that concern this broker.
+/// The counts of this broker's partitions, by state.
 #[derive(Debug, Default)]
 struct Partitions {
     replicas: i64,

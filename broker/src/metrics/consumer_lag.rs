@@ -50,7 +50,7 @@ impl ConsumerLag {
         loop {
             tokio::time::sleep(INTERVAL).await;
             let coordinators = Arc::clone(&broker.coordinators);
-            // A coordinator that is loading is an error, and leaves a gap.
+            // While a coordinator is loading, no lag is reported.
             let commits =
                 tokio::task::spawn_blocking(move || coordinators.all_groups(commits).unwrap_or_default());
             let commits = commits.await.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Takes a stopped node's metadata over from Apache Kafka, and gives it back.
+//! Converts a stopped node's metadata from Apache Kafka's format and back.
 
 mod findings;
 mod room;

@@ -14,7 +14,7 @@ use crate::api::controller::{FILE_BYTES, free_bytes};
 /// The space that is sought beyond the quorum's files, so that groups can join and commit offsets.
 const RESERVE_BYTES: u64 = 4 << 20;
 const RESERVE_BYTES_MIN: u64 = 128 << 10;
-/// The share of the space beyond that which each of the four large files may take.
+/// Each of the four large files may take the remaining free space divided by this.
 const FILE_SHARE: u64 = 8;
 
 enum Step {

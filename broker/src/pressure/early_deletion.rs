@@ -1,4 +1,5 @@
-//! Deletes the oldest segments of the topics that allow it, in a directory that is past its high watermark.
+//! Deletes the oldest segments of the topics that allow it, in a directory that is past its high disk
+//! watermark.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering;
@@ -19,7 +20,7 @@ const KEY: &str = "disk.pressure.retention.ms";
 /// The pause after a deletion, so that the next decision is based on a measurement that includes it.
 const MEASUREMENT_DELAY: Duration = Duration::from_secs(2);
 
-/// The first segment of each log that may lose it, by the time of its latest record.
+/// The oldest deletable segment of each log, ordered by its latest timestamp.
 type Oldest = BTreeMap<(i64, TopicPartition), (PartitionLog, Offset)>;
 
 impl Pressure {
@@ -50,7 +51,8 @@ impl Pressure {
         }
     }
 
-    /// Has these directories offload their copied segments. Returns whether they have any.
+    /// Makes these directories delete the local segments that have remote copies. Returns whether they have
+    /// any.
     fn offload(&self, short: HashSet<DirectoryId>) -> bool {
         let Some(tiering) = &self.tiering else { return false };
         let can_offload = !short.is_empty() && tiering.can_offload(&self.replicas, &short);

@@ -1,4 +1,4 @@
-//! The forecast and the watermarks of a filesystem's inodes.
+//! The forecast and the disk watermarks of a filesystem's inodes.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,8 @@ use super::trend::{TopicBytes, Trend, Usage};
 use super::watermarks::Watermarks;
 use crate::config::PressureConfig;
 
-/// For the watermarks' `max.free.bytes`, an inode counts as so many bytes: the default ratio of ext4.
+/// For the disk watermarks' `max.free.bytes`, an inode counts as this many bytes, which is ext4's default
+/// ratio.
 const BYTES_PER_INODE: u64 = 16 << 10;
 
 /// The inodes of one directory's filesystem.
@@ -21,7 +22,7 @@ pub(crate) struct InodePressure {
     /// Unknown unless they are being used up.
     pub(crate) seconds_to_full: Option<u64>,
     pub(crate) watermark_level: Level,
-    /// The number to free until the directory is online and below the high watermark; 0 if it is both.
+    /// The number to free until the directory is online and below the high disk watermark; 0 if it is both.
     pub(crate) excess: u64,
     /// Whether they are past a watermark, will be used up soon, or keep the directory saturated.
     pub(crate) is_short: bool,

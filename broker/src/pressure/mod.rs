@@ -1,7 +1,8 @@
-//! Log directories that are filling: forecasts, watermarks, and the actions that an operator has enabled.
+//! Log directories that are filling: forecasts, disk watermarks, and the actions that an operator has
+//! enabled.
 //!
-//! The decisions are made without I/O, in `trend`, `watermarks`, `inodes`, `throttle`, `moves::{plan, reservations}`
-//! and `advice`. The other modules gather their inputs and carry them out.
+//! The decisions are made without I/O, in `trend`, `watermarks`, `inodes`, `throttle`, `moves::{plan,
+//! reservations}` and `advice`. The other modules gather their inputs and carry them out.
 
 pub(crate) mod advice;
 mod early_deletion;

@@ -91,7 +91,7 @@ impl History {
         // The ratios are those that `df` shows.
         let privileged_bytes = logs.privileged_bytes(id);
         let watermarks = Watermarks::new(config, total_bytes.saturating_sub(privileged_bytes));
-        // The space that the released ballast has left takes no records.
+        // The space of a released ballast is not available for records.
         let level = watermarks.level(self.level, if is_saturated { 0 } else { usable_bytes });
         // Releasing and rewriting the ballast is not growth.
         let used_bytes = total_bytes.saturating_sub(usable_bytes).saturating_sub(ballast_bytes);

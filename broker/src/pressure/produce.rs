@@ -1,4 +1,4 @@
-//! Applies the producer throttle to Produce requests. Coordinators, markers and deletions do not pass here.
+//! Applies the producer throttle to Produce requests. Coordinators, markers and deletions are not throttled.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::Ordering;
@@ -75,7 +75,7 @@ impl Pressure {
                 let admission = self.throttle.lock().admit(&locations, bytes, now);
                 let delay = match admission {
                     Admission::After(delay) => delay,
-                    // Its producer would not learn of a refusal, and the records would be lost.
+                    // With `acks=0` the producer would not see a refusal, and the records would be lost.
                     Admission::Refused(_) if request.acks == 0 => DELAY_MAX,
                     Admission::Refused(location) => {
                         throttled.refused.insert((name.to_owned(), id, data.index));

@@ -41,7 +41,7 @@ pub(crate) struct PressureReport {
     /// Whether `plimsoll hold return` keeps its directories saturated.
     #[serde(default)]
     pub(crate) is_return_held: bool,
-    /// What else needs an operator, on its node or on the active controller.
+    /// Other problems that need an operator, on this node or on the active controller.
     #[serde(default)]
     pub(crate) problems: Vec<String>,
 }
@@ -62,10 +62,10 @@ pub(crate) struct DirectoryPressure {
     /// Absent where the filesystem has no fixed number of them.
     #[serde(default)]
     pub(crate) inodes: Option<InodePressure>,
-    /// The higher one of its bytes and its inodes.
+    /// The higher of the levels of its bytes and its inodes.
     pub(crate) level: Level,
     pub(crate) watermarks: Watermarks,
-    /// The bytes to free until it is online and below the high watermark; 0 if it is both.
+    /// The bytes to free until it is online and below the high disk watermark; 0 if it is both.
     pub(crate) excess_bytes: u64,
     /// Whether it is saturated, but has the bytes and the inodes to come back online.
     #[serde(default)]

@@ -1,4 +1,4 @@
-//! The rate of the producers whose records end up in a directory that is past its critical watermark.
+//! Limits the rate of producers whose records end up in a directory that is past its critical disk watermark.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

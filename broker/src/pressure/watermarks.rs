@@ -1,4 +1,4 @@
-//! The watermarks of one filesystem, and the level that its free space amounts to.
+//! The disk watermarks of one filesystem, and the pressure level that its free space implies.
 
 use metadata::pressure::Level;
 use serde::{Deserialize, Serialize};

@@ -28,7 +28,7 @@ use subscriptions::{ClientProperties, Subscription, Subscriptions};
 /// The codecs that clients may use, the preferred one first.
 pub(crate) const CODECS: [Compression; 4] =
     [Compression::Zstd, Compression::Lz4, Compression::Gzip, Compression::Snappy];
-/// The client instances that are remembered, as in Kafka. A forgotten one is only not throttled.
+/// The limit on remembered client instances, as in Kafka. Forgetting one only resets its throttling.
 const INSTANCES_MAX: usize = 16_384;
 /// The factor by which the added attributes may enlarge a client's metrics.
 const GROWTH_MAX: usize = 4;

@@ -32,7 +32,7 @@ pub(crate) struct Tiering {
     /// `remote.log.manager.task.interval.ms`.
     interval: Duration,
     copy_quota: Throttle,
-    /// The directories that are past their high watermark.
+    /// The directories that are past their high disk watermark.
     short_of_space: Mutex<HashSet<DirectoryId>>,
 }
 

@@ -144,7 +144,7 @@ impl Tiering {
         situation: Situation,
         permits: Arc<Semaphore>,
     ) -> bool {
-        // Retention goes on while a hung store keeps all permits.
+        // Keep applying retention while waiting, because a hung store may hold all permits.
         let acquire = permits.acquire();
         tokio::pin!(acquire);
         let _permit = loop {

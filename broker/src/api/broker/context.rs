@@ -20,7 +20,8 @@ use crate::share::Shares;
 use crate::telemetry::Telemetry;
 use crate::tiering::Tiering;
 
-/// One running broker. Handlers get it as an `Arc`; its parts have their own owners and locks.
+/// The components of a running broker. Handlers share it through an `Arc`, and each component has its own
+/// locks.
 pub struct Broker {
     /// `node.id`.
     pub node_id: BrokerId,
@@ -34,11 +35,11 @@ pub struct Broker {
     pub properties: Properties,
     /// The cluster's metadata as far as this broker has applied it.
     pub metadata: watch::Receiver<Metadata>,
-    /// The way to the active controller.
+    /// The client of the active controller.
     pub controllers: Arc<Controllers>,
     /// This process's claim to its id.
     pub(crate) identity: Arc<Identity>,
-    /// Lists what needs an operator, on the whole node.
+    /// Lists the node's problems that need an operator.
     pub(crate) problems: Box<dyn Fn() -> Vec<String> + Send + Sync>,
     /// The TLS and SASL settings of the node's listeners.
     pub(crate) security: Arc<NodeSecurity>,
@@ -46,7 +47,7 @@ pub struct Broker {
     pub logs: Arc<LogManager>,
     /// The partitions that this broker leads and follows.
     pub replicas: Arc<ReplicaManager>,
-    /// The groups and transactions that this broker keeps.
+    /// The group, transaction and share coordinators.
     pub coordinators: Arc<Coordinators>,
     /// The share partitions that this broker leads.
     pub shares: Arc<Shares>,

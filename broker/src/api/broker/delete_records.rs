@@ -19,12 +19,12 @@ use crate::api::broker::Broker;
 use crate::join::join_all;
 use crate::network::RequestContext;
 
-/// Asks for everything that is committed.
+/// The offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
-/// Between two looks at the followers.
+/// The interval between checks of the followers' log start offsets.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Holds up the connection until it responds, as Kafka does, so that a pipelined ListOffsets sees the deletion.
+/// Blocks the connection until it responds, as Kafka does, so that a pipelined ListOffsets sees the deletion.
 pub(super) async fn handle(
     broker: &Arc<Broker>,
     _context: &RequestContext,

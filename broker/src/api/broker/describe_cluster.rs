@@ -1,4 +1,4 @@
-//! DescribeCluster: the brokers, fenced ones too where asked for.
+//! DescribeCluster: lists the brokers, including fenced ones on request.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! DescribeLogDirs: how full each log directory is, and with what. A full one is described like any other:
-//! who frees its space has to know what takes it.
+//! DescribeLogDirs: the size of each log directory and of its replicas. Saturated directories are described
+//! too, because an operator needs to know what fills them.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ type Asked = Option<HashMap<TopicName, HashSet<i32>>>;
 struct Described {
     log: PartitionLog,
     lag: i64,
-    /// Whether it is the copy that will take a moving replica's place.
+    /// Whether it is a future log, the target of a move between directories.
     is_future: bool,
 }
 
@@ -34,8 +34,8 @@ pub(super) async fn handle(
         topics.into_iter().map(|topic| (topic.topic, topic.partitions.into_iter().collect())).collect()
     });
     let mut logs: HashMap<DirectoryId, Vec<Described>> = HashMap::new();
-    // The futures come first, and each log's directory is read once, so that a move that ends meanwhile shows
-    // either both logs or its result.
+    // List the future logs first, and read each log's directory once, so that a move that completes meanwhile
+    // shows as either both logs or its result.
     let futures: HashMap<_, _> =
         broker.logs.futures().into_iter().map(|log| (log.topic_partition().clone(), log)).collect();
     for log in broker.logs.partitions().into_iter().filter(|log| is_asked(&asked, log)) {

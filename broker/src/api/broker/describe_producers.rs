@@ -1,4 +1,4 @@
-//! DescribeProducers: who writes to a partition, and whose transaction is open (KIP-664).
+//! DescribeProducers: a partition's active producers and their open transactions (KIP-664).
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::api::broker::Broker;
 use crate::network::RequestContext;
 use crate::replica::ReplicaError;
 
-/// The repeated partitions of a request that get a result. Each result can be large.
+/// The limit on duplicate partitions that get a result in one request, because each result can be large.
 const REPEATS_MAX: usize = 100;
 
 pub(super) async fn handle(

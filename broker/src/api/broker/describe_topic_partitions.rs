@@ -89,7 +89,7 @@ fn remove_denied(
     errors
 }
 
-/// Up to `room` partitions of a topic, and the first that there was no room for.
+/// Describes up to `room` partitions of a topic, and returns the index of the first that did not fit.
 fn describe(
     image: &MetadataImage,
     name: &str,

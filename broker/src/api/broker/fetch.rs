@@ -1,4 +1,4 @@
-//! Fetch: records for consumers and for the brokers that follow.
+//! Fetch, for consumers and followers.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -47,7 +47,8 @@ pub(super) async fn handle(
     let request_time = asked.request_time();
     if let Some(account) = asked.account(Quota::Fetch) {
         asked.charge(Quota::Fetch, 0);
-        // A new connection must not escape the quota. An incremental fetch has waited on its old one.
+        // Throttle a full fetch up front, so that a client cannot escape its quota by reconnecting. An
+        // incremental fetch has already waited on its connection.
         if let (throttle_time_ms @ 1.., ..=0) = (asked.throttle.time_ms(), request.session_epoch) {
             return FetchResponse::default().with_throttle_time_ms(throttle_time_ms).into();
         }
@@ -76,8 +77,8 @@ pub(super) async fn handle(
         broker.request_errors.record(&asked, &response);
         Frame::spliced::<FetchRequest>(&asked, &response, records)
     };
-    // Begun only when its turn has come: half done behind a response that a slow client does not take, it
-    // would keep its place in the queue of a directory's reads from others.
+    // Start the fetch only when it is next to be sent. If it were suspended behind a response that a slow
+    // client does not read, it would hold a place in the directory's read queue.
     Answer::Encoded(Reply::Later(timed(request_time, frame).boxed()))
 }
 
@@ -125,7 +126,7 @@ fn follow(
     Answer::Encoded(Reply::Later(frame.boxed()))
 }
 
-/// Tells a client that has asked the wrong broker, or with an old epoch, who leads now. Returns those leaders.
+/// Adds the current leader to each partition with a leadership error (KIP-951). Returns those leaders.
 fn name_leaders(broker: &Broker, version: i16, responses: &mut Responses) -> BTreeSet<BrokerId> {
     let moved = [ResponseError::NotLeaderOrFollower.code(), ResponseError::FencedLeaderEpoch.code()];
     let mut leaders = BTreeSet::new();
@@ -168,7 +169,7 @@ pub(super) fn reader(request: &FetchRequest) -> Reader {
     }
 }
 
-/// Partitions of one topic that follow each other share its entry. The records come apart, in the same order.
+/// Groups consecutive partitions of a topic. The records are returned separately, in the same order.
 fn by_topic(responses: Responses) -> (Vec<FetchableTopicResponse>, Vec<StoredRecords>) {
     let mut topics: Vec<FetchableTopicResponse> = Vec::new();
     let mut all_records = Vec::with_capacity(responses.len());

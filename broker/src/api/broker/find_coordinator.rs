@@ -1,5 +1,4 @@
-//! FindCoordinator: which broker keeps a group, a transactional id or what a share group has read of a
-//! partition.
+//! FindCoordinator: the coordinator of a group, a transactional id or a share partition.
 
 use std::sync::Arc;
 
@@ -22,9 +21,9 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE_PARTITION: i8 = 2;
 
-/// Since this version one request can ask for many.
+/// The first version with several keys in one request.
 const BATCHED: i16 = 4;
-/// Since this version the key can be a share partition.
+/// The first version with share partition keys.
 const WITH_SHARE_PARTITIONS: i16 = 6;
 
 pub(super) async fn handle(

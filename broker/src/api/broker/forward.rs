@@ -43,7 +43,7 @@ pub(super) async fn handle<R: Request>(
     }
 }
 
-/// Creates topics in the name of a client whose request needs them, so that the controller applies its ACLs.
+/// Creates topics as the client's principal, so that the controller applies the client's ACLs.
 pub(super) async fn create_topics_for(
     controllers: &Controllers,
     context: &RequestContext,
@@ -80,7 +80,7 @@ async fn forward<R: Request>(
         } else {
             controllers.call(envelope.clone()).await
         };
-        // Only what the controller has surely not begun may be sent again.
+        // Retry only if the controller has certainly not processed the request.
         match answer {
             Ok(response) if response.error_code == 0 => {
                 return Ok(decode_response::<R>(response.response_data.unwrap_or_default(), version)?);
@@ -102,7 +102,7 @@ async fn forward<R: Request>(
     }
 }
 
-/// As Kafka's `DefaultKafkaPrincipalBuilder` writes it: its version first.
+/// Serializes a principal as Kafka's `DefaultKafkaPrincipalBuilder` does, with the version first.
 fn serialize(principal: &Principal, by_token: bool) -> Result<Bytes, CodecError> {
     let data = DefaultPrincipalData::default()
         .with_type(StrBytes::from_string(principal.kind.to_string()))

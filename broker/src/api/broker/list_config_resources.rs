@@ -1,4 +1,4 @@
-//! ListConfigResources: what can have configs of its own (KIP-1142).
+//! ListConfigResources: lists the resources that can have configs (KIP-1142).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! ListOffsets: where a partition begins and ends, and where a time is in it.
+//! ListOffsets: looks up a partition's start, its end, or the offset of a timestamp.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 /// The record with the largest timestamp (KIP-734).
 const MAX_TIMESTAMP: i64 = -3;
-/// The first offset on this broker's own disks (KIP-405); without tiered storage that of the log.
+/// The local log start offset (KIP-405). Without tiered storage it equals the log start offset.
 const EARLIEST_LOCAL: i64 = -4;
 /// The last offset in tiered storage (KIP-1005).
 const LATEST_TIERED: i64 = -5;
@@ -66,7 +66,7 @@ pub(super) async fn handle(
                     ListOffsetsPartitionResponse { timestamp, offset, leader_epoch, ..response }
                 }
                 Err(error) => {
-                    // Version 5 brought OFFSET_NOT_AVAILABLE.
+                    // OFFSET_NOT_AVAILABLE exists from version 5 on.
                     let error = match error {
                         ResponseError::OffsetNotAvailable if context.api_version < 5 => {
                             ResponseError::LeaderNotAvailable
@@ -115,8 +115,8 @@ async fn find(
         (true, false) => reached.high_watermark,
         (true, true) => reached.last_stable,
     };
-    // Told too early, the end would seem to have gone back, and who reads up to it would miss records
-    // (KIP-207).
+    // A new leader's high watermark may be behind its predecessor's. Returning it would make the end offset
+    // go backwards (KIP-207).
     let end_is_known = !consumer || partition.knows_committed();
     let at = |offset: Offset| (-1, offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE));
     let nothing = (-1, Offset(-1), LeaderEpoch::NONE);

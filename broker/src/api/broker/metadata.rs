@@ -1,4 +1,4 @@
-//! Metadata: the brokers, and where each partition's leader is.
+//! Metadata: the brokers, and each partition's leader and replicas.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -63,8 +63,8 @@ pub(super) async fn handle(
                 .with_rack(broker.rack.clone().map(StrBytes::from_string))
         })
         .collect();
-    // Clients send what the controller decides to this broker, which forwards it: any will do, and this one
-    // is alive.
+    // Report this broker as the controller. Any broker forwards admin requests, and this one is known to be
+    // reachable.
     let controller = brokers.iter().find(|other| other.node_id.0 == broker.node_id.0).or(brokers.first());
     let controller_id = controller.map_or(BrokerId(-1), |broker| broker.node_id);
     let include_operations = request.include_cluster_authorized_operations;
@@ -91,7 +91,7 @@ fn refused(asked: &[MetadataRequestTopic]) -> MetadataResponse {
     MetadataResponse::default().with_topics(topics.collect())
 }
 
-/// Each topic once. As in Kafka, a request with any topic id is only about its ids.
+/// Removes duplicate topics. As in Kafka, a request with any topic id ignores topic names.
 fn distinct(mut asked: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopic> {
     if asked.iter().any(|topic| !topic.topic_id.is_nil()) {
         asked.retain(|topic| !topic.topic_id.is_nil());

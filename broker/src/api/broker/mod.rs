@@ -151,7 +151,8 @@ apis! { Broker, permits, left, meter:
     UsageRequest 0..=0 => log_dirs::usage,
 }
 
-/// A process that has lost its id to another one serves nobody. Otherwise each request's policy authorizes it.
+/// A process whose broker id is held by another rejects all requests. Otherwise each request's policy
+/// authorizes it.
 fn permits(broker: &Broker, _context: &RequestContext) -> bool {
     !broker.identity.is_duplicate()
 }

@@ -1,5 +1,4 @@
-//! OffsetForLeaderEpoch: where an epoch's records end, so that a client can tell whether its own were lost
-//! (KIP-320).
+//! OffsetForLeaderEpoch: the end offset of a leader epoch, with which a client detects truncation (KIP-320).
 
 use std::sync::Arc;
 

@@ -13,7 +13,7 @@ use crate::api::broker::Broker;
 use crate::network::RequestContext;
 use crate::telemetry::CODECS;
 
-/// The APIs that are advertised only if pushed metrics go somewhere, as in Kafka.
+/// The APIs that are advertised only if an exporter is configured, as in Kafka.
 pub(super) const API_KEYS: [i16; 2] = [GetTelemetrySubscriptionsRequest::KEY, PushTelemetryRequest::KEY];
 
 pub(super) mod subscribe {

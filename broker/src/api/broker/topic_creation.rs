@@ -1,4 +1,4 @@
-//! Topics that are made because someone uses them.
+//! Automatic topic creation.
 
 use std::time::Duration;
 
@@ -16,12 +16,11 @@ use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRA
 use crate::network::RequestContext;
 use crate::replica::saturation::assign_internal;
 
-/// A client that asked is kept waiting for so long, so that its first response has the topic with its
-/// leaders.
+/// The time for which a request waits for a new topic to get leaders.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks the controller for topics that are not there, and waits until they have leaders. What goes wrong is
-/// logged: the client will find the topic missing and ask again.
+/// Asks the controller to create missing topics, and waits until they have leaders. Failures are only logged,
+/// because the client finds the topic missing and retries.
 pub async fn create_missing(broker: &Broker, names: Vec<String>) {
     create(broker, None, names).await;
 }
@@ -49,7 +48,7 @@ async fn create(broker: &Broker, client: Option<&RequestContext>, names: Vec<Str
     };
     for topic in response.topics.iter().filter(|topic| topic.error_code != 0) {
         let reason = topic.error_message.as_deref().unwrap_or_default();
-        // Another client was faster: TOPIC_ALREADY_EXISTS.
+        // TOPIC_ALREADY_EXISTS means that another request created it first.
         if topic.error_code != 36 {
             tracing::warn!(topic = &**topic.name, code = topic.error_code, reason, "a topic was not created");
         }
@@ -115,7 +114,7 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
             property("min.insync.replicas", &config.transaction_state_log_min_isr.to_string()),
             property("unclean.leader.election.enable", "false"),
         ]),
-        // Its records add to each other. Its coordinator deletes what it does not need any more.
+        // Its records are deltas, so it cannot be compacted. The coordinator trims the log itself.
         SHARE_STATE_TOPIC => configs.extend([
             property("cleanup.policy", "delete"),
             property("retention.ms", "-1"),

@@ -1,4 +1,4 @@
-//! Topics and brokers as clients are shown them.
+//! Topics and brokers as they appear in responses.
 
 use kafka_protocol::messages::{BrokerId as KafkaBrokerId, TopicName as KafkaTopicName};
 use kafka_protocol::protocol::StrBytes;
@@ -11,7 +11,7 @@ pub(super) use crate::api::describe_cluster::OPERATIONS_OMITTED;
 /// The topics that coordinators keep their state in.
 const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
-/// Whether clients leave the topic alone unless they ask for it.
+/// Whether the topic is reported as internal.
 pub(super) fn is_internal(topic: &str) -> bool {
     INTERNAL.contains(&topic)
 }
@@ -21,8 +21,8 @@ pub(crate) fn is_valid_name(topic: &str) -> bool {
     TopicName::is_valid(topic)
 }
 
-/// Whether clients are told of a broker. A full one is fenced so that it leads nothing, but it is the one
-/// that operators ask.
+/// Whether a broker is listed to clients. One that is fenced because it is full stays listed, since operators
+/// need to reach it.
 pub(super) fn is_listed(broker: &BrokerImage) -> bool {
     !broker.fenced || broker.is_full()
 }
@@ -45,7 +45,7 @@ pub(super) fn reachable<'a>(
     brokers
 }
 
-/// Replicas that cannot serve: their broker is away, or their directory is full or broken.
+/// The replicas whose broker is down, or whose directory is full or has failed.
 pub(super) fn offline_replicas(image: &MetadataImage, partition: &PartitionImage) -> Vec<KafkaBrokerId> {
     let is_offline = |id: &&BrokerId| {
         let directory = partition.directory_of(**id).unwrap_or_default();
@@ -54,8 +54,9 @@ pub(super) fn offline_replicas(image: &MetadataImage, partition: &PartitionImage
     partition.replicas.iter().filter(is_offline).map(|id| KafkaBrokerId(id.0)).collect()
 }
 
-/// Where a partition without a leader was led, if that broker is alive with a full or broken directory: its
-/// response tells a producer what the matter is, while no response would leave it to time out.
+/// The broker to list as the leader of a leaderless partition: a live former in-sync replica whose directory
+/// is full or has failed. Its error tells a producer the cause, whereas without a leader the producer would
+/// just time out.
 pub(super) fn explaining_broker(image: &MetadataImage, partition: &PartitionImage) -> Option<BrokerId> {
     let last = partition.isr.iter().chain(&partition.eligible).chain(&partition.last_eligible);
     last.copied().find(|id| {

@@ -14,7 +14,7 @@ pub(crate) struct AddressBook {
     voters: BTreeMap<BrokerId, String>,
     /// `controller.quorum.bootstrap.servers`.
     bootstrap: Vec<String>,
-    /// Where each controller says that it is.
+    /// The address that each controller has announced.
     announced: BTreeMap<BrokerId, String>,
     /// This controller's own address.
     own: String,
@@ -22,9 +22,9 @@ pub(crate) struct AddressBook {
     owners: BTreeMap<String, BrokerId>,
     /// The addresses that an operator has given with AddRaftVoter.
     added: BTreeSet<String>,
-    /// What was announced at each configured address.
+    /// The address announced by the controller at each configured address.
     aliases: BTreeMap<String, String>,
-    /// The stored addresses have led to a cluster in which another process has this controller's id.
+    /// Set once a stored address has led to a cluster in which another process has this controller's id.
     distrusts_stored: bool,
 }
 
@@ -48,8 +48,11 @@ impl AddressBook {
         }
     }
 
-    /// A list of bootstrap servers that has this controller's address names the others by theirs. A stored address
-    /// that it lacks is then dialled only if no entry of it can be that controller's new address.
+    /// Whether a stored address may be dialled.
+    ///
+    /// A bootstrap list that contains this controller's address is assumed to list the others too. A stored
+    /// address that is not in it is then dialled only if every entry is known to belong to another
+    /// controller.
     fn trusts(&self, id: BrokerId, stored: &str) -> bool {
         let is_another = |server: &String| self.owners.get(server).is_some_and(|owner| *owner != id);
         let is_unlisted = !self.bootstrap.contains(&self.own) || self.bootstrap.iter().all(is_another);
@@ -72,7 +75,8 @@ impl AddressBook {
         candidates
     }
 
-    /// The addresses at which the first process that responds is controller `id`, for a claimant at `claimed`.
+    /// The addresses to probe for the current holder of `id`, when a process at `claimed` claims it. The
+    /// first that responds is the holder.
     pub(super) fn witnesses(&mut self, id: BrokerId, stored: Option<&str>, claimed: &str) -> Vec<String> {
         let mut candidates = self.candidates(id, stored);
         if self.bootstrap.iter().any(|server| server == claimed) {
@@ -119,7 +123,7 @@ impl AddressBook {
         }
     }
 
-    /// Leaves only the configured addresses.
+    /// Restricts dialling to the configured addresses.
     pub(super) fn distrust_stored(&mut self) {
         self.distrusts_stored = true;
         self.announced.retain(|_, address| self.bootstrap.contains(address));

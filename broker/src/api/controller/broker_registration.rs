@@ -1,4 +1,4 @@
-//! BrokerRegistration: only brokers of this cluster get in.
+//! BrokerRegistration: registers a broker whose cluster id matches.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Decides whether a controller's process that claims an id is the only one.
+//! Decides whether a process that claims a controller id is the only one with that id.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -15,7 +15,8 @@ use super::identify::{Process, claim};
 use super::peers::Peers;
 
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(3);
-/// A process that is paused, as for a snapshot, keeps its id for this long. It is a broker's default session.
+/// An unresponsive process, such as a paused VM, keeps its id for this long. This is the default broker
+/// session timeout.
 const SILENCE_MAX: Duration = Duration::from_secs(9);
 /// A conflict that is not seen again is forgotten after this long.
 const CONFLICT_EXPIRY: Duration = Duration::from_secs(10);
@@ -30,20 +31,20 @@ pub(super) enum Decision {
     Duplicate,
 }
 
-/// What is at the addresses of a claimed id.
+/// The result of probing the addresses of a claimed id.
 enum Holder {
     Process(Process),
-    /// A controller of an earlier release, which the claimant is not.
+    /// A controller of an earlier release, which cannot be the claimant.
     Unidentified,
-    /// Something that neither responds nor refuses the connection.
+    /// An address that neither responds nor refuses the connection.
     Silent,
     Nobody,
 }
 
-/// What this controller has seen of the others' claims.
+/// The claims of other controllers that this one has seen.
 #[derive(Debug, Default)]
 pub(super) struct ControllerClaims {
-    /// For each id, the last claimant whose predecessor was silent, and since when.
+    /// For each id whose holder is unresponsive, the latest claimant and the time of its first claim.
     waiting: Mutex<BTreeMap<BrokerId, (Uuid, Instant)>>,
     /// When a second process last claimed each id.
     conflicts: Mutex<BTreeMap<BrokerId, Instant>>,
@@ -101,7 +102,7 @@ impl ControllerClaims {
     }
 }
 
-/// Asks all addresses at once. The most trusted one at which something is decides.
+/// Probes all addresses concurrently. The most trusted one that does not refuse the connection decides.
 async fn find_holder(peers: &Peers, claimant: &Process, stored: Option<&Voter>) -> Holder {
     let ask = async |address: String| {
         let verdict = async { claim(&peers.connect(&address).await?, None).await };

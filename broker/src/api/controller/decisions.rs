@@ -1,4 +1,4 @@
-//! The requests that are answered by records: each is decided on by a function of the crate `metadata`.
+//! The requests that change the metadata. A function in the `metadata` crate decides each one.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::network::{Answer, RequestContext};
 
 /// A request that the active controller decides on.
 pub(super) trait Decision: Request + Send + 'static {
-    /// The response, and records in the draft.
+    /// Adds the request's records to the draft, and returns the response.
     fn decide(self, draft: &mut Draft<'_>) -> Self::Response;
 
     /// The response of a controller that is not the active one.
@@ -61,7 +61,7 @@ macro_rules! refused {
     };
 }
 
-/// Requests whose response has an error for each of their parts.
+/// Requests whose response has an error code for each item.
 macro_rules! by_part {
     ($($request:ident -> $response:ident: $decide:expr, $elsewhere:expr;)*) => {$(
         impl Decision for $request {
@@ -76,7 +76,7 @@ macro_rules! by_part {
     )*};
 }
 
-/// Requests whose response has an error for all of them.
+/// Requests whose response has a top-level error code.
 macro_rules! as_a_whole {
     ($($request:ident -> $response:ident: $decide:expr;)*) => {$(
         impl Decision for $request {

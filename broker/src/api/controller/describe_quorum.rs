@@ -1,4 +1,4 @@
-//! DescribeQuorum: who votes, who follows, and how far each is (KIP-595).
+//! DescribeQuorum: the voters and observers, and their progress (KIP-595).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use wire::ids::{BrokerId, Offset};
 use super::ControllerNode;
 use crate::network::{Answer, RequestContext};
 
-/// Observers that have not asked for the log for so long are not spoken of any more.
+/// An observer that has not fetched for this long is no longer listed.
 const SILENT_MAX: Duration = Duration::from_secs(300);
 
 /// A broker's position in the metadata log.
@@ -74,7 +74,7 @@ fn unknown_partitions(request: DescribeQuorumRequest) -> DescribeQuorumResponse 
     DescribeQuorumResponse::default().with_topics(topics.collect())
 }
 
-/// Leaves out what came with later versions.
+/// Clears the fields that `version` does not have.
 fn known_in(version: i16, mut state: ReplicaState) -> ReplicaState {
     if version < 1 {
         (state.last_fetch_timestamp, state.last_caught_up_timestamp) = (-1, -1);
@@ -85,7 +85,8 @@ fn known_in(version: i16, mut state: ReplicaState) -> ReplicaState {
     state
 }
 
-/// A voter is behind by as many entries as it lacks, each of which has at least one record.
+/// Describes a voter. Its offset lag is estimated as one record for each missing Raft entry, which is a lower
+/// bound.
 fn voter(node: &ControllerNode, state: &VoterState, leader: BrokerId, end: i64) -> ReplicaState {
     let is_leader = state.id == leader;
     let time_ms = if is_leader { now_ms() } else { timestamp(node.contacts.responded_at(&state.voter)) };
@@ -99,7 +100,7 @@ fn voter(node: &ControllerNode, state: &VoterState, leader: BrokerId, end: i64) 
         .with_last_caught_up_timestamp(if is_leader || behind == 0 { time_ms } else { -1 })
 }
 
-/// The time by the wall clock as it is set now, or -1.
+/// Converts an instant to wall-clock milliseconds, or -1 for `None`.
 fn timestamp(at: Option<Instant>) -> i64 {
     at.and_then(|at| i64::try_from(at.elapsed().as_millis()).ok()).map_or(-1, |age_ms| now_ms() - age_ms)
 }
@@ -113,7 +114,7 @@ fn described(state: VoterState) -> Node {
 }
 
 impl ControllerNode {
-    /// Remembers how far a broker is that asks for the log.
+    /// Records an observer's fetch position.
     pub(super) fn observe(&self, replica: BrokerId, partition: &FetchPartition) {
         if replica == BrokerId::NONE {
             return;
@@ -133,7 +134,7 @@ impl ControllerNode {
         self.controller.followed(replica, Offset(partition.fetch_offset));
     }
 
-    /// When a broker last asked this controller for the log.
+    /// The time of a broker's last metadata fetch from this controller.
     pub(super) fn heard_of(&self, broker: BrokerId) -> Option<Instant> {
         let observers = self.observers.lock();
         observers.get(&broker).map(|observer| observer.fetched_at)

@@ -1,4 +1,4 @@
-//! Envelope: a request that a broker passes on for a client (KIP-590).
+//! Envelope: a request that a broker forwards for a client (KIP-590).
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -68,7 +68,7 @@ async fn open(
     let frame = match reply {
         Reply::Now(frame) => frame,
         Reply::Later(frame) => frame.await,
-        // The only reason of a decision not to be answered is that another controller leads.
+        // A handler gives no response only when this controller has lost its leadership.
         Reply::None | Reply::Disconnect(_) => return Err(ResponseError::NotController),
     }
     .map_err(|_| ResponseError::UnknownServerError)?;
@@ -79,8 +79,8 @@ async fn open(
     }
 }
 
-/// The service calls itself here: the compiler needs to be told that the future has a size, and may change
-/// threads.
+/// Boxes the recursive call of the service, whose future would otherwise have no finite size and no provable
+/// `Send`.
 fn call<S: Service>(
     service: &Arc<S>,
     context: RequestContext,

@@ -1,5 +1,5 @@
-//! Brokers whose process has ended. Their sessions would continue for seconds, and nobody would lead in their
-//! place.
+//! Detects brokers whose process has exited, so that their partitions get new leaders before their sessions
+//! time out.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,7 +31,7 @@ pub(super) async fn watch(node: Arc<ControllerNode>) {
     }
 }
 
-/// `since` is when this controller began to lead: brokers did not ask it before.
+/// `since` is when this controller became the leader. Brokers did not fetch from it before then.
 async fn look(node: &ControllerNode, since: Instant) {
     let image = Arc::clone(&node.member.log().committed().borrow().image);
     let is_silent = |broker: &&BrokerImage| {
@@ -42,7 +42,7 @@ async fn look(node: &ControllerNode, since: Instant) {
         if is_dead(broker).await {
             let id = broker.id;
             let epoch = broker.epoch;
-            // Another controller leads by now: then it finds out by itself.
+            // This fails only if another controller now leads, and that one detects the failure itself.
             let _ = node.controller.decide(move |draft| draft.fence_dead(id, epoch)).await;
         }
     }))

@@ -44,7 +44,7 @@ async fn fetch(node: &ControllerNode, request: FetchRequest) -> FetchResponse {
     else {
         return FetchResponse::default().with_error_code(ResponseError::InvalidRequest.code());
     };
-    // From version 15 on the replica is named in a struct of its own.
+    // From version 15 on, the replica id is in `replica_state`.
     let replica = BrokerId(request.replica_id.0.max(request.replica_state.replica_id.0));
     node.observe(replica, partition);
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or_default()).min(WAIT_MAX);
@@ -77,7 +77,7 @@ fn endpoints(node: &ControllerNode, leadership: &Leadership) -> Vec<NodeEndpoint
 }
 
 impl ControllerNode {
-    /// Until there is something behind the offset, or someone else leads.
+    /// Waits for new records after the fetch offset, or for a change of leadership.
     async fn wait_for_news(&self, partition: &FetchPartition, wait: Duration) {
         let mut committed = self.member.log().committed();
         let mut leadership = self.member.leadership();
@@ -90,7 +90,7 @@ impl ControllerNode {
                 _ = leadership.wait_for(|now| !now.active || (epoch.0 >= 0 && now.epoch != epoch)) => {}
             }
         };
-        // Running out of time is what happens when nothing does.
+        // A timeout is the normal outcome on an idle log.
         let _ = tokio::time::timeout(wait, dirty_partitions).await;
     }
 

@@ -1,4 +1,4 @@
-//! FetchSnapshot: a broker that is far behind begins with a snapshot (KIP-630).
+//! FetchSnapshot: serves a snapshot to a broker that is behind the log's start (KIP-630).
 
 use std::sync::Arc;
 

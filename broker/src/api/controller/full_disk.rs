@@ -1,7 +1,7 @@
 //! Keeps the quorum's files writable on a full copy-on-write filesystem, where even an overwrite needs space.
 //!
-//! On Btrfs, new files are marked to be overwritten in place. An overwrite that fails for lack of space gets that of
-//! the log directories' ballast, and then that of a small reserve file.
+//! On Btrfs, new files are marked to be overwritten in place. If an overwrite fails for lack of space, the
+//! log directories' ballast is released, and then a small reserve file.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -18,7 +18,7 @@ use super::capacity::{AMPLE_BYTES, free_bytes};
 
 /// The reserve's name in the quorum's directory.
 pub(crate) const RESERVE_FILE: &str = "reserve";
-/// The reserve is released in such steps, because another program may take whatever is free.
+/// The reserve is released in steps of this size, because another program may take whatever is free.
 const STEP_BYTES: u64 = 256 << 10;
 /// The reserve has room for the largest log that a start rewrites, and this much more.
 const SPARE_BYTES: u64 = 1 << 20;
@@ -154,7 +154,8 @@ impl DiskFile for ReclaimingFile {
     }
 
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
-        // The quorum can do without growth, which could take all the space that is freed.
+        // Reclaim space only for overwrites. The quorum can run without growing its files, and growth could
+        // use up all that is freed.
         let is_overwrite = || self.length().is_ok_and(|length| at + bytes.len() as u64 <= length);
         loop {
             match self.file.write_at(bytes, at) {

@@ -19,7 +19,7 @@ impl ControllerNode {
         Err(format!("the controller's metadata directory {reason}"))
     }
 
-    /// The reason why this process has left its node id to another one, if it has.
+    /// Describes the conflict, if this process has yielded its node id to another one.
     pub(crate) fn conflict(&self) -> Option<String> {
         (self.peers.is_withdrawn() || (self.peers.was_refused() && !self.member.has_leader())).then(|| {
             format!(
@@ -30,7 +30,7 @@ impl ControllerNode {
         })
     }
 
-    /// What needs an operator, although this controller works.
+    /// The problems that need an operator but do not stop this controller.
     pub(crate) fn problems(&self) -> Vec<String> {
         let brokers = self.broker_claims.conflicts(Instant::now());
         let brokers = brokers.into_iter().map(|id| format!("two processes claim to be broker {id}"));

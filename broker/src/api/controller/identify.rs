@@ -1,7 +1,7 @@
-//! The private API by which controllers say who they are, before they exchange the quorum's RPCs.
+//! The private API with which controllers identify themselves before they exchange Raft RPCs.
 //!
 //! A copy of a controller's disk has its node id and directory id, and could vote or lead in its name. So the
-//! receiver of a claim asks whoever is at that controller's address, and refuses the claim if it is another process.
+//! receiver of a claim probes that controller's address, and rejects the claim if another process responds.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,7 +20,8 @@ use crate::network::{Answer, RequestContext, opaque_message};
 
 /// The interval of claims while a controller has no leader, or its addresses differ from the stored ones.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval otherwise. A copy that was accepted while its original was silent so learns of its return.
+/// The interval of claims otherwise. They continue so that a copy which was accepted while its original was
+/// unresponsive learns when the original returns.
 const SETTLED_CLAIM_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A [`Claim`] in JSON.
@@ -57,7 +58,7 @@ impl Process {
         (id == BrokerId::NONE || id.0 == self.id) && voter.is_in(self.directory) && !self.is_withdrawn
     }
 
-    /// Whether it runs under the other's cluster id and node id.
+    /// Whether it has the same cluster id and node id as `other`, and has not withdrawn.
     pub(super) fn is_namesake_of(&self, other: &Self) -> bool {
         (&self.cluster_id, self.id) == (&other.cluster_id, other.id) && !self.is_withdrawn
     }

@@ -1,5 +1,5 @@
-//! The controller's listener: what brokers, other controllers and tools ask of it. What it decides is in the
-//! crate `metadata`.
+//! The controller listener's APIs, for brokers, other controllers and tools. The decisions are made in the
+//! `metadata` crate.
 
 mod acls;
 mod addresses;
@@ -124,7 +124,7 @@ fn permits(_node: &ControllerNode, _context: &RequestContext) -> bool {
     true
 }
 
-/// One running controller. It leads, or knows who does.
+/// A running controller, active or standby.
 pub struct ControllerNode {
     id: NodeId,
     cluster_id: String,
@@ -156,17 +156,17 @@ pub struct ControllerNode {
 pub struct ControllerSettings {
     /// The cluster that its directory was formatted for.
     pub cluster_id: String,
-    /// Where its log is kept.
+    /// The directory of the quorum's files.
     pub folder: PathBuf,
-    /// The members of a new quorum; one that exists knows its own.
+    /// The initial voters. An existing quorum ignores them.
     pub voters: BTreeMap<NodeId, Voter>,
-    /// Where the others reach this controller, unless that is configured for the whole quorum.
+    /// This controller's own address, in a dynamic quorum. `None` if `controller.quorum.voters` has it.
     pub own: Option<Voter>,
     /// The static configuration.
     pub properties: Properties,
 }
 
-/// What a node gives its controller. One that is started by itself has the default.
+/// The components that a node provides to its controller. A standalone controller uses the default.
 #[derive(Default)]
 pub(crate) struct Surroundings {
     pub(crate) security: Option<Arc<NodeSecurity>>,
@@ -235,7 +235,7 @@ impl ControllerNode {
         let contacts = Arc::clone(&network.contacts);
         let member = Member::start_with(quorum, settings.voters, network, options).await?;
         let filled = disk.clone();
-        // It panics on no path.
+        // The task does not panic, so its result can be ignored.
         let _ = tokio::task::spawn_blocking(move || filled.fill_reserve()).await;
         let balance = milliseconds(config.leader_imbalance_check_interval_seconds.saturating_mul(1000));
         let controller = ControllerConfig {
@@ -319,7 +319,7 @@ impl ControllerNode {
         Levels::of(&self.properties, &image, Some(self.id))
     }
 
-    /// Ends its part in the quorum. Requests that come later are refused.
+    /// Leaves the quorum. Later requests are refused.
     pub async fn stop(&self) {
         self.stop.cancel();
         self.controller.stop().await;
@@ -342,7 +342,7 @@ async fn guard(folder: Folder, disk: ReclaimingDisk) {
         let folder = folder.clone();
         let disk = disk.clone();
         let restore = move || folder.restore().inspect(|_| disk.fill_reserve());
-        // It panics on no path.
+        // The task does not panic, so this fails only at shutdown.
         let Ok(restored) = tokio::task::spawn_blocking(restore).await else { return };
         match &restored {
             Ok(restored) if !restored.is_empty() => {

@@ -1,5 +1,4 @@
-//! A controller that was started again at another address tells the others, who would look for it at the old
-//! one.
+//! Announces a controller's new address after a restart, since the others would keep dialling the old one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,11 +13,11 @@ use wire::ids::BrokerId;
 
 use super::ControllerNode;
 
-/// Between two attempts.
+/// The delay between attempts.
 const INTERVAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Has the quorum store that this controller, if it is a voter, is at `own`.
+/// Updates this voter's stored address to `own`.
 pub(super) async fn tell(node: Arc<ControllerNode>, id: BrokerId, own: Voter) {
     loop {
         let voters = node.member.voters();
@@ -28,7 +27,8 @@ pub(super) async fn tell(node: Arc<ControllerNode>, id: BrokerId, own: Voter) {
             // An outdated log may have this address while the quorum has another.
             Some(state) if is_at(&state.voter) => {}
             Some(_) if node.member.update_voter(id, own.clone()).await.is_ok() => {}
-            // While nobody reaches this controller, it may not know who leads.
+            // The leader cannot reach this controller yet and so may be unknown. Send the update to every
+            // voter.
             Some(_) => {
                 join_all(
                     others.iter().map(|other| timeout(RESPONSE_TIMEOUT, request_update(&node, &own, other))),
@@ -64,7 +64,7 @@ async fn request_update(node: &ControllerNode, own: &Voter, other: &VoterState) 
             .open_apart(id, &Voter { host: leader.host.to_string(), port, ..Voter::default() })
             .await
     {
-        // The next round sees whether it has worked.
+        // The next round checks whether the update was committed.
         let _ = link.client.call(request).await;
     }
 }

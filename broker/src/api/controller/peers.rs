@@ -44,7 +44,7 @@ impl Slot {
     }
 }
 
-/// The other controllers, as this one reaches them.
+/// The connections to the other controllers.
 #[derive(Debug)]
 pub(super) struct Peers {
     own: Process,
@@ -122,7 +122,7 @@ impl Peers {
         first_success(candidates.into_iter().map(|address| self.open(id, address)).collect()).await
     }
 
-    /// Makes the next call dial anew.
+    /// Drops the connection, so that the next call reconnects.
     pub(super) fn disconnect(&self, id: BrokerId, voter: &Voter) {
         self.slot(id, voter).link.lock().take();
     }
@@ -174,7 +174,8 @@ impl Peers {
         Ok(Link { client, address, process: Some(receiver) })
     }
 
-    /// Leaves the cluster at `address` to the original. A cluster restored at other configured addresses goes on.
+    /// Yields this controller's id to the process that holds it in the cluster at `address`. A cluster that
+    /// was restored at other configured addresses keeps running.
     fn give_way(&self, address: &str) {
         let mut addresses = self.addresses.lock();
         let is_news = if addresses.is_configured(address) {
@@ -194,7 +195,7 @@ impl Peers {
         }
     }
 
-    /// Claims this controller's id at every address that it knows, and learns who is there.
+    /// Sends this controller's claim to every known address, and records which controller responds at each.
     pub(super) async fn claim_everywhere(&self, voters: &[VoterState]) {
         let mut targets = self.addresses.lock().all_configured();
         for VoterState { id, voter, .. } in voters {
@@ -207,7 +208,7 @@ impl Peers {
         join_all(targets.into_iter().map(|(id, address)| self.open(id, address))).await;
     }
 
-    /// Has a voter that an operator adds dialled at the given address.
+    /// Allows dialling the address of a voter that an operator adds.
     pub(super) fn add(&self, voter: &Voter) {
         self.addresses.lock().add(address_of(voter));
     }
@@ -217,7 +218,7 @@ impl Peers {
         self.slot(id, stored?).open_link()?.process.clone()
     }
 
-    /// The addresses at which the first process that responds has the claimant's id.
+    /// The addresses to probe for the current holder of the claimant's id.
     pub(super) fn witnesses(&self, claimant: &Process, stored: Option<&Voter>) -> Vec<String> {
         let stored = stored.map(address_of);
         self.addresses.lock().witnesses(BrokerId(claimant.id), stored.as_deref(), &claimant.address)
@@ -233,8 +234,8 @@ impl Peers {
         }
     }
 
-    /// The voters whose configured address is not the stored one, each with both. Another name for a voter that
-    /// responds under it is no difference.
+    /// The voters whose configured and stored addresses differ, with both addresses. An alias at which the
+    /// voter responds does not count.
     pub(super) fn address_differences(&self, voters: &[VoterState]) -> Vec<(BrokerId, String, String)> {
         let difference = |VoterState { id, voter, .. }: &VoterState| {
             let stored = address_of(voter);

@@ -19,7 +19,7 @@ use crate::network::{Answer, RequestContext, opaque_message};
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct QuorumCallRequest(Bytes);
 
-/// Its response; empty where it was for someone else, or the receiver is out of the quorum.
+/// The RPC's response. It is empty if the RPC was misdirected, or the receiver is out of the quorum.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct QuorumCallResponse(Bytes);
 
@@ -55,7 +55,7 @@ impl Decodable for QuorumCallRequest {
 }
 
 impl Request for QuorumCallRequest {
-    /// Far from Kafka's own.
+    /// Far above Kafka's API keys.
     const KEY: i16 = 10_000;
     type Response = QuorumCallResponse;
 }
@@ -87,7 +87,7 @@ impl Address {
     }
 }
 
-/// This controller, as calls have to name it.
+/// This controller's identity, which an RPC's destination must match.
 #[derive(Debug)]
 pub(super) struct ReplicaKey {
     id: BrokerId,

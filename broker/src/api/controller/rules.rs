@@ -19,7 +19,8 @@ const COMPACTION_LAGS: [&str; 4] = [
     "log.cleaner.max.compaction.lag.ms",
 ];
 
-/// The table, the file, and the size of topics.
+/// Validates configs against the key tables and the static configuration, and supplies the defaults for new
+/// topics.
 pub(super) struct ConfigRules {
     file: Properties,
     config: BrokerConfig,

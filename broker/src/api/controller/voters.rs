@@ -1,5 +1,4 @@
-//! AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter: controllers come, go and move while the cluster runs
-//! (KIP-853).
+//! AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter: dynamic changes of the quorum (KIP-853).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,10 +20,10 @@ use crate::network::RequestContext;
 /// The timeout of a voter change. Kafka's tools give up after 30 s and would not show the cause. A new
 /// controller keeps its progress for the next attempt.
 pub(crate) const VOTER_CHANGE_MAX: Duration = Duration::from_secs(20);
-/// A voter that has not taken one entry by then is down.
+/// A voter that has not replicated an entry within this time counts as down.
 const ROLL_CALL_MAX: Duration = Duration::from_secs(3);
 
-/// Why the voters stay as they are.
+/// The reason why a voter change was rejected.
 #[derive(Debug, thiserror::Error)]
 enum ChangeError {
     #[error("the request is for cluster {asked}, this is cluster {own}")]
@@ -50,7 +49,7 @@ fn outcome(changed: Result<(), ChangeError>) -> (i16, Option<StrBytes>) {
     (code.code(), Some(StrBytes::from_string(error.to_string())))
 }
 
-/// The controller that a request is about, if it is about this cluster.
+/// Checks the request's cluster id, and returns the voter's id.
 fn subject(node: &ControllerNode, cluster_id: Option<&str>, id: i32) -> Result<BrokerId, ChangeError> {
     match cluster_id.filter(|asked| !asked.is_empty() && *asked != node.cluster_id) {
         Some(asked) => {

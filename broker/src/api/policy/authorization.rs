@@ -80,7 +80,8 @@ impl Authorization {
     /// The permissions of a request's sender.
     pub(crate) fn access(&self, context: &RequestContext) -> Access {
         let Some(enforcer) = &self.0 else { return Access::UNRESTRICTED };
-        // In this order, so that the index is at least as new as the image that ended the loading.
+        // Check this before refreshing, so that the index is at least as new as the image that completed the
+        // load.
         let is_loaded = enforcer.is_loaded();
         Access::new(Arc::clone(enforcer), enforcer.refresh(), is_loaded, context)
     }

@@ -19,7 +19,7 @@ pub(in crate::cli) struct Invocation {
     name: &'static str,
     connection: Vec<String>,
     arguments: Vec<String>,
-    /// Whether it may show what it deletes and ask.
+    /// Whether it may ask for confirmation before it deletes.
     pub(in crate::cli) asks: bool,
 }
 

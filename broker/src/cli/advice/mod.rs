@@ -16,7 +16,8 @@ pub(super) use commands::{Invocation, Style};
 use output::DirectoryAdvice;
 pub(super) use output::{BrokerAdvice, Suggestion, heading};
 
-/// For a broker without watermarks, a directory with less free space than this part of it is nearly full.
+/// For a broker without disk watermarks, a directory is nearly full if its free space is below its size
+/// divided by this.
 const SCARCE: u64 = 10;
 
 /// The advice as text or JSON.
@@ -25,7 +26,7 @@ pub(super) async fn advise(client: &Connection, json: bool) -> anyhow::Result<St
     Ok(if json { serde_json::to_string_pretty(&advice)? + "\n" } else { advice.to_string() })
 }
 
-/// Printed commands must run where the advice was requested. At a terminal they ask first, and elsewhere they cannot.
+/// Whether printed commands need `--yes`. They can ask for confirmation only at a terminal.
 pub(super) fn is_for_script(json: bool) -> bool {
     json || !is_interactive()
 }

@@ -29,7 +29,7 @@ pub(in crate::cli) struct DirectoryAdvice {
     state: String,
     total_bytes: u64,
     usable_bytes: u64,
-    /// The bytes to free until it is online and below the high watermark.
+    /// The bytes to free until it is online and below the high disk watermark.
     excess_bytes: Option<u64>,
     inodes: Option<InodePressure>,
     pub(in crate::cli) options: Vec<Suggestion>,
@@ -82,7 +82,7 @@ impl Suggestion {
         }
     }
 
-    /// Its size as people read it.
+    /// The freed size, formatted for display.
     pub(in crate::cli) fn freed(&self) -> String {
         format!("{}{}", if self.is_lower_bound { ">" } else { "" }, bytes(self.freed_bytes))
     }

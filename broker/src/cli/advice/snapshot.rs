@@ -122,7 +122,7 @@ async fn add_targets(snapshot: &mut Snapshot, broker: i32, client: &Client) {
     snapshot.targets.directories.extend(targets.unwrap_or_default());
 }
 
-/// A broker's directories, each with the room that it has without being the next to fill.
+/// A broker's directories, each with the room that it can offer without coming under pressure itself.
 async fn targets(broker: BrokerId, client: &Client) -> anyhow::Result<Vec<Target>> {
     // A broker that has just started has not measured its directories yet.
     if let Some(report) = PressureReport::request(client).await?.filter(|it| !it.directories.is_empty()) {

@@ -37,7 +37,7 @@ const CREDENTIALS: [(&str, &str); 3] = [
     ("ssl.truststore.credentials", "ssl.truststore.password"),
 ];
 
-/// Lays the variables over the `mounted` properties, and adds the image's defaults.
+/// Applies the variables over the `mounted` properties, and adds the image's defaults.
 pub(super) fn properties(
     mounted: Properties,
     variables: &Variables,
@@ -71,7 +71,7 @@ fn with_defaults(mut properties: Properties) -> anyhow::Result<Properties> {
         let directory = KAFKA_DEFAULTS.into_iter().find(|path| Path::new(path).is_dir()).unwrap_or(VOLUME);
         properties.insert("log.dirs".to_owned(), directory.to_owned());
     }
-    // A node that was meant for a cluster must not found one of its own.
+    // A node that was meant to join a cluster must not bootstrap its own.
     if !CLUSTER_KEYS.iter().any(|key| properties.contains_key(*key)) {
         ignored::check_alone(&properties)?;
         if !properties.contains_key("listeners") {

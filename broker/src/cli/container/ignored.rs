@@ -70,7 +70,8 @@ pub(super) fn check_variables(variables: &Variables) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Refuses to found a cluster of one node if anything suggests that another, or a secured one, was meant.
+/// Refuses to bootstrap a single-node cluster if anything suggests that a larger or a secured one was
+/// intended.
 pub(super) fn check_alone(properties: &Properties) -> anyhow::Result<()> {
     if let Some(path) = OTHER_FILES.into_iter().find(|path| Path::new(path).exists()) {
         bail!("{path} is not read, {CONSEQUENCE}. Name the file with --config");

@@ -56,7 +56,7 @@ struct FormatCommand {
 impl Container {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let variables = variables()?;
-        // A dangling link was meant for a file, without which the node would found an open cluster.
+        // A dangling symlink is an error: without its file, the node would bootstrap an unsecured cluster.
         let is_absent =
             self.config.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
         if is_absent && !self.check_ready && self.config != Path::new(MOUNTED_CONFIG) {
@@ -107,8 +107,8 @@ fn variables() -> anyhow::Result<Variables> {
     relevant.map(text).collect()
 }
 
-/// Whether no directory is formatted, and the cluster id of those that are. An empty one beside them may be a
-/// volume that is not mounted, so the node decides what becomes of it and of an unreadable one.
+/// Returns whether all directories are unformatted, and the cluster id of the formatted ones. An empty or
+/// unreadable directory beside a formatted one may be an unmounted volume, so it is left to start-up.
 fn survey(config: &BrokerConfig, cluster_id: Option<&str>) -> anyhow::Result<(bool, Option<String>)> {
     let mut is_new = true;
     let mut formatted_for = None;

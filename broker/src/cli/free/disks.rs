@@ -30,7 +30,7 @@ pub(super) struct Disk {
     pub(super) state: String,
     pub(super) total_bytes: u64,
     pub(super) usable_bytes: u64,
-    /// The bytes and the inodes to free until it is online and below the high watermark.
+    /// The bytes and the inodes to free until it is online and below the high disk watermark.
     pub(super) excess_bytes: u64,
     pub(super) excess_inodes: u64,
     pub(super) has_room_to_return: bool,
@@ -75,7 +75,7 @@ pub(super) async fn measure(admin: &Admin, failures: &mut Failures) -> anyhow::R
                 place: Place { broker: broker.0, path: directory.path },
                 state: directory.state,
                 total_bytes: directory.total_bytes,
-                // The free space and the verdict on it must be of the same moment.
+                // Take the free space from the same measurement as `has_room_to_return`.
                 usable_bytes: measured.map_or(directory.usable_bytes, |it| it.usable_bytes),
                 has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),
                 excess_bytes: measured.map_or(0, |it| it.excess_bytes),

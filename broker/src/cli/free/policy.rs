@@ -8,13 +8,14 @@ use super::survey::{Choice, Gain, Survey};
 use crate::cli::advice::Invocation;
 use crate::pressure::advice::Risk;
 
-/// Unread records are not deleted for less, unless that is all that the directory needs.
+/// Unread records are not deleted for a smaller gain, unless it is all that the directory needs.
 const GAIN_BYTES_MIN: u64 = 1 << 20;
 
 pub(super) struct Policy {
     risk_max: Risk,
-    /// If no directory was full at first, the bytes and inodes that each has still to free to get below its high
-    /// watermark. Predictions count, because an online directory frees its space only minutes later.
+    /// If no directory was full at first, the bytes and inodes that each has still to free to get below its
+    /// high disk watermark. Predictions count, because an online directory frees its space only minutes
+    /// later.
     excess: HashMap<Place, (u64, u64)>,
     taken: Vec<Invocation>,
 }
@@ -48,7 +49,7 @@ impl Policy {
             return Some(first);
         }
 
-        // Taking the largest costs the fewest topics their unread records.
+        // Prefer the largest option, so that the fewest topics lose unread records.
         let alike = permitted.filter(|choice| choice.suggestion.risk == first.suggestion.risk);
         alike.min_by_key(|choice| Reverse(choice.suggestion.freed_bytes))
     }
@@ -86,7 +87,7 @@ mod tests {
         Place { broker, path: "/data".into() }
     }
 
-    /// Brokers 1 and 2, each 15 MiB past its watermark. Every option frees the same on both.
+    /// Brokers 1 and 2, each 15 MiB past its disk watermark. Every option frees the same on both.
     fn survey(states: [&str; 2]) -> Survey {
         let options = [
             (Risk::Lossless, "", Action::ReleaseHold, 0),

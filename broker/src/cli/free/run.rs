@@ -75,7 +75,7 @@ impl Run<'_> {
             }
 
             policy.note_taken(&choice);
-            // After a failure it stops, or a harmless option would give way to a destructive one.
+            // Stop after a failure, so that a destructive option does not replace a harmless one that failed.
             self.apply(choice).await?;
             self.look().await?;
         }
@@ -89,7 +89,8 @@ impl Run<'_> {
         self.ensure_none(Disk::is_full, "it has filled again")
     }
 
-    /// Coordinators move when a disk fills. For a part of the timeout, this waits for their groups to be known again.
+    /// Waits, for part of the timeout, until the groups' offsets are known again. Coordinators move when a
+    /// disk fills.
     async fn looks_again(&mut self, since: &mut Option<Instant>) -> anyhow::Result<bool> {
         let is_incomplete = self.survey.options.iter().any(|choice| choice.suggestion.is_unread_incomplete);
         let is_needed = is_incomplete && self.survey.directories.iter().any(Disk::lacks_room);

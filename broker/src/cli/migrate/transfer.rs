@@ -76,7 +76,7 @@ impl Transfer {
         Ok(())
     }
 
-    /// This node's own log is among the inputs, so a file that it has outdated is noticed.
+    /// Chooses the log to convert. This node's own log is compared too, to detect an outdated saved file.
     fn choose(&self, node: &Stopped) -> anyhow::Result<Handover> {
         let mut logs = self.from.iter().map(|path| SavedLog::load(path)).collect::<Result<Vec<_>, _>>()?;
         let own_id = node.directory.node_id;
@@ -120,7 +120,7 @@ impl Transfer {
         }
         // Kafka has no use for the ballast, and may need its space.
         log_dirs.into_iter().try_for_each(storage::remove_ballast)?;
-        // Most filesystems have none, and Kafka ignores one that stays.
+        // Most filesystems have no reserve file, and Kafka ignores one that remains.
         let _ = std::fs::remove_file(directory.quorum.join(crate::api::controller::RESERVE_FILE));
         Ok(Some(Handover::export(&directory.quorum, &files)?))
     }

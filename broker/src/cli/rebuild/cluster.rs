@@ -18,7 +18,7 @@ const ADOPTION_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) struct Brokers(BTreeMap<i32, Client>);
 
 impl Brokers {
-    /// Connects to every registered broker. One that is left out could have the most complete log.
+    /// Connects to every registered broker, because any of them could have the most complete log.
     pub(super) async fn connect(bootstrap: &Connection, allow_missing: bool) -> anyhow::Result<Self> {
         let cluster =
             bootstrap.call(DescribeClusterRequest::default().with_include_fenced_brokers(true)).await?;

@@ -73,7 +73,7 @@ impl Default for Options {
 
 /// The one topic that is rebuilt.
 pub(super) enum Selection {
-    /// That of this stray.
+    /// The topic of this stray.
     Like(Box<StrayLog>),
     Id(String),
 }

@@ -27,7 +27,7 @@ struct State {
     isr: Vec<i32>,
 }
 
-/// Metadata would not do: for a partition without a leader, it names a broker that can explain why.
+/// Uses DescribeTopicPartitions, because Metadata lists a leader even for some leaderless partitions.
 pub(super) async fn list(client: &Client, address: &str) -> anyhow::Result<Listed> {
     let ids = |brokers: Vec<BrokerId>| brokers.into_iter().map(|id| id.0).collect();
     let mut states = Vec::new();
@@ -94,7 +94,7 @@ impl State {
         self.isr.iter().filter(move |id| !is_saturated(**id))
     }
 
-    /// The risk of a partition that is not whole.
+    /// The risk of a degraded partition.
     fn risk(&self, min_isr: usize, saturated: &HashSet<Replica>) -> Risk {
         match self.with_space(saturated).count() {
             _ if self.leader.is_none() => Risk::Offline,

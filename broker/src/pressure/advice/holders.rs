@@ -1,4 +1,4 @@
-//! What holds a directory's space or keeps it saturated, apart from the records of its topics.
+//! The things other than topics' records that use a directory's space or keep it saturated.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -9,9 +9,10 @@ use super::usage::Freed;
 use super::{Action, Advice, Note, Remedy, Risk};
 use crate::coordinators::internal_topics::is_internal;
 
-/// Internal topics and other programs' files are named from this part of the filesystem on.
+/// Internal topics and other programs' files are mentioned once they exceed the filesystem's size divided by
+/// this.
 const NOTABLE_PART: u64 = 8;
-/// The space that indexes and the quorum's files may take without being taken for other programs' files.
+/// The allowance for indexes and the quorum's files, which are not counted as other programs' files.
 const OWN_FILES_BYTES: u64 = 32 << 20;
 
 /// The facts about one broker.
@@ -113,7 +114,8 @@ impl Holders {
         let large = internal.into_iter().filter(|(_, bytes)| *bytes > notable_bytes);
         advice.notes.extend(large.map(|(topic, bytes)| Note::Internal(topic.to_owned(), bytes)));
 
-        // Directories of the same size may be on one filesystem, so their logs are not taken for other files.
+        // Directories of the same size may share a filesystem, so their logs are not counted as other
+        // programs' files.
         let is_alike = |log: &&StoredLog| {
             self.filesystems
                 .iter()

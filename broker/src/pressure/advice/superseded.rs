@@ -5,12 +5,12 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use wire::batch::Batch;
 
-/// The most keys that are tracked. Beyond that, a random part of the keys stands for all.
+/// The most keys that are tracked. Beyond that, a random sample of the keys is used.
 const KEYS_MAX: usize = 1 << 18;
 /// A batch that inflates to more is not compacted.
 const INFLATED_BYTES_MAX: usize = 128 << 20;
 
-/// Takes a log's batches in order.
+/// The estimator, which is fed a log's batches in order.
 #[derive(Debug, Default)]
 pub(crate) struct Superseded {
     hasher: RandomState,

@@ -171,7 +171,7 @@ impl<'a> TopicAdvisor<'a> {
     }
 }
 
-/// Giving up unrepairable records lets compaction continue. Its gain counts as freed.
+/// Dropping unrepairable records lets compaction continue, so its gain counts as freed.
 pub(super) fn drop_damaged(replica: &ReplicaUsage) -> Option<Remedy> {
     let gain = replica.compaction.filter(|_| replica.damage.iter().any(|damage| damage.is_unrepairable))?;
     let offsets = replica.damage.iter().map(|damage| (damage.first_offset, damage.end_offset - 1)).collect();

@@ -135,7 +135,7 @@ impl ReplicaUsage {
         self.segments.iter().map(SegmentUsage::space).chain([other]).sum()
     }
 
-    /// The size of the segments that end behind `offset`.
+    /// The size of the segments that end after `offset`.
     pub(super) fn bytes_behind(&self, offset: i64) -> u64 {
         self.segments
             .iter()

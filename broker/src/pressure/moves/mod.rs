@@ -1,4 +1,4 @@
-//! Moves replicas out of a directory that is past its high watermark, one at a time per broker.
+//! Moves replicas out of a directory that is past its high disk watermark, one at a time per broker.
 //!
 //! The source publishes its move, the target reserves space for it, and only then does the copy begin. The
 //! published move is in the metadata, so a source that restarts continues to supervise it.

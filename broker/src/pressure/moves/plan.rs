@@ -37,8 +37,10 @@ pub(crate) struct Targets {
 }
 
 impl Targets {
-    /// The targets for the replicas in one of the source's directories. One of the same size may be on the same
-    /// filesystem, where a move frees nothing, so it has only the room by which it is emptier.
+    /// The targets for replicas that leave one of the source's directories.
+    ///
+    /// A local directory of the same size may share its filesystem, where a move frees nothing. Only the free
+    /// space that it has beyond the source's counts as room.
     pub(crate) fn leaving(&self, path: &Path) -> Self {
         let mut targets = self.clone();
         let own = targets.directories.iter().position(|it| it.broker == self.source && it.path == path);

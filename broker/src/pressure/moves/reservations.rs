@@ -18,8 +18,8 @@ struct Incoming {
     has_begun: bool,
 }
 
-/// Reserves space for the moves that have room, and returns them. A move may begin if the directory stays below
-/// its low watermark, and continue while it stays below the high one.
+/// Reserves space for the moves that fit, and returns them. A move may begin if the directory stays below its
+/// low disk watermark, and continue while it stays below the high one.
 fn accept(directory: &mut DirectoryPressure, mut incoming: Vec<Incoming>) -> Vec<TopicPartition> {
     incoming.sort_by_key(|incoming| !incoming.has_begun);
     let mut accepted = Vec::new();
@@ -72,7 +72,8 @@ mod tests {
     use super::*;
     use crate::pressure::report::Watermarks;
 
-    /// The accepted ones of `moves`, where the low watermark is at 150 free bytes and the high one at 100.
+    /// The accepted ones of `moves`, where the low disk watermark is at 150 free bytes and the high one at
+    /// 100.
     fn accepted(usable_bytes: u64, moves: &[(u64, bool)]) -> Vec<i32> {
         let watermarks = Watermarks::new(&PressureConfig::read(&[].into()).unwrap(), 1000);
         let mut directory = DirectoryPressure { usable_bytes, watermarks, ..DirectoryPressure::default() };

@@ -1,4 +1,4 @@
-//! ConsumerGroupDescribe: groups of the consumer protocol, with what each member has and is to have.
+//! ConsumerGroupDescribe: consumer groups with their members' current and target assignments.
 
 use std::sync::Arc;
 

@@ -44,7 +44,7 @@ pub(in crate::api::broker) async fn handle(
     response.unwrap_or_else(|error| refused(error, ""))
 }
 
-/// The group keeps the filter, which applies the ACLs of the moment at which it is used.
+/// The group stores this filter, which applies the ACLs in force each time it is called.
 fn describable_topics(broker: &Broker, context: &RequestContext) -> TopicFilter {
     if !broker.authorization.is_enabled() {
         return TopicFilter::default();

@@ -10,7 +10,7 @@ use super::{authorized_operations, limit_repeats};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
-/// Since this version a group that does not exist is an error.
+/// The first version in which an unknown group is an error.
 const NOT_FOUND: i16 = 6;
 
 pub(in crate::api::broker) async fn handle(

@@ -1,4 +1,4 @@
-//! JoinGroup: a member wants to take part in the next generation of its group.
+//! JoinGroup: a member joins the next generation of a classic group.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub(in crate::api::broker) async fn handle(
 
 fn finish(mut answer: JoinGroupResponse, context: &RequestContext) -> JoinGroupResponse {
     if context.api_version < 7 {
-        // It could not be null yet.
+        // The field is not nullable in this version.
         answer.protocol_name.get_or_insert_default();
     } else {
         answer.protocol_name.take_if(|name| name.is_empty());

@@ -1,4 +1,4 @@
-//! LeaveGroup: members go, by themselves or sent by an administrator.
+//! LeaveGroup: removes members, at their own or an administrator's request.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::{await_write, error_code, require_group_id};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
-/// Since this version several members can leave at once (KIP-345).
+/// The first version in which several members can leave at once (KIP-345).
 const BATCHED: i16 = 3;
 
 /// The limit of members in one request. Each costs time in proportion to the size of the group.

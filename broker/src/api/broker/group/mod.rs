@@ -49,7 +49,7 @@ pub(super) fn authorized_operations(is_requested: bool) -> i32 {
     if is_requested { 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11 } else { i32::MIN }
 }
 
-/// The number of repeated ids that one request gets a result for, where a result can be large.
+/// The limit on duplicate ids that get a result in one request, for APIs with large results.
 const REPEATS_MAX: usize = 16;
 
 /// A filter that passes the first of each id, and a few repeats.
@@ -87,7 +87,7 @@ fn partition_exists(broker: &Broker, topic: &str, partition: i32) -> bool {
     broker.metadata.borrow().image.topic(topic).is_some_and(|topic| topic.partitions.contains_key(&partition))
 }
 
-/// An offset as a client wants to keep it.
+/// One partition's offset in a commit request.
 pub(super) struct GivenOffset {
     pub(super) partition: i32,
     pub(super) offset: Offset,
@@ -98,8 +98,8 @@ pub(super) struct GivenOffset {
 /// A partition, and whether its offset can be committed.
 type Checked = (i32, Result<(), ResponseError>);
 
-/// Offsets that are about to be committed, by a consumer or in a transaction, and what each partition is
-/// answered. `T` is how the client names a topic.
+/// The offsets of an OffsetCommit or TxnOffsetCommit, and each partition's validation result. `T` is the
+/// topic's name or id in the request.
 pub(super) struct Committing<'a, T> {
     broker: &'a Broker,
     now: Millis,
@@ -116,7 +116,7 @@ impl<'a, T> Committing<'a, T> {
         Self { broker, now, expires_at, offsets: Vec::new(), topics: Vec::new() }
     }
 
-    /// Adds the offsets of a topic, whose name is not known where there is none of its id.
+    /// Adds a topic's offsets. The name is `None` for an unknown topic id.
     pub(super) fn add(
         &mut self,
         topic: T,
@@ -133,7 +133,7 @@ impl<'a, T> Committing<'a, T> {
         }
     }
 
-    /// Takes an offset, unless the partition does not exist or the client's note is too long.
+    /// Accepts an offset, unless its partition does not exist or its metadata is too long.
     fn check(&mut self, topic: &TopicName, given: &GivenOffset) -> Result<(), ResponseError> {
         let partition = given.partition;
         if !partition_exists(self.broker, topic.as_str(), partition) {
@@ -160,7 +160,7 @@ impl<'a, T> Committing<'a, T> {
         std::mem::take(&mut self.offsets)
     }
 
-    /// Each topic with the error codes of its partitions, once it is known what came of the commit.
+    /// Each topic with its partitions' error codes, given the result of the commit.
     pub(super) fn responses(
         self,
         committed: Result<(), ResponseError>,

@@ -1,4 +1,4 @@
-//! OffsetCommit: how far a group has read.
+//! OffsetCommit: stores a group's offsets.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::{Committing, GivenOffset, await_write, topic_name};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
-/// Since this version topics are named by their ids.
+/// The first version with topic ids.
 const BY_ID: i16 = 10;
 
 pub(in crate::api::broker) async fn handle(

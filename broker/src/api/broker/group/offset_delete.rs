@@ -1,4 +1,4 @@
-//! OffsetDelete: offsets of topics that a group reads no more.
+//! OffsetDelete: deletes a group's offsets for topics to which it no longer subscribes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

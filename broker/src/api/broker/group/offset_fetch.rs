@@ -1,4 +1,4 @@
-//! OffsetFetch: how far groups have read.
+//! OffsetFetch: returns groups' committed offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,11 +23,11 @@ use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::network::RequestContext;
 
-/// Since this version the response has an error code for the whole group.
+/// The first version with a group-level error code.
 const GROUP_ERROR: i16 = 2;
-/// Since this version one request can ask for many groups.
+/// The first version with several groups in one request.
 const BATCHED: i16 = 8;
-/// Since this version topics are named by their ids.
+/// The first version with topic ids.
 const BY_ID: i16 = 10;
 
 pub(in crate::api::broker) async fn handle(
@@ -87,7 +87,7 @@ fn failed(topic: OffsetFetchRequestTopics, error_code: i16) -> OffsetFetchRespon
         .with_partitions(topic.partition_indexes.into_iter().map(partition).collect())
 }
 
-/// The topic as the response has it that is about one group.
+/// Converts a topic to the form of the single-group versions.
 fn alone(topic: OffsetFetchResponseTopics) -> OffsetFetchResponseTopic {
     let partition = |partition: OffsetFetchResponsePartitions| {
         OffsetFetchResponsePartition::default()
@@ -109,9 +109,10 @@ struct Fetcher<'a> {
     broker: &'a Broker,
     access: Access,
     by_id: bool,
-    /// Whether to wait for the writes in flight, and to refuse what an open transaction may change.
+    /// The request's `require_stable`: wait for in-flight writes, and reject offsets that an open transaction
+    /// may change.
     stable: bool,
-    /// Limits the repeats of offsets with metadata, which is far larger than the request for it.
+    /// Limits duplicates of offsets with metadata, whose results are far larger than their requests.
     passes: Box<dyn FnMut(&OffsetKey) -> bool + Send>,
 }
 
@@ -144,7 +145,7 @@ impl Fetcher<'_> {
         }
     }
 
-    /// Those that the group has offsets of, and, where they are named by ids, that there still are.
+    /// The topics for which the group has offsets. Versions with topic ids omit deleted topics.
     fn all_topics(&self, groups: &Groups, group_id: &StrBytes) -> Vec<OffsetFetchRequestTopics> {
         let mut topics = BTreeMap::<TopicName, Vec<i32>>::new();
         for TopicPartition { topic, partition } in groups.committed_partitions(group_id) {

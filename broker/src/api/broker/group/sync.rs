@@ -1,4 +1,4 @@
-//! SyncGroup: the leader brings the assignment, the others wait for theirs.
+//! SyncGroup: the group leader submits the assignment, and each member receives its part.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::require_group_id;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
-/// Since this version a member must name the protocol (KIP-559).
+/// The first version in which a member must name the protocol (KIP-559).
 const WITH_PROTOCOL: i16 = 5;
 
 pub(in crate::api::broker) async fn handle(

@@ -20,7 +20,7 @@ pub(crate) use self::usage::{UsageQuery, UsageRequest};
 use crate::network::{from_json, opaque_message};
 pub(super) use crate::pressure::report::PressureRequest;
 
-/// Asks how the broker's log directories are.
+/// Requests the status of the broker's log directories.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LogDirsReportRequest(Bytes);
 
@@ -28,7 +28,7 @@ pub struct LogDirsReportRequest(Bytes);
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogDirsReportResponse(Bytes);
 
-/// Asks the broker to put deleted files back from where they are still open.
+/// Asks the broker to restore deleted files from its open descriptors.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RestoreLogDirsRequest(Bytes);
 
@@ -41,7 +41,7 @@ opaque_message!(
 );
 
 impl Request for LogDirsReportRequest {
-    /// Far from Kafka's own.
+    /// Far above Kafka's API keys.
     const KEY: i16 = 10_001;
     type Response = LogDirsReportResponse;
 }
@@ -55,7 +55,7 @@ impl LogDirsReportResponse {
     /// Parses the report.
     ///
     /// # Errors
-    /// When it says something that this version does not understand.
+    /// When the response is a refusal, or this version cannot parse it.
     pub fn read(&self) -> Result<Report, serde_json::Error> {
         from_json(&self.0)
     }
@@ -65,14 +65,14 @@ impl RestoreLogDirsResponse {
     /// Parses the result.
     ///
     /// # Errors
-    /// When it says something that this version does not understand.
+    /// When the response is a refusal, or this version cannot parse it.
     pub fn read(&self) -> Result<Restoration, serde_json::Error> {
         from_json(&self.0)
     }
 }
 
 pub(super) fn to_json(value: &impl Serialize) -> Bytes {
-    // Writing fails for no type that is used here.
+    // Serialization cannot fail for the types used here.
     serde_json::to_vec(value).unwrap_or_default().into()
 }
 
@@ -103,15 +103,15 @@ pub struct Directory {
     pub total_bytes: u64,
     /// The free bytes available to the broker.
     pub usable_bytes: u64,
-    /// Held back for administration.
+    /// The size of the ballast, the space held back for recovery from a full disk.
     pub ballast_bytes: u64,
     /// Whether it takes no new replicas (`cordoned.log.dirs`).
     pub cordoned: bool,
-    /// The replicas there.
+    /// The number of replicas.
     pub replicas: usize,
     /// The size of their records.
     pub records_bytes: u64,
-    /// Those whose files were deleted or replaced.
+    /// The replicas whose files were deleted or replaced.
     pub detached: Vec<Detached>,
 }
 
@@ -131,7 +131,7 @@ pub struct Restoration {
     pub broker: i32,
     /// Its log directories.
     pub directories: Vec<RestoredDirectory>,
-    /// Files that the process was started from, with what went wrong, if anything.
+    /// The executable and config files that were missing, each with its error if it could not be restored.
     pub files: Vec<(PathBuf, Option<String>)>,
 }
 
@@ -153,10 +153,10 @@ pub struct RestoredLog {
     pub partition: String,
     /// Why it could not be restored, if so.
     pub error: Option<String>,
-    /// The size of the files that are back.
+    /// The size of the restored files.
     pub restored_bytes: u64,
-    /// The first and the last offset of each row of records that is gone.
+    /// The first and the last offset of each lost range.
     pub lost_offsets: Vec<(i64, i64)>,
-    /// Other files that had the names, under those that they have now.
+    /// The new paths of files that were moved aside because they had a restored file's name.
     pub put_aside: Vec<PathBuf>,
 }

@@ -80,7 +80,7 @@ async fn confirm(broker: &Broker, request: &[u8]) -> Result<Removal, String> {
     let mut released = released.map_err(|error| error.to_string())?;
 
     let mut is_damaged = !released.lost.is_empty();
-    // Only the confirmed records are given up, and only if no other copy can supply them.
+    // Drop only the confirmed records, and only if no other copy can supply them.
     if let Some(partition) =
         partition.filter(|_| is_damaged && was_undamaged && is_only_replica(broker, &name))
     {

@@ -1,4 +1,4 @@
-//! Puts deleted files back.
+//! Restores deleted files.
 
 use std::sync::Arc;
 

@@ -56,7 +56,7 @@ pub(crate) struct UsageQuery {
 }
 
 impl UsageQuery {
-    /// Apache Kafka and earlier releases have no answer.
+    /// Sends the query. Returns `None` for Apache Kafka and earlier releases, which lack this API.
     pub(crate) async fn send(&self, client: &Client) -> anyhow::Result<Option<Vec<ReplicaUsage>>> {
         match client.call(UsageRequest(to_json(self))).await {
             Err(CallError::Unsupported { .. }) => Ok(None),
@@ -180,7 +180,7 @@ async fn measure(
     })
 }
 
-/// Reads the intact, decided records before `end`, as far as the budget goes.
+/// Estimates the gain from the intact records below `end` and the last stable offset, within the read budget.
 async fn estimate_compaction(
     log: &PartitionLog,
     end: Offset,

@@ -12,7 +12,7 @@ const ZSTD_VERSION: i16 = 7;
 const LENGTH_MIN: i32 = 14;
 const MAGIC_AT: usize = 16;
 
-/// The one batch in `records`. An incomplete batch behind it is ignored, as in Kafka.
+/// Returns the single batch in `records`. A trailing incomplete batch is ignored, as in Kafka.
 pub(super) fn only_batch(records: Option<&Bytes>, version: i16) -> Result<Batch, ApiError> {
     let invalid = |reason| ApiError::Refused(ResponseError::InvalidRecord, reason);
     let mut rest = records.cloned().unwrap_or_default();

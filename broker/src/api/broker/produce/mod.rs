@@ -1,4 +1,4 @@
-//! Produce: batches into the logs of the partitions that this broker leads.
+//! Produce: appends batches to the partitions that this broker leads.
 
 mod framing;
 mod response;
@@ -39,7 +39,7 @@ pub(super) async fn handle(
         _ => None,
     };
     let mut topics = write::resolve(broker, context, &request, acks);
-    // Awaited before the connection's next request begins, so that the order of the batches stays.
+    // Await this before the connection's next request is handled, to keep the batches in order.
     let throttle_time_ms = throttle(broker, &request, &mut topics).await;
     if let Some(transactional_id) = &request.transactional_id {
         // Boxed, because its state is large and most requests have no use for it.
@@ -57,13 +57,13 @@ pub(super) async fn handle(
             .with_throttle_time_ms(throttle_time_ms)
     };
     if request.acks != 0 {
-        // The batches of the connection's next request come behind these.
+        // The batches are queued, so the connection's next request can be handled.
         return Answer::Later(response.boxed());
     }
     let response = response.await;
     errors.record(context, &response);
     let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-    // A client that wants no response learns only from a closed connection that it must ask for new metadata.
+    // With `acks=0`, closing the connection is the only way to make the client refresh its metadata.
     match partitions.find_map(|partition| ResponseError::try_from_code(partition.error_code)) {
         None => Answer::None,
         Some(error) => Answer::Disconnect(format!("records sent with acks=0 were refused: {error}")),
@@ -112,7 +112,8 @@ async fn verify(
     }
 }
 
-/// As in Kafka, a producer that a log has fenced is told so, even if its transactional id is gone.
+/// As in Kafka, report the fencing if a log has a later producer epoch, even if the transactional id has
+/// expired.
 async fn report_fencing<T>(
     topics: &[Topic<Write>],
     results: &mut BTreeMap<TopicPartition, Result<T, ResponseError>>,

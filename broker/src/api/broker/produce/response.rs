@@ -70,7 +70,7 @@ async fn await_one(
         response.log_start_offset = replica.log().start_offset().0;
     }
     if error.is_of_directory() || replica.is_some_and(|replica| replica.is_impaired()) {
-        // Without a successor the client is told of the directory.
+        // If no other replica takes over, the client gets the directory's error.
         let _ = timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index)).await;
     }
     refused(broker, topic, response, &error)
@@ -90,7 +90,8 @@ const fn reports_log_start(error: ResponseError) -> bool {
     )
 }
 
-/// Says why, and who leads if that is someone else: the client then needs no new metadata (KIP-951).
+/// Builds an error response with its message and the current leader, which saves the client a Metadata
+/// request (KIP-951).
 fn refused(
     broker: &Broker,
     topic: (&StrBytes, Uuid),

@@ -32,7 +32,7 @@ pub(super) struct Topic<T> {
     pub(super) partitions: Vec<(i32, Result<T, ApiError>)>,
 }
 
-/// The reason that a partition takes no records.
+/// The reason why a partition's batch was rejected.
 pub(super) enum ApiError {
     Refused(ResponseError, &'static str),
     /// A directory of its replicas is nearly full.
@@ -71,7 +71,7 @@ impl Write {
             .any(|(id, known)| *id == header.producer_id && known.epoch > header.producer_epoch)
     }
 
-    /// Returns once the batch has its place in the log. Only then may its transaction's marker follow.
+    /// Returns once the batch is queued in the log. Only then may its transaction's marker follow.
     async fn queue(self, request_bytes: usize, request_batches: usize) -> Result<Queued, ApiError> {
         let rejected = RejectedRecords::default();
         let mut incoming = Incoming::in_request(self.batch.bytes, request_bytes)

@@ -1,4 +1,4 @@
-//! ShareAcknowledge: what a member of a share group says of records, without asking for more.
+//! ShareAcknowledge: acknowledges records without fetching more.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -42,7 +42,7 @@ pub(super) fn acknowledgements(batches: &[GivenBatch]) -> Result<Vec<Acknowledge
 
 fn verdict(number: i8) -> Result<AcknowledgeType, ResponseError> {
     match number {
-        // There is no such record: compaction has taken it.
+        // A gap: compaction has removed the record.
         0 => Ok(AcknowledgeType::Reject),
         1 => Ok(AcknowledgeType::Accept),
         2 => Ok(AcknowledgeType::Release),

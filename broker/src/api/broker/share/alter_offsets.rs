@@ -1,4 +1,4 @@
-//! AlterShareGroupOffsets: a share group without members is to continue from other offsets.
+//! AlterShareGroupOffsets: resets the start offsets of an empty share group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(in crate::api::broker) async fn handle(
     request: AlterShareGroupOffsetsRequest,
 ) -> AlterShareGroupOffsetsResponse {
     let image = broker.image();
-    // Of a partition that is named more than once, the last offset counts.
+    // If a partition is listed more than once, its last offset wins.
     let mut offsets = BTreeMap::new();
     let mut topics = Vec::new();
     for topic in &request.topics {

@@ -1,4 +1,4 @@
-//! DeleteShareGroupOffsets: a share group without members forgets what it has read of topics.
+//! DeleteShareGroupOffsets: deletes an empty share group's state for some topics.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

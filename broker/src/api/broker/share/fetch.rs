@@ -1,4 +1,4 @@
-//! ShareFetch: records for a member of a share group, and what it says of those that it had.
+//! ShareFetch: acknowledges a member's earlier records, and acquires new ones.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -26,13 +26,13 @@ use crate::network::{Answer, RequestContext};
 use crate::quotas::Quota;
 use crate::share::{AcquiredBatches, SessionAction, Shared, Wanted};
 
-/// A member that names no limit gets so many records.
+/// The limit on records if the request sets none.
 const RECORDS_MAX: i32 = 500;
 
-/// The acquire mode in which not even a batch may exceed the limit of records.
+/// The acquire mode in which the record limit applies even in the middle of a batch.
 const RECORD_LIMIT: i8 = 1;
 
-/// Since this version locks can be renewed.
+/// The first version in which locks can be renewed.
 const WITH_RENEWAL: i16 = 2;
 
 pub(in crate::api::broker) async fn handle(
@@ -150,7 +150,7 @@ fn asked(peer: SocketAddr, version: i16, access: Access, request: ShareFetchRequ
     }
 }
 
-/// Somebody may have made the group begin elsewhere since it last read here.
+/// Closes share partitions whose offsets were reset since they were loaded here.
 async fn check(broker: &Broker, asked: &Asked, partitions: &[Shared]) {
     let checks = partitions.iter().map(async |partition| {
         if let Some(open) = broker.shares.find(&asked.member.group_id, *partition).await
@@ -162,7 +162,7 @@ async fn check(broker: &Broker, asked: &Asked, partitions: &[Shared]) {
     join_all(checks).await;
 }
 
-/// Reads until there is something to tell, or the time is over.
+/// Reads until there are records or errors to return, or the deadline passes.
 async fn read(
     broker: &Broker,
     asked: &Asked,

@@ -50,15 +50,14 @@ struct Asked {
 }
 
 impl Asked {
-    /// Takes the request for the next of its session, which begins to read what the request names where
-    /// `reads` is true.
+    /// Advances the member's session. If `reads` is set, the request's partitions are added to it.
     fn begin(&self, broker: &Broker, reads: bool) -> Result<SessionAction, ResponseError> {
         if self.member.group_id.is_empty()
             || !(1..=MEMBER_ID_LENGTH_MAX).contains(&self.member.member_id.len())
         {
             return Err(ResponseError::InvalidRequest);
         }
-        // Nobody can have records before the session.
+        // A request that opens a session cannot carry acknowledgements.
         if self.epoch == 0 && self.given.iter().any(|given| !given.batches.is_empty()) {
             return Err(ResponseError::InvalidRequest);
         }
@@ -67,9 +66,9 @@ impl Asked {
         sessions.next(&self.member, self.peer, self.epoch, added, &self.forgotten, Instant::now())
     }
 
-    /// Passes the member's word on, and returns what came of it for each partition that it spoke of.
+    /// Applies the request's acknowledgements, and returns the result for each partition that has any.
     async fn acknowledge(&self, broker: &Broker) -> Vec<(Shared, Result<(), ResponseError>)> {
-        // Of a partition that is named more than once, the last entry counts.
+        // If a partition is listed more than once, its last entry wins.
         let given: BTreeMap<_, _> = self.given.iter().map(|given| (given.partition, given)).collect();
         let given = given.into_values().filter(|given| !given.batches.is_empty());
         let outcomes = given.map(async |Given { partition, batches }| {
@@ -92,7 +91,7 @@ impl Asked {
     }
 }
 
-/// Members whose connection is closed give back what they have: others can continue with it at once.
+/// Releases the records of members whose connection has closed, so that others can acquire them at once.
 pub(super) fn left(broker: &Arc<Broker>, peer: SocketAddr) {
     let sessions = broker.shares.sessions.left(peer);
     if !sessions.is_empty() {
@@ -105,7 +104,7 @@ pub(super) fn left(broker: &Arc<Broker>, peer: SocketAddr) {
     }
 }
 
-/// A member gives back what it has of these partitions.
+/// Releases a member's acquired records in these partitions.
 async fn abandon(broker: &Broker, member: &Member, partitions: &[Shared]) {
     for partition in partitions {
         if let Some(open) = broker.shares.find(&member.group_id, *partition).await {
@@ -140,7 +139,7 @@ fn member(group_id: Option<StrBytes>, member_id: Option<StrBytes>) -> Member {
     Member { group_id: group_id.unwrap_or_default(), member_id: member_id.unwrap_or_default() }
 }
 
-/// Results of partitions by their topics.
+/// Groups partition results by topic.
 fn by_topic<T, R>(
     partitions: Vec<(Shared, T)>,
     new: impl Fn(TopicId) -> R,

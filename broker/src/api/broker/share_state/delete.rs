@@ -1,4 +1,4 @@
-//! DeleteShareGroupState: what a share group has read of partitions is forgotten.
+//! DeleteShareGroupState: deletes the state of share partitions.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! InitializeShareGroupState: a share group begins with partitions, or begins again.
+//! InitializeShareGroupState: creates or resets the state of share partitions.
 
 use std::sync::Arc;
 

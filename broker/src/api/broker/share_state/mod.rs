@@ -1,5 +1,5 @@
-//! The requests by which group coordinators and partition leaders have kept what share groups have read: the
-//! share coordinator's part of KIP-932. Only brokers send them.
+//! The share coordinator's APIs (KIP-932), with which group coordinators and partition leaders persist share
+//! state. Only brokers send them.
 
 pub(super) mod delete;
 pub(super) mod initialize;

@@ -1,4 +1,4 @@
-//! ReadShareGroupState: the leader of partitions takes over where a share group was.
+//! ReadShareGroupState: a partition leader loads the state of share partitions.
 
 use std::sync::Arc;
 

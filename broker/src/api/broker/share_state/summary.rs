@@ -1,4 +1,4 @@
-//! ReadShareGroupStateSummary: where a share group stands in partitions.
+//! ReadShareGroupStateSummary: the start offsets and epochs of share partitions.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! WriteShareGroupState: the leader of partitions has written down what became of records.
+//! WriteShareGroupState: a partition leader persists changed delivery states.
 
 use std::sync::Arc;
 

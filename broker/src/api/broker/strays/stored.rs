@@ -48,7 +48,7 @@ pub(super) async fn create_stray(
     name: TopicPartition,
 ) -> Result<Stray, CommandError> {
     let failed = |cause: &dyn std::fmt::Display| CommandError::Create(name.clone(), cause.to_string());
-    // The name comes from the store or from an operator, and becomes a directory's.
+    // Validate the name: it comes from the store or an operator, and becomes a directory name.
     if !TopicName::is_valid(name.topic.as_str()) {
         return Err(failed(&"that is no valid topic name"));
     }
@@ -67,9 +67,9 @@ pub(super) async fn create_stray(
     let id = TopicIdPartition { topic_id, topic_partition: name.clone() };
     let config = LogConfig { retention_ms: None, retention_bytes: None, ..LogConfig::default() };
     let log = logs.create(&id, Placement::Any, config).await.map_err(|error| failed(&error))?;
-    // A cluster that has lost its metadata gives out the old producer ids again.
+    // Start without producer state, because a cluster that has lost its metadata reuses producer ids.
     if let Err(error) = log.continue_after(stored.history, ProducerSnapshot::empty()).await {
-        // It has no record. If it stays, it becomes a stray at the next start.
+        // The log is empty. If it cannot be deleted, it becomes a stray at the next start.
         let _ = logs.delete(&name).await;
         return Err(failed(&error));
     }

@@ -1,5 +1,5 @@
-//! AddPartitionsToTxn: a producer says where it is about to write, or a partition's leader asks whether it
-//! may.
+//! AddPartitionsToTxn: a producer adds partitions to its transaction, or a partition leader adds or verifies
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::network::RequestContext;
 
 /// The first version with the error PRODUCER_FENCED.
 const KNOWS_FENCED: i16 = 2;
-/// Since this version brokers ask, for many transactions at once.
+/// The first version for brokers, with several transactions in one request.
 const BATCHED: i16 = 4;
 
 pub(in crate::api::broker) async fn handle(

@@ -1,4 +1,4 @@
-//! DescribeTransactions: where transactional ids stand.
+//! DescribeTransactions: the state of transactional ids.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use super::with_coordinator;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
-/// The entries of a request that may repeat an earlier id and still be answered. An answer can be far larger
-/// than its id.
+/// The limit on duplicate ids that get a result in one request, because a result can be far larger than its
+/// id.
 const REPEATS_MAX: usize = 100;
 
 pub(in crate::api::broker) async fn handle(

@@ -12,7 +12,7 @@ use crate::network::RequestContext;
 
 /// The first version with the error PRODUCER_FENCED.
 const KNOWS_FENCED: i16 = 2;
-/// Since this version the producer gets a new epoch with every transaction (KIP-890).
+/// The first version that bumps the producer epoch with every transaction (KIP-890).
 const NEW_EPOCHS: i16 = 5;
 
 pub(in crate::api::broker) async fn handle(

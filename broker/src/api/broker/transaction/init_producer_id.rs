@@ -1,4 +1,4 @@
-//! InitProducerId: who a producer is from now on.
+//! InitProducerId: assigns a producer id and epoch.
 
 use std::sync::Arc;
 
@@ -43,7 +43,8 @@ async fn init(broker: &Broker, request: InitProducerIdRequest) -> Answer {
     };
     let timeout_ms = request.transaction_timeout_ms;
     coordinators.transaction_config().check_init(&id, timeout_ms)?;
-    // A known producer restarts without the controller, which hands out the ids.
+    // A known transactional id needs no new producer id, so it can restart while the controller is
+    // unavailable.
     let needs_id =
         with_coordinator(broker, &id, |known| known.get(&id).is_none() || known.needs_producer_id(&id))?;
     let fresh = if needs_id { coordinators.new_producer_id().await? } else { ProducerId::NONE };

@@ -32,7 +32,7 @@ pub(in crate::api::broker) async fn handle(
     let states: BTreeSet<_> = request.state_filters.iter().map(StrBytes::as_str).collect();
     let producers: BTreeSet<_> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let passes = |id: &StrBytes, transaction: &Transaction, now: Millis| {
-        // An id without a transaction has the start time -1, which Kafka counts from too.
+        // An id without a transaction has the start time -1. Kafka computes its duration from that too.
         let lasts_ms = now.saturating_sub(transaction.started_at.unwrap_or(-1));
         (states.is_empty() || states.contains(transaction.status.name()))
             && (producers.is_empty() || producers.contains(&transaction.producer.id.0))

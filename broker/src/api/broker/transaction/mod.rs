@@ -21,7 +21,7 @@ fn producer(id: kafka_protocol::messages::ProducerId, epoch: i16) -> Producer {
     Producer { id: ProducerId(id.0), epoch: ProducerEpoch(epoch) }
 }
 
-/// Takes a step in the coordinator of a transactional id that answers at once.
+/// Runs `step` on a transactional id's coordinator, and returns its result at once.
 fn with_coordinator<T>(
     broker: &Broker,
     id: &str,
@@ -33,7 +33,7 @@ fn with_coordinator<T>(
     broker.coordinators.with_transactions(id, |transactions, _| step(transactions)).map_err(not_found)
 }
 
-/// Takes a step in the coordinator of a transactional id, and awaits its commit.
+/// Runs `step` on a transactional id's coordinator, and awaits its commit.
 async fn ask_coordinator(
     broker: &Broker,
     id: &str,

@@ -1,4 +1,4 @@
-//! TxnOffsetCommit: a producer commits what its group has read, if its transaction commits.
+//! TxnOffsetCommit: commits a group's offsets as part of a transaction.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use crate::api::broker::group::{Committing, GivenOffset, await_write, topic_name
 use crate::coordinators::VerificationRequest;
 use crate::network::RequestContext;
 
-/// Since this version the producer knows TRANSACTION_ABORTABLE.
+/// The first version with the error TRANSACTION_ABORTABLE.
 const ABORTABLE: i16 = 4;
-/// Since this version the producer leaves it to the brokers to tell its coordinator of the group.
+/// The first version in which the broker adds the group's partition to the transaction.
 const ADDS_ITSELF: i16 = 5;
-/// Since this version topics are named by their ids.
+/// The first version with topic ids.
 const BY_ID: i16 = 6;
 
 pub(in crate::api::broker) async fn handle(
@@ -84,7 +84,7 @@ async fn commit_as(
         broker.coordinators.partition_of_group(&group_id).ok_or(ResponseError::CoordinatorNotAvailable)?;
     let admission = broker.coordinators.admit(verification, vec![partition]).await.into_values().next();
     let pass = match admission {
-        // The end of the producer's last transaction is on its way still.
+        // The producer's previous transaction is still ending.
         Some(Err(ResponseError::ConcurrentTransactions)) => {
             return Err(ResponseError::CoordinatorLoadInProgress);
         }
@@ -98,7 +98,7 @@ async fn commit_as(
     };
     let step = |groups: &mut coordinator::group::Groups, reply, now| {
         groups.commit_with_version(commit, version, reply, now);
-        // The commit has its place before the transaction's end.
+        // The commit is now ordered before the transaction's marker.
         drop(pass);
     };
     await_write(broker, broker.coordinators.ask_groups(&group_id, step)).await?

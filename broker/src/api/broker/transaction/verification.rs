@@ -1,4 +1,4 @@
-//! Whether the partitions of a Produce may take part in its transaction.
+//! Verifies that the partitions of a Produce request are part of its transaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use wire::ids::TopicPartition;
 use crate::api::broker::Broker;
 use crate::coordinators::{VerificationGuard, VerificationRequest};
 
-/// Since this version a producer can be told to abort and continue.
+/// The first version with the error TRANSACTION_ABORTABLE.
 const ABORTABLE: i16 = 11;
-/// Since this version it leaves it to the brokers to tell its coordinator where it writes.
+/// The first version in which the broker adds the partitions to the transaction.
 const ADDS_ITSELF: i16 = 12;
 
 /// The permission to write to a partition in a transaction.

@@ -1,5 +1,4 @@
-//! WriteTxnMarkers: a coordinator has the end of a transaction written into the partitions that this broker
-//! leads.
+//! WriteTxnMarkers: writes commit and abort markers to the partitions that this broker leads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,9 +21,9 @@ use crate::join::join_all;
 use crate::network::RequestContext;
 use crate::replica::Acks;
 
-/// The coordinator comes again when the followers were too slow.
+/// The time to wait for a marker to be committed. The coordinator retries after a timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Since this version of transactions (KIP-890) a marker is of the producer's next epoch.
+/// The first transaction version whose markers carry the producer's next epoch (KIP-890).
 const EPOCH_PER_TRANSACTION: i8 = 2;
 
 /// The end of a transaction.
@@ -69,7 +68,7 @@ async fn write_to(broker: &Broker, to: TopicPartition, end: End) -> Result<(), R
     // A later write in this transaction would leave it open forever.
     broker.coordinators.end_admission(&to, producer.id).await;
     if to.topic.as_str() == OFFSETS_TOPIC {
-        // The coordinator must know in which order commits and ends are in its log.
+        // Write through the group coordinator, which must see offset commits and markers in log order.
         let step = |groups: &mut coordinator::group::Groups, reply, _| {
             groups.write_end(producer, marker, is_of_next_epoch, reply);
         };

@@ -1,4 +1,5 @@
-//! The permissions that the controller's APIs need. A request in an Envelope is judged by its first sender.
+//! The permissions that the controller's APIs need. A request in an Envelope is authorized as its original
+//! sender.
 
 mod cluster;
 mod topics;
@@ -24,8 +25,8 @@ use crate::config::BrokerConfig;
 use crate::credentials::users;
 use crate::network::{Policy, RequestContext, Screening};
 
-/// The controller's authorizer. Its ACLs are loaded once it is active, or has applied the registration of this
-/// `incarnation`, which the log has after everything that was committed before the process started.
+/// The controller's authorizer. Its ACLs count as loaded once it is active, or has applied this
+/// `incarnation`'s registration, which follows everything committed before the process started.
 pub(super) fn authorization(config: &BrokerConfig, member: &Member, incarnation: Uuid) -> Authorization {
     let id = BrokerId(config.node_id);
     let committed = member.log().committed();
