@@ -27,15 +27,15 @@ pub fn watch(configuration: &Path) {
         [std::env::current_exe().ok(), configuration].into_iter().flatten().filter_map(open).collect();
     if FILES.set(files).is_ok() {
         tokio::spawn(async {
-            let mut told = Vec::new();
+            let mut logged = Vec::new();
             loop {
                 tokio::time::sleep(INTERVAL).await;
                 let missing = missing();
-                for path in missing.iter().filter(|path| !told.contains(*path)) {
+                for path in missing.iter().filter(|path| !logged.contains(*path)) {
                     let path = path.display();
                     tracing::error!(%path, "a file was deleted that the next start needs: run `plimsoll log-dirs --restore`");
                 }
-                told = missing;
+                logged = missing;
             }
         });
     }
@@ -59,9 +59,9 @@ pub fn restore() -> Vec<(PathBuf, io::Result<()>)> {
 
 impl ProgramFile {
     fn restore(&self) -> io::Result<()> {
-        let folder = self.path.parent().unwrap_or(Path::new("/"));
-        std::fs::create_dir_all(folder)?;
-        let mut copy = tempfile::NamedTempFile::new_in(folder)?;
+        let directory = self.path.parent().unwrap_or(Path::new("/"));
+        std::fs::create_dir_all(directory)?;
+        let mut copy = tempfile::NamedTempFile::new_in(directory)?;
         // Reopen the file through /proc, because the descriptor's offset is shared.
         let source = format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&self.file));
         io::copy(&mut File::open(source)?, &mut copy)?;
@@ -79,13 +79,13 @@ mod tests {
     #[test]
     fn a_deleted_file_comes_back_with_its_permissions() {
         use std::os::unix::fs::PermissionsExt as _;
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("share/plimsoll/server.properties");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("share/plimsoll/server.properties");
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, "node.id=1").unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o640)).unwrap();
         let file = ProgramFile { file: File::open(&path).unwrap(), path: path.clone() };
-        std::fs::remove_dir_all(folder.path().join("share")).unwrap();
+        std::fs::remove_dir_all(directory.path().join("share")).unwrap();
         (0..2).for_each(|_| file.restore().unwrap());
         assert_eq!(std::fs::read(&path).unwrap(), b"node.id=1");
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o640);

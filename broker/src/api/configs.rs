@@ -75,10 +75,10 @@ impl View<'_> {
     /// `admit` is called once the resource is known to exist.
     fn resource(
         &self,
-        asked: &DescribeConfigsResource,
+        requested: &DescribeConfigsResource,
         admit: impl FnOnce() -> bool,
     ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
-        let resource = self.find(asked.resource_type, &asked.resource_name)?;
+        let resource = self.find(requested.resource_type, &requested.resource_name)?;
         if !admit() {
             let message =
                 format!("one request may describe each topic once and {EXTRA_RESOURCES_MAX} other resources");

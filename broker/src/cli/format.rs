@@ -23,7 +23,7 @@ use wire::records::metadata::UserScramCredentialRecord;
 use crate::api::controller::PriorState;
 use crate::config::{self, BrokerConfig, NodeConfig, metadata_dir};
 use crate::credentials::bootstrap;
-use crate::node::{InitialVotersError, advertised_address, directories, quorum_folder};
+use crate::node::{InitialVotersError, advertised_address, directories, quorum_path};
 use features::Features;
 
 /// Prepares a node's log directories for a cluster, with the flags of `kafka-storage format`.
@@ -82,7 +82,7 @@ impl Format {
         let node = NodeConfig::read(&config)?;
         let initial_voters = self.quorum.initial_voters(node_id, &node)?;
         // Brokers, and controllers that have metadata, get the feature levels from their cluster.
-        let is_new = node.is_controller && (self.force_new_quorum || !has_begun(&quorum_folder(&config)));
+        let is_new = node.is_controller && (self.force_new_quorum || !has_begun(&quorum_path(&config)));
         let levels = if is_new { self.features.levels(node.voters.is_empty())? } else { Vec::new() };
         let users = self.add_scram.iter().map(|argument| parse_scram_argument(argument.expose()));
         let users = users.collect::<Result<Vec<_>, _>>()?;
@@ -91,7 +91,7 @@ impl Format {
             .into_iter()
             .map(|directory| Ok((self.identity(&directory, node_id)?, directory)));
         let identities = identities.collect::<anyhow::Result<Vec<_>>>()?;
-        let quorum = quorum_folder(&config);
+        let quorum = quorum_path(&config);
         // Containers format at every start, and the disk may be full.
         let is_kafkas = Owner::of(&quorum) == Some(Owner::Kafka) && !self.force_new_quorum;
         if is_kafkas && identities.iter().all(|(found, _)| found.is_some()) {
@@ -215,7 +215,7 @@ fn add_users(
         println!("--add-scram has no effect on a broker, which gets its users from the controllers");
         return Ok(());
     }
-    if has_begun(&quorum_folder(config)) {
+    if has_begun(&quorum_path(config)) {
         println!("--add-scram adds no users to a cluster that has metadata: use kafka-configs");
     }
     let directory = metadata_dir(config);
@@ -312,17 +312,17 @@ fn check_directory_id(
 /// Records the initial voters, unless they are already known.
 fn record(
     mut initial_voters: BTreeMap<BrokerId, Voter>,
-    folder: &Path,
+    quorum: &Path,
     identity: &mut MetaProperties,
     is_new: bool,
 ) -> anyhow::Result<()> {
-    let place = || format!("cannot record the initial voters in {}", folder.display());
-    if !is_new && (has_begun(folder) || recorded_initial_voters(folder).with_context(place)?.is_some()) {
+    let place = || format!("cannot record the initial voters in {}", quorum.display());
+    if !is_new && (has_begun(quorum) || recorded_initial_voters(quorum).with_context(place)?.is_some()) {
         return Ok(());
     }
     // Only meta.properties was lost: the quorum still knows this voter by its old directory id.
-    if has_begun(folder)
-        && let Ok(Some(recorded)) = recorded_initial_voters(folder)
+    if has_begun(quorum)
+        && let Ok(Some(recorded)) = recorded_initial_voters(quorum)
         && let Some(own) = recorded.get(&identity.node_id).filter(|own| !own.directory.is_nil())
     {
         identity.directory_id = Some(DirectoryId(own.directory));
@@ -337,7 +337,7 @@ fn record(
         }
     }
     check_directory_id(&initial_voters, identity)?;
-    record_initial_voters(folder, &initial_voters).with_context(place)
+    record_initial_voters(quorum, &initial_voters).with_context(place)
 }
 
 fn initial_controller(text: &str) -> Result<(BrokerId, Voter), &'static str> {
@@ -369,13 +369,13 @@ mod tests {
 
     const VOTERS: &str = "1@a:9093:AAAAAAAAAAAAAAAAAAAB-Q,2@[::1]:9094:AAAAAAAAAAAAAAAAAAAB-g";
 
-    /// Formats node 1 in `folder`.
-    fn format(folder: &Path, more: &str, flags: &[&str]) -> Result<(), String> {
-        let file = folder.join("server.properties");
+    /// Formats node 1 in `root`.
+    fn format(root: &Path, more: &str, flags: &[&str]) -> Result<(), String> {
+        let file = root.join("server.properties");
         let text = format!(
             "process.roles=controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
              listeners=CONTROLLER://127.0.0.1:9093\nlog.dirs={}/data\n{more}\n",
-            folder.display()
+            root.display()
         );
         std::fs::write(&file, text).unwrap();
         let line = ["format", "-t", "cluster", "-c", file.to_str().unwrap()];
@@ -383,53 +383,53 @@ mod tests {
         line.format.run().map_err(|error| format!("{error:#}"))
     }
 
-    fn recorded(folder: &Path) -> Option<BTreeMap<BrokerId, Voter>> {
-        recorded_initial_voters(&folder.join("data/__cluster_metadata-0")).unwrap()
+    fn recorded(root: &Path) -> Option<BTreeMap<BrokerId, Voter>> {
+        recorded_initial_voters(&root.join("data/__cluster_metadata-0")).unwrap()
     }
 
-    fn directory(folder: &Path) -> Uuid {
-        MetaProperties::read(&folder.join("data")).unwrap().unwrap().directory_id.unwrap().0
+    fn directory(root: &Path) -> Uuid {
+        MetaProperties::read(&root.join("data")).unwrap().unwrap().directory_id.unwrap().0
     }
 
     #[test]
-    fn a_controller_is_told_who_founds_its_quorum() {
-        let folder = tempfile::tempdir().unwrap();
-        format(folder.path(), "", &["--standalone"]).unwrap();
+    fn format_records_the_initial_voters() {
+        let root = tempfile::tempdir().unwrap();
+        format(root.path(), "", &["--standalone"]).unwrap();
         let listener = "CONTROLLER".to_owned();
         let host = "127.0.0.1".to_owned();
-        let alone = Voter { directory: directory(folder.path()), listener, host, port: 9093 };
-        assert_eq!(recorded(folder.path()), Some([(BrokerId(1), alone)].into()));
+        let alone = Voter { directory: directory(root.path()), listener, host, port: 9093 };
+        assert_eq!(recorded(root.path()), Some([(BrokerId(1), alone)].into()));
 
-        let folder = tempfile::tempdir().unwrap();
-        format(folder.path(), "", &["--initial-controllers", VOTERS]).unwrap();
-        let initial_voters = recorded(folder.path()).unwrap();
-        assert_eq!(initial_voters[&BrokerId(1)].directory, directory(folder.path()));
+        let root = tempfile::tempdir().unwrap();
+        format(root.path(), "", &["--initial-controllers", VOTERS]).unwrap();
+        let initial_voters = recorded(root.path()).unwrap();
+        assert_eq!(initial_voters[&BrokerId(1)].directory, directory(root.path()));
         assert_eq!(
             (initial_voters[&BrokerId(2)].host.as_str(), initial_voters[&BrokerId(2)].port),
             ("::1", 9094)
         );
-        format(folder.path(), "", &["--standalone", "--ignore-formatted"]).unwrap();
-        assert_eq!(recorded(folder.path()), Some(initial_voters), "what is formatted stays as it is");
+        format(root.path(), "", &["--standalone", "--ignore-formatted"]).unwrap();
+        assert_eq!(recorded(root.path()), Some(initial_voters), "what is formatted stays as it is");
 
-        let folder = tempfile::tempdir().unwrap();
-        format(folder.path(), "", &["--no-initial-controllers"]).unwrap();
-        assert_eq!(recorded(folder.path()), Some(BTreeMap::new()));
+        let root = tempfile::tempdir().unwrap();
+        format(root.path(), "", &["--no-initial-controllers"]).unwrap();
+        assert_eq!(recorded(root.path()), Some(BTreeMap::new()));
 
-        let folder = tempfile::tempdir().unwrap();
-        format(folder.path(), "controller.quorum.voters=1@127.0.0.1:9093", &[]).unwrap();
-        assert_eq!(recorded(folder.path()), None);
+        let root = tempfile::tempdir().unwrap();
+        format(root.path(), "controller.quorum.voters=1@127.0.0.1:9093", &[]).unwrap();
+        assert_eq!(recorded(root.path()), None);
 
         for (voter, expected) in [(1, None), (2, Some(BTreeMap::new()))] {
-            let folder = tempfile::tempdir().unwrap();
+            let root = tempfile::tempdir().unwrap();
             let voters = format!("controller.quorum.voters={voter}@127.0.0.1:9093");
-            format(folder.path(), &voters, &["-N", "-g", "--ignore"]).unwrap();
-            assert_eq!(recorded(folder.path()), expected);
+            format(root.path(), &voters, &["-N", "-g", "--ignore"]).unwrap();
+            assert_eq!(recorded(root.path()), expected);
         }
     }
 
     #[test]
     fn a_refusal_names_the_flag_and_what_is_allowed() {
-        let folder = tempfile::tempdir().unwrap();
+        let root = tempfile::tempdir().unwrap();
         let voters = "controller.quorum.voters=1@127.0.0.1:9093";
         for (more, flags, expected) in [
             ("", &[][..], "needs --standalone, --initial-controllers or --no-initial-controllers"),
@@ -439,9 +439,9 @@ mod tests {
             ("", &["--initial-controllers", &format!("{VOTERS},{VOTERS}")], "has 1 twice"),
             (voters, &["--standalone"], "--standalone is only allowed without controller.quorum.voters"),
         ] {
-            let error = format(folder.path(), more, flags).unwrap_err();
+            let error = format(root.path(), more, flags).unwrap_err();
             assert!(error.contains(expected), "{error}");
-            assert!(!folder.path().join("data").exists());
+            assert!(!root.path().join("data").exists());
         }
     }
 }

@@ -75,10 +75,10 @@ async fn set(client: &Client, value: Option<String>) -> anyhow::Result<()> {
         .with_value(value.map(StrBytes::from_string));
     let resource = AlterConfigsResource::default().with_resource_type(BROKER).with_configs(vec![config]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let answer = client.call(request).await?;
-    let answer = answer.responses.first().context("the broker's response is empty")?;
-    if let Some(error) = ResponseError::try_from_code(answer.error_code) {
-        bail!("{}", answer.error_message.as_deref().map_or_else(|| error.to_string(), str::to_owned));
+    let response = client.call(request).await?;
+    let response = response.responses.first().context("the broker's response is empty")?;
+    if let Some(error) = ResponseError::try_from_code(response.error_code) {
+        bail!("{}", response.error_message.as_deref().map_or_else(|| error.to_string(), str::to_owned));
     }
     Ok(())
 }
@@ -89,8 +89,12 @@ pub(super) async fn current(client: &Client) -> anyhow::Result<String> {
         .with_resource_type(BROKER)
         .with_configuration_keys(Some(vec![key]));
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-    let answer = client.call(request).await?;
-    let answer = answer.results.first().context("the broker's response is empty")?;
-    ensure!(answer.error_code == 0, "{}", answer.error_message.as_deref().unwrap_or("the broker refused"));
-    Ok(answer.configs.first().and_then(|config| config.value.as_deref()).unwrap_or_default().to_owned())
+    let response = client.call(request).await?;
+    let response = response.results.first().context("the broker's response is empty")?;
+    ensure!(
+        response.error_code == 0,
+        "{}",
+        response.error_message.as_deref().unwrap_or("the broker refused")
+    );
+    Ok(response.configs.first().and_then(|config| config.value.as_deref()).unwrap_or_default().to_owned())
 }

@@ -96,8 +96,8 @@ impl LogDirs {
             return self.strays.run(&client).await;
         }
         if self.restore {
-            let answer = client.call(RestoreLogDirsRequest::default()).await.with_context(place)?;
-            let restoration = answer.read().with_context(place)?;
+            let response = client.call(RestoreLogDirsRequest::default()).await.with_context(place)?;
+            let restoration = response.read().with_context(place)?;
             if self.json {
                 println!("{}", serde_json::to_string_pretty(&restoration)?);
             } else {
@@ -116,8 +116,8 @@ impl LogDirs {
             print!("{}", advice::advise(&client, self.json).await.with_context(place)?);
             return Ok(());
         }
-        let answer = client.call(LogDirsReportRequest::default()).await.with_context(place)?;
-        let report = answer.read().with_context(place)?;
+        let response = client.call(LogDirsReportRequest::default()).await.with_context(place)?;
+        let report = response.read().with_context(place)?;
         let strays = strays::list(&client).await.with_context(place)?;
         let pressure = PressureReport::request(&client).await.with_context(place)?.unwrap_or_default();
         if self.json {

@@ -202,7 +202,7 @@ fn raise_file_limit() {
 async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    let mut asked_to_end = async move || {
+    let mut stop_signal = async move || {
         tokio::select! {
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
@@ -211,29 +211,29 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
     let mut hang_up = std::pin::pin!(hang_up::listen()?);
     let node = tokio::select! {
         node = Node::start(properties) => node?,
-        () = asked_to_end() => return Ok(()),
+        () = stop_signal() => return Ok(()),
         () = &mut hang_up => return Ok(()),
     };
     started(&node);
-    tell_systemd(NotifyState::Ready);
+    notify_systemd(NotifyState::Ready);
     // A closing terminal sends several SIGHUPs, so none counts as a second signal.
     tokio::select! {
-        () = asked_to_end() => {}
+        () = stop_signal() => {}
         () = hang_up => tracing::info!("received SIGHUP; shutting down"),
     }
-    tell_systemd(NotifyState::Stopping);
+    notify_systemd(NotifyState::Stopping);
     tokio::select! {
         () = node.until_safe_to_stop() => {}
-        () = asked_to_end() => tracing::warn!("received a second signal; shutting down without waiting"),
+        () = stop_signal() => tracing::warn!("received a second signal; shutting down without waiting"),
     }
     tokio::select! {
         () = node.stop() => Ok(()),
-        () = asked_to_end() => Err(anyhow::anyhow!("exiting before shutdown completed")),
+        () = stop_signal() => Err(anyhow::anyhow!("exiting before shutdown completed")),
     }
 }
 
 /// Does nothing where systemd did not start the process.
-fn tell_systemd(state: NotifyState<'_>) {
+fn notify_systemd(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "cannot notify systemd");
     }

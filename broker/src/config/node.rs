@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_combined_node_tells_its_listeners_apart() {
+    fn a_combined_node_separates_broker_and_controller_listeners() {
         let node = read(&[("controller.quorum.voters", "1@localhost:9093")]).unwrap();
         assert!(node.is_broker && node.is_controller);
         assert_eq!(node.listeners[0].address(), "0.0.0.0:9092");

@@ -20,7 +20,7 @@ pub(super) struct PendingBatch<T> {
     /// Whether every entry in it allows space to be freed.
     pub(super) frees_space: bool,
     /// Each entry's completion, with the offset delta of its first record.
-    pub(super) thens: Vec<(i64, T)>,
+    pub(super) completions: Vec<(i64, T)>,
 }
 
 impl<T> PendingBatch<T> {
@@ -63,13 +63,13 @@ pub(super) fn pack<M: CoordinatorShard>(
                 packs.extend(std::mem::replace(&mut open, Open::new()).close());
                 let batch = BatchBuilder::marker(id, epoch, marker, now);
                 let origin = Origin::of_marker(is_of_next_epoch);
-                packs.push(PendingBatch { batch, origin, frees_space: true, thens: vec![(0, then)] });
+                packs.push(PendingBatch { batch, origin, frees_space: true, completions: vec![(0, then)] });
             }
         }
     }
     packs.extend(open.close());
     debug_assert_eq!(
-        packs.iter().map(|pack| pack.thens.len()).sum::<usize>(),
+        packs.iter().map(|pack| pack.completions.len()).sum::<usize>(),
         count,
         "every entry gets an outcome"
     );
@@ -79,27 +79,27 @@ pub(super) fn pack<M: CoordinatorShard>(
 struct Open<T> {
     builder: BatchBuilder,
     frees_space: bool,
-    thens: Vec<(i64, T)>,
+    completions: Vec<(i64, T)>,
 }
 
 impl<T> Open<T> {
     fn new() -> Self {
-        Self { builder: BatchBuilder::new(Offset(0)), frees_space: false, thens: Vec::new() }
+        Self { builder: BatchBuilder::new(Offset(0)), frees_space: false, completions: Vec::new() }
     }
 
     fn add(&mut self, records: &[Record], then: T, now: Millis) {
-        self.thens.push((self.builder.record_count().into(), then));
+        self.completions.push((self.builder.record_count().into(), then));
         for record in records {
             self.builder.append(now, Some(&record.key), record.value.as_deref());
         }
     }
 
     fn close(self) -> Option<PendingBatch<T>> {
-        (!self.thens.is_empty()).then(|| PendingBatch {
+        (!self.completions.is_empty()).then(|| PendingBatch {
             batch: self.builder.build(),
             origin: Origin::Coordinator,
             frees_space: self.frees_space,
-            thens: self.thens,
+            completions: self.completions,
         })
     }
 }

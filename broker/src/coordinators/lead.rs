@@ -84,14 +84,14 @@ pub(super) async fn write<M: CoordinatorShard>(
     epoch: LeaderEpoch,
 ) {
     loop {
-        let (packs, has_errands) = shard.with(|machine, now| {
+        let (packs, has_background_work) = shard.with(|machine, now| {
             if machine.deadline().is_some_and(|at| at <= now) {
                 machine.tick(now);
             }
             (pack::<M>(machine.take_entries(), replica.log().is_saturated(), now_ms()), machine.has_errands())
         });
-        if has_errands {
-            shard.persister_requests.notify_one();
+        if has_background_work {
+            shard.background_work.notify_one();
         }
         if packs.is_empty() {
             return;
@@ -101,7 +101,7 @@ pub(super) async fn write<M: CoordinatorShard>(
         let outcomes = join_all(appends).await;
         shard.with(|machine, now| {
             for (pack, outcome) in packs.into_iter().zip(outcomes) {
-                for (at, then) in pack.thens {
+                for (at, then) in pack.completions {
                     machine.appended(then, outcome.map(|first| first.plus(at)), now);
                 }
             }

@@ -37,10 +37,10 @@ impl Leaders {
         partition: i32,
     ) -> Result<Offset, ResponseError> {
         let response = self.call(topic_id, partition, |name| {
-            let asked =
+            let requested =
                 ListOffsetsPartition { partition_index: partition, timestamp: LATEST, ..Default::default() };
             ListOffsetsRequest {
-                topics: vec![ListOffsetsTopic { name, partitions: vec![asked] }],
+                topics: vec![ListOffsetsTopic { name, partitions: vec![requested] }],
                 ..Default::default()
             }
         });

@@ -40,25 +40,30 @@ pub(super) async fn end_transactions(
             let peers = &peers;
             let metadata = &metadata;
             endings.push(async move {
-                mark(&ending, epoch, peers, metadata).await;
+                write_markers(&ending, epoch, peers, metadata).await;
                 ending
             });
         }
         tokio::select! {
-            () = shard.persister_requests.notified() => {}
+            () = shard.background_work.notified() => {}
             Some(ending) = endings.next() => shard.step(|transactions, now| transactions.marked(&ending, now)),
         }
     }
 }
 
 /// Retries until every partition has its marker or has been deleted.
-async fn mark(ending: &Ending, epoch: LeaderEpoch, peers: &Peers, metadata: &watch::Receiver<Metadata>) {
+async fn write_markers(
+    ending: &Ending,
+    epoch: LeaderEpoch,
+    peers: &Peers,
+    metadata: &watch::Receiver<Metadata>,
+) {
     let mut missing = ending.partitions.clone();
     let mut backoff = Backoff::up_to(BACKOFF_MAX);
     let mut has_timed_out = false;
     loop {
         let leaders = by_leader(&mut missing, &metadata.borrow());
-        let told = leaders.into_iter().map(async |(leader, partitions)| {
+        let requests = leaders.into_iter().map(async |(leader, partitions)| {
             let request = WriteTxnMarkersRequest { markers: vec![marker(ending, epoch, &partitions)] };
             let response = if has_timed_out {
                 peers.retry(leader, request).await
@@ -74,7 +79,7 @@ async fn mark(ending: &Ending, epoch: LeaderEpoch, peers: &Peers, metadata: &wat
             }
         });
         let began = Instant::now();
-        for partition in join_all(told).await.into_iter().flatten() {
+        for partition in join_all(requests).await.into_iter().flatten() {
             missing.remove(&partition);
         }
         if missing.is_empty() {

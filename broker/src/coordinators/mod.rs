@@ -167,7 +167,7 @@ impl Coordinators {
         group_id: &str,
         step: impl FnOnce(&mut Groups, Reply<T>, Millis),
     ) -> Result<T, ResponseError> {
-        self.groups.ask(group_id, step).await
+        self.groups.call(group_id, step).await
     }
 
     /// Runs `step` on a group's coordinator, and returns its result at once.
@@ -186,9 +186,9 @@ impl Coordinators {
     ///
     /// # Errors
     /// When one is still loading.
-    pub fn all_groups<T>(&self, look: impl Fn(&Groups) -> Vec<T>) -> Result<Vec<T>, ResponseError> {
+    pub fn all_groups<T>(&self, read: impl Fn(&Groups) -> Vec<T>) -> Result<Vec<T>, ResponseError> {
         let shards = self.groups.all()?;
-        Ok(shards.iter().flat_map(|shard| shard.with(|groups, _| look(groups))).collect())
+        Ok(shards.iter().flat_map(|shard| shard.with(|groups, _| read(groups))).collect())
     }
 
     /// Runs `step` on the group coordinator of `partition`, and awaits its reply.
@@ -200,9 +200,9 @@ impl Coordinators {
         partition: i32,
         step: impl FnOnce(&mut Groups, Reply<T>, Millis),
     ) -> Result<T, ResponseError> {
-        let (reply, answer) = Reply::channel();
+        let (reply, response) = Reply::channel();
         self.groups.get(partition)?.step(|groups, now| step(groups, reply, now));
-        answer.await.map_err(|_| ResponseError::NotCoordinator)
+        response.await.map_err(|_| ResponseError::NotCoordinator)
     }
 
     /// Runs `step` on a transactional id's coordinator, and awaits its reply.
@@ -214,7 +214,7 @@ impl Coordinators {
         transactional_id: &str,
         step: impl FnOnce(&mut Transactions, Reply<T>, Millis),
     ) -> Result<T, ResponseError> {
-        self.transactions.ask(transactional_id, step).await
+        self.transactions.call(transactional_id, step).await
     }
 
     /// Runs `step` on a transactional id's coordinator, and returns its result at once.
@@ -235,10 +235,10 @@ impl Coordinators {
     /// When one is still loading.
     pub fn all_transactions<T>(
         &self,
-        look: impl Fn(&Transactions, Millis) -> Vec<T>,
+        read: impl Fn(&Transactions, Millis) -> Vec<T>,
     ) -> Result<Vec<T>, ResponseError> {
         let shards = self.transactions.all()?;
-        Ok(shards.iter().flat_map(|shard| shard.with(|transactions, now| look(transactions, now))).collect())
+        Ok(shards.iter().flat_map(|shard| shard.with(|transactions, now| read(transactions, now))).collect())
     }
 
     /// Runs `step` on a share partition's coordinator, and awaits its reply.
@@ -250,7 +250,7 @@ impl Coordinators {
         key: &SharePartitionKey,
         step: impl FnOnce(&mut ShareStates, Reply<T>, Millis),
     ) -> Result<T, ResponseError> {
-        self.share_states.ask(&coordinator_key(key), step).await
+        self.share_states.call(&coordinator_key(key), step).await
     }
 
     /// Reads the state of a share partition's coordinator.
@@ -260,9 +260,9 @@ impl Coordinators {
     pub fn with_share_states<T>(
         &self,
         key: &SharePartitionKey,
-        look: impl FnOnce(&mut ShareStates) -> T,
+        read: impl FnOnce(&mut ShareStates) -> T,
     ) -> Result<T, ResponseError> {
-        Ok(self.share_states.find(&coordinator_key(key))?.with(|states, _| look(states)))
+        Ok(self.share_states.find(&coordinator_key(key))?.with(|states, _| read(states)))
     }
 
     /// The client for the share coordinators.

@@ -42,7 +42,7 @@ pub(crate) const WRITE_TOKEN_TAG: i32 = 10_932;
 
 /// The persisted state of a share partition.
 #[derive(Clone, Debug)]
-pub(crate) struct KeptState {
+pub(crate) struct PersistedState {
     /// The state epoch or write token that writes must carry. It changes when the state is initialized again.
     pub(crate) state_epoch: i32,
     /// The share-partition start offset; `None` if the partition's leader has yet to choose it.
@@ -100,16 +100,17 @@ impl Persister {
     ) -> Result<(), ResponseError> {
         use initialize_share_group_state_request::{InitializeStateData, PartitionData};
         let each = partitions.iter().map(async |(topic_id, partition, start)| {
-            let asked = PartitionData::default()
+            let requested = PartitionData::default()
                 .with_partition(*partition)
                 .with_state_epoch(state_epoch)
                 .with_start_offset(start.0);
-            let topic = InitializeStateData::default().with_topic_id(topic_id.0).with_partitions(vec![asked]);
+            let topic =
+                InitializeStateData::default().with_topic_id(topic_id.0).with_partitions(vec![requested]);
             let request = InitializeShareGroupStateRequest::default()
                 .with_group_id(group_id.clone())
                 .with_topics(vec![topic]);
             let key = key(group_id, *topic_id, *partition);
-            self.ask(&key, request).await
+            self.call(&key, request).await
         });
         run_all(each.collect()).await
     }
@@ -122,12 +123,12 @@ impl Persister {
     ) -> Result<(), ResponseError> {
         use delete_share_group_state_request::{DeleteStateData, PartitionData};
         let each = partitions.iter().map(async |(topic_id, partition)| {
-            let asked = PartitionData::default().with_partition(*partition);
-            let topic = DeleteStateData::default().with_topic_id(topic_id.0).with_partitions(vec![asked]);
+            let requested = PartitionData::default().with_partition(*partition);
+            let topic = DeleteStateData::default().with_topic_id(topic_id.0).with_partitions(vec![requested]);
             let request = DeleteShareGroupStateRequest::default()
                 .with_group_id(group_id.clone())
                 .with_topics(vec![topic]);
-            self.ask(&key(group_id, *topic_id, *partition), request).await
+            self.call(&key(group_id, *topic_id, *partition), request).await
         });
         run_all(each.collect()).await
     }
@@ -137,15 +138,16 @@ impl Persister {
         &self,
         key: &SharePartitionKey,
         leader_epoch: LeaderEpoch,
-    ) -> Result<KeptState, ResponseError> {
+    ) -> Result<PersistedState, ResponseError> {
         use read_share_group_state_request::{PartitionData, ReadStateData};
-        let asked = PartitionData::default().with_partition(key.partition).with_leader_epoch(leader_epoch.0);
-        let topic = ReadStateData::default().with_topic_id(key.topic_id.0).with_partitions(vec![asked]);
+        let requested =
+            PartitionData::default().with_partition(key.partition).with_leader_epoch(leader_epoch.0);
+        let topic = ReadStateData::default().with_topic_id(key.topic_id.0).with_partitions(vec![requested]);
         let request = ReadShareGroupStateRequest::default()
             .with_group_id(key.group_id.clone())
             .with_topics(vec![topic])
             .with_unknown_tagged_field(WRITE_TOKEN_TAG, bytes::Bytes::new());
-        let results = self.ask(key, request).await?.results.into_iter().flat_map(|topic| topic.partitions);
+        let results = self.call(key, request).await?.results.into_iter().flat_map(|topic| topic.partitions);
         let read = results.into_iter().next().ok_or(ResponseError::UnknownServerError)?;
         let batch = |batch: read_share_group_state_response::StateBatch| StateBatch {
             first_offset: Offset(batch.first_offset),
@@ -153,7 +155,7 @@ impl Persister {
             delivery_state: batch.delivery_state,
             delivery_count: batch.delivery_count,
         };
-        Ok(KeptState {
+        Ok(PersistedState {
             state_epoch: read.state_epoch,
             start: Some(Offset(read.start_offset)).filter(|start| start.0 >= 0),
             batches: read.state_batches.into_iter().map(batch).collect(),
@@ -178,19 +180,19 @@ impl Persister {
         };
         let topic = WriteStateTopic { topic_id: key.topic_id, partitions: vec![partition] };
         let request = WriteShareGroupStateRequest { group_id: key.group_id.clone(), topics: vec![topic] };
-        self.ask(key, request).await.map(|_| ())
+        self.call(key, request).await.map(|_| ())
     }
 
     /// Reads the summary of a share partition's state.
     pub(crate) async fn summary(&self, key: &SharePartitionKey) -> Result<StateSummary, ResponseError> {
         use read_share_group_state_summary_request::{PartitionData, ReadStateSummaryData};
-        let asked = PartitionData::default().with_partition(key.partition).with_leader_epoch(-1);
+        let requested = PartitionData::default().with_partition(key.partition).with_leader_epoch(-1);
         let topic =
-            ReadStateSummaryData::default().with_topic_id(key.topic_id.0).with_partitions(vec![asked]);
+            ReadStateSummaryData::default().with_topic_id(key.topic_id.0).with_partitions(vec![requested]);
         let request = messages::ReadShareGroupStateSummaryRequest::default()
             .with_group_id(key.group_id.clone())
             .with_topics(vec![topic]);
-        let response = self.ask(key, ReadShareGroupStateSummaryRequest(request)).await?;
+        let response = self.call(key, ReadShareGroupStateSummaryRequest(request)).await?;
         response
             .results
             .into_iter()
@@ -200,7 +202,7 @@ impl Persister {
     }
 
     /// Sends a request to the share partition's coordinator, and retries while it is moving or loading.
-    async fn ask<R: Request<Response: Outcome> + Clone>(
+    async fn call<R: Request<Response: Outcome> + Clone>(
         &self,
         key: &SharePartitionKey,
         request: R,
@@ -208,11 +210,11 @@ impl Persister {
         let until = Instant::now() + WAIT_TIMEOUT;
         let mut backoff = Backoff::default();
         loop {
-            let answer = match self.locate(key).await {
+            let result = match self.locate(key).await {
                 Some(broker) => self.peers.call(broker, request.clone()).await,
                 None => Err(super::peers::PeerError::Unknown(BrokerId::NONE)),
             };
-            let error = match answer {
+            let error = match result {
                 Ok(response) => match response.error_code().map(|code| code.err()) {
                     Some(None) => return Ok(response),
                     Some(Some(error)) => error,
@@ -223,13 +225,13 @@ impl Persister {
                     ResponseError::CoordinatorNotAvailable
                 }
             };
-            let may_pass = matches!(
+            let is_retriable = matches!(
                 error,
                 ResponseError::NotCoordinator
                     | ResponseError::CoordinatorNotAvailable
                     | ResponseError::CoordinatorLoadInProgress
             );
-            if !may_pass || Instant::now() >= until {
+            if !is_retriable || Instant::now() >= until {
                 return Err(error);
             }
             backoff.wait().await;

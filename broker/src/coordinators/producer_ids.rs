@@ -55,11 +55,10 @@ impl ProducerIds {
             tracing::warn!(%reason, "cannot allocate producer ids");
             ResponseError::CoordinatorLoadInProgress
         };
-        let answer = self.controllers.call(request).await.map_err(|error| refused(&error))?;
-        match answer.error_code.err() {
-            None => {
-                Ok(answer.producer_id_start.0..answer.producer_id_start.0 + i64::from(answer.producer_id_len))
-            }
+        let response = self.controllers.call(request).await.map_err(|error| refused(&error))?;
+        match response.error_code.err() {
+            None => Ok(response.producer_id_start.0
+                ..response.producer_id_start.0 + i64::from(response.producer_id_len)),
             Some(error) => Err(refused(&error)),
         }
     }

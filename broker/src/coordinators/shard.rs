@@ -21,7 +21,7 @@ pub(super) struct Shard<M> {
     /// Wakes the writer task: there may be new entries or an earlier deadline.
     pub(super) stepped: Notify,
     /// Wakes the background task, which sends markers or persister requests, or trims the log.
-    pub(super) persister_requests: Notify,
+    pub(super) background_work: Notify,
 }
 
 impl<M: CoordinatorShard> Shard<M> {
@@ -31,7 +31,7 @@ impl<M: CoordinatorShard> Shard<M> {
             clock,
             failure: Mutex::default(),
             stepped: Notify::new(),
-            persister_requests: Notify::new(),
+            background_work: Notify::new(),
         }
     }
 

@@ -114,43 +114,46 @@ impl<M: CoordinatorShard> Shards<M> {
     }
 
     /// Runs `step` on the coordinator of `id`, and awaits its reply.
-    pub(super) async fn ask<T>(
+    pub(super) async fn call<T>(
         &self,
         id: &str,
         step: impl FnOnce(&mut M, Reply<T>, Millis),
     ) -> Result<T, ResponseError> {
         let shard = self.find(id)?;
-        let (reply, answer) = Reply::channel();
+        let (reply, response) = Reply::channel();
         shard.step(|machine, now| step(machine, reply, now));
         drop(shard);
         // The reply is dropped when the coordinator is unloaded.
-        answer.await.map_err(|_| ResponseError::NotCoordinator)
+        response.await.map_err(|_| ResponseError::NotCoordinator)
     }
 
     /// Follows the metadata, and passes each partition's leader epoch to its task.
     pub(super) async fn run(self: Arc<Self>, stop: CancellationToken) {
         let tasks = TaskTracker::new();
         let mut metadata = self.metadata.clone();
-        let mut tenders = BTreeMap::<i32, watch::Sender<Option<LeaderEpoch>>>::new();
+        let mut epoch_senders = BTreeMap::<i32, watch::Sender<Option<LeaderEpoch>>>::new();
         loop {
             let led = self.led(&metadata.borrow_and_update().image);
-            for partition in
-                led.keys().filter(|partition| !tenders.contains_key(*partition)).copied().collect::<Vec<_>>()
+            for partition in led
+                .keys()
+                .filter(|partition| !epoch_senders.contains_key(*partition))
+                .copied()
+                .collect::<Vec<_>>()
             {
-                let (tender, epoch) = watch::channel(None);
-                tasks.spawn(Arc::clone(&self).tend(partition, epoch, stop.clone()));
-                tenders.insert(partition, tender);
+                let (epoch_sender, epoch) = watch::channel(None);
+                tasks.spawn(Arc::clone(&self).run_shard(partition, epoch, stop.clone()));
+                epoch_senders.insert(partition, epoch_sender);
             }
-            for (partition, tender) in &tenders {
+            for (partition, epoch_sender) in &epoch_senders {
                 let epoch = led.get(partition).copied();
-                tender.send_if_modified(|present| std::mem::replace(present, epoch) != epoch);
+                epoch_sender.send_if_modified(|present| std::mem::replace(present, epoch) != epoch);
             }
             tokio::select! {
                 changed = metadata.changed() => if changed.is_err() { break },
                 () = stop.cancelled() => break,
             }
         }
-        drop(tenders);
+        drop(epoch_senders);
         tasks.close();
         tasks.wait().await;
     }
@@ -164,7 +167,7 @@ impl<M: CoordinatorShard> Shards<M> {
     }
 
     /// Runs one partition's coordinator in each epoch in which this broker leads it.
-    async fn tend(
+    async fn run_shard(
         self: Arc<Self>,
         partition: i32,
         mut led: watch::Receiver<Option<LeaderEpoch>>,
@@ -173,12 +176,12 @@ impl<M: CoordinatorShard> Shards<M> {
         loop {
             let epoch = *led.borrow_and_update();
             if let Some(epoch) = epoch {
-                self.stand(partition, Some(ShardState::Loading));
+                self.set_state(partition, Some(ShardState::Loading));
                 tokio::select! {
                     () = self.lead(partition, epoch, &mut led) => {}
                     () = stop.cancelled() => {}
                 }
-                self.stand(partition, None);
+                self.set_state(partition, None);
             } else if led.changed().await.is_err() {
                 return;
             }
@@ -188,7 +191,7 @@ impl<M: CoordinatorShard> Shards<M> {
         }
     }
 
-    fn stand(&self, partition: i32, state: Option<ShardState<M>>) {
+    fn set_state(&self, partition: i32, state: Option<ShardState<M>>) {
         let mut states = self.states.write();
         match state {
             Some(state) => states.insert(partition, state),
@@ -216,9 +219,9 @@ impl<M: CoordinatorShard> Shards<M> {
         // Start the session timers only now that members can heartbeat.
         machine.loaded(self.clock.now());
         let shard = Arc::new(Shard::new(machine, self.clock));
-        self.stand(partition, Some(ShardState::Serving(Arc::clone(&shard))));
-        let office = Led { shard: Arc::clone(&shard), replica: Arc::clone(&replica), epoch };
-        let _chores = AbortOnDropHandle::new(tokio::spawn((self.background_tasks)(office)));
+        self.set_state(partition, Some(ShardState::Serving(Arc::clone(&shard))));
+        let leadership = Led { shard: Arc::clone(&shard), replica: Arc::clone(&replica), epoch };
+        let _background_tasks = AbortOnDropHandle::new(tokio::spawn((self.background_tasks)(leadership)));
         loop {
             // Not cancelled by an epoch change: an in-flight append must finish before the next epoch loads
             // the log.
@@ -240,7 +243,7 @@ impl<M: CoordinatorShard> Shards<M> {
             Ok(()) => Some((replica, machine)),
             Err(error) => {
                 tracing::warn!(topic = self.topic, partition, %error, "a coordinator cannot be loaded yet");
-                self.stand(partition, Some(ShardState::Unloadable(error.to_string())));
+                self.set_state(partition, Some(ShardState::Unloadable(error.to_string())));
                 None
             }
         }

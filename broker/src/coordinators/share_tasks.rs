@@ -38,7 +38,7 @@ pub(super) async fn run(shard: Arc<Shard<Groups>>, persister: Arc<Persister>) {
             });
         }
         tokio::select! {
-            () = shard.persister_requests.notified() => {}
+            () = shard.background_work.notified() => {}
             Some((persister_request, outcome)) = under_way.next() => {
                 shard.step(|groups, now| groups.returned(persister_request, outcome, now));
             }
@@ -70,7 +70,7 @@ pub(super) async fn trim_log(
             continue;
         }
         tokio::select! {
-            () = shard.persister_requests.notified() => {}
+            () = shard.background_work.notified() => {}
             // Another broker's saturation shows in the metadata, as an assignment to a reserve id.
             changed = metadata.changed() => if changed.is_err() { return },
         }

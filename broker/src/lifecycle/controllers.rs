@@ -75,11 +75,11 @@ impl Controllers {
     /// When there is no response. The request may still have taken effect.
     pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, ControllerError> {
         let (address, client) = self.connected().await?;
-        let answer = ask(address, &client, request, TIMEOUT).await;
-        if matches!(answer, Err(ControllerError::Timeout(_))) {
+        let response = call_with_timeout(address, &client, request, TIMEOUT).await;
+        if matches!(response, Err(ControllerError::Timeout(_))) {
             *self.connection.lock().await = None;
         }
-        answer
+        response
     }
 
     /// Sends a request that may take up to `max_wait` on its own connection, so that it delays no heartbeat.
@@ -93,7 +93,7 @@ impl Controllers {
     ) -> Result<R::Response, ControllerError> {
         let address = self.address().await.ok_or(ControllerError::Unknown)?;
         let client = connect(&self.connector, &address, &self.client_id).await?;
-        ask(address, &client, request, max_wait + TIMEOUT).await
+        call_with_timeout(address, &client, request, max_wait + TIMEOUT).await
     }
 
     /// Waits for the active controller's address.
@@ -120,14 +120,14 @@ impl Controllers {
     }
 }
 
-async fn ask<R: Request>(
+async fn call_with_timeout<R: Request>(
     address: Arc<str>,
     client: &Client,
     request: R,
     max_wait: Duration,
 ) -> Result<R::Response, ControllerError> {
     match tokio::time::timeout(max_wait, client.call(request)).await {
-        Ok(answer) => answer.map_err(|source| ControllerError::Call { address, source }),
+        Ok(response) => response.map_err(|source| ControllerError::Call { address, source }),
         Err(_) => Err(ControllerError::Timeout(address)),
     }
 }

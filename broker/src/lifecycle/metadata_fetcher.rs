@@ -105,7 +105,7 @@ impl MetadataFetcher {
         let mut next = None;
         let mut anchor = None;
         // The errors already logged, so that retries do not repeat them.
-        let mut said = BTreeSet::new();
+        let mut logged = BTreeSet::new();
         loop {
             if others.is_empty() {
                 // Also try the voters in the metadata, because every configured controller may have been
@@ -122,7 +122,7 @@ impl MetadataFetcher {
             // requests.
             self.active.send_if_modified(|active| active.take().is_some());
             if self.replay.applied() != before {
-                said.clear();
+                logged.clear();
             }
             match error {
                 FetchError::Moved(to) => next = to.filter(|to| *to != address),
@@ -134,7 +134,7 @@ impl MetadataFetcher {
                     );
                     tokio::time::sleep(UNAUTHORIZED_BACKOFF).await;
                 }
-                error if !said.insert(error.to_string()) => {}
+                error if !logged.insert(error.to_string()) => {}
                 FetchError::OtherHistory => tracing::error!(controller = %address, "{error}"),
                 FetchError::OlderEpoch => tracing::warn!(controller = %address, "{error}"),
                 error => {
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_is_not_shown_as_whole_before_it_is() {
+    fn metadata_is_published_as_caught_up_only_when_it_is() {
         let (published, metadata) = watch::channel(Metadata::default());
         let mut fetcher = MetadataFetcher {
             node_id: BrokerId(1),

@@ -80,7 +80,7 @@ impl Lifecycle {
     ) -> Self {
         let (active, known) = watch::channel(None);
         let (published, metadata) = watch::channel(Metadata::default());
-        let (standings, broker_status) = watch::channel(BrokerStatus::default());
+        let (status_sender, broker_status) = watch::channel(BrokerStatus::default());
         let client_id = format!("broker-{}", config.node_id);
         let controllers = Arc::new(Controllers::new(known, client_id.clone(), to_controllers.clone()));
         let identity = Arc::new(Identity::new(config.node_id, logs.lock_identity()));
@@ -105,7 +105,7 @@ impl Lifecycle {
             logs.watch_directories(),
             metadata.clone(),
             ready,
-            standings,
+            status_sender,
         );
         Self {
             metadata,

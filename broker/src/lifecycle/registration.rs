@@ -75,7 +75,7 @@ impl BrokerStatus {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum AskError {
+enum RequestError {
     #[error(transparent)]
     Controller(#[from] ControllerError),
     #[error("the controller refused: {0}")]
@@ -95,7 +95,7 @@ pub(super) struct Registrar {
     /// The directory ids that the controller considers online.
     registered: HashSet<DirectoryId>,
     /// Whether a directory has come back whose partitions may still lack a leader.
-    has_vacancies: bool,
+    has_leaderless: bool,
 }
 
 impl Registrar {
@@ -118,7 +118,7 @@ impl Registrar {
             ready,
             broker_status,
             registered,
-            has_vacancies: false,
+            has_leaderless: false,
         }
     }
 
@@ -127,10 +127,10 @@ impl Registrar {
         let mut refused = None;
         let mut backoff = Backoff::default();
         while self.state() != State::Left {
-            let asked = self.report().await.inspect(|()| backoff.reset());
-            let pause = match asked {
+            let reported = self.report().await.inspect(|()| backoff.reset());
+            let pause = match reported {
                 Ok(()) if self.identity.is_copy() => self.config.heartbeat_interval,
-                Ok(()) if self.state() == State::Registering || self.has_vacancies => POLL_INTERVAL,
+                Ok(()) if self.state() == State::Registering || self.has_leaderless => POLL_INTERVAL,
                 Ok(()) => self.config.heartbeat_interval,
                 Err(error) => {
                     // Log each error once, not on every retry.
@@ -183,7 +183,7 @@ impl Registrar {
     ///
     /// Failed directories are reported first, so that their leaders move quickly. A directory that was
     /// reported offline returns only through an amended registration.
-    async fn report(&mut self) -> Result<(), AskError> {
+    async fn report(&mut self) -> Result<(), RequestError> {
         if self.identity.is_copy() {
             // No controller accepts a registration without directories, but it shows the conflict to the cluster.
             return Ok(self.controllers.call(self.registration(&HashSet::new())).await.map(drop)?);
@@ -194,17 +194,17 @@ impl Registrar {
             self.heartbeat(&directories).await?;
         }
         if self.state() == State::Registering || !directories.usable.is_subset(&self.registered) {
-            self.has_vacancies = self.state() == State::Serving;
+            self.has_leaderless = self.state() == State::Serving;
             self.register(&directories.usable).await?;
         } else if self.state() == State::Serving {
-            self.fill_vacancies().await?;
+            self.elect_leaderless().await?;
         }
         self.heartbeat(&directories).await
     }
 
     /// Requests elections for leaderless partitions that this broker could lead. Apache Kafka's controllers
     /// start none when a directory or a log returns to a broker that stayed registered.
-    async fn fill_vacancies(&mut self) -> Result<(), AskError> {
+    async fn elect_leaderless(&mut self) -> Result<(), RequestError> {
         let metadata = self.metadata.borrow().clone();
         if metadata.offset < metadata.committed {
             return Ok(());
@@ -214,18 +214,18 @@ impl Registrar {
             (partition.isr.contains(&me) || partition.eligible.contains(&me))
                 && partition.directory_of(me).is_some_and(|directory| self.registered.contains(&directory))
         };
-        let mut vacant = BTreeMap::<&str, Vec<i32>>::new();
+        let mut leaderless = BTreeMap::<&str, Vec<i32>>::new();
         for (topic, index, _) in metadata.image.leaderless_partitions_of(me).filter(|(.., it)| is_here(it)) {
-            vacant.entry(topic.name.as_str()).or_default().push(index);
+            leaderless.entry(topic.name.as_str()).or_default().push(index);
         }
-        let vacant = vacant.into_iter().map(|(name, indexes)| {
+        let leaderless = leaderless.into_iter().map(|(name, indexes)| {
             let name = TopicName(StrBytes::from_string(name.to_owned()));
             TopicPartitions::default().with_topic(name).with_partitions(indexes)
         });
-        let vacant: Vec<TopicPartitions> = vacant.collect();
-        self.has_vacancies = !vacant.is_empty();
-        if self.has_vacancies {
-            let request = ElectLeadersRequest::default().with_topic_partitions(Some(vacant));
+        let leaderless: Vec<TopicPartitions> = leaderless.collect();
+        self.has_leaderless = !leaderless.is_empty();
+        if self.has_leaderless {
+            let request = ElectLeadersRequest::default().with_topic_partitions(Some(leaderless));
             self.controllers.call(request.with_timeout_ms(ELECTION_MS)).await?;
         }
         Ok(())
@@ -239,7 +239,7 @@ impl Registrar {
 
     /// Registers the reserve ids of directories that have just filled, and moves the replicas there that
     /// would otherwise leave their partitions without a leader.
-    async fn open_reserves(&mut self, directories: &DirectoryIds) -> Result<(), AskError> {
+    async fn open_reserves(&mut self, directories: &DirectoryIds) -> Result<(), RequestError> {
         let filled: HashSet<_> = self.registered.intersection(&directories.saturated).copied().collect();
         if filled.is_empty() {
             return Ok(());
@@ -256,7 +256,7 @@ impl Registrar {
         Ok(())
     }
 
-    async fn register(&mut self, directories: &HashSet<DirectoryId>) -> Result<(), AskError> {
+    async fn register(&mut self, directories: &HashSet<DirectoryId>) -> Result<(), RequestError> {
         let response = self.controllers.call(self.registration(directories)).await?;
         if let Some(error) = ResponseError::try_from_code(response.error_code) {
             if error == ResponseError::DuplicateBrokerRegistration {
@@ -268,7 +268,7 @@ impl Registrar {
             {
                 self.identity.mark_as_copy();
             }
-            return Err(AskError::Refused(error));
+            return Err(RequestError::Refused(error));
         }
         self.identity.set_duplicate(false);
         self.registered.clone_from(directories);
@@ -314,7 +314,7 @@ impl Registrar {
 
     /// Sends a heartbeat. The broker asks to be fenced until it has caught up, and while none of its
     /// directories can serve a replica.
-    async fn heartbeat(&mut self, directories: &DirectoryIds) -> Result<(), AskError> {
+    async fn heartbeat(&mut self, directories: &DirectoryIds) -> Result<(), RequestError> {
         let state = self.state();
         let (offset, caught_up) = {
             let metadata = self.metadata.borrow_and_update();
@@ -341,7 +341,7 @@ impl Registrar {
                 self.step(Event::Forgotten);
                 return Ok(());
             }
-            Some(error) => return Err(AskError::Refused(error)),
+            Some(error) => return Err(RequestError::Refused(error)),
         }
         let problems = response.unknown_tagged_fields.get(&PROBLEMS_TAG);
         self.identity.set_controller_problems(

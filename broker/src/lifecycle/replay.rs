@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_committed_is_applied_and_the_rest_may_be_taken_back() {
+    fn only_committed_batches_are_applied_and_others_can_be_truncated() {
         let mut replay = Replay::default();
         let fetched = [batch(0, 1, &[topic("a")]), batch(1, 1, &[topic("b")])].concat();
         replay.take(fetched.into(), Offset(1)).unwrap();
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_metadata_transaction_shows_when_it_has_ended_or_not_at_all() {
+    fn a_metadata_transaction_is_visible_only_once_committed() {
         let mut replay = Replay::default();
         let begin = || BeginTransactionRecord::default().into();
         let mut at = 0;
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_takes_the_place_of_all_before_it() {
+    fn a_snapshot_replaces_the_earlier_state() {
         let mut replay = Replay::default();
         replay.take(batch(0, 1, &[topic("old")]), Offset(1)).unwrap();
         let at = Position { offset: Offset(100), epoch: LeaderEpoch(7) };

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_life_from_registration_to_release() {
+    fn states_follow_from_registration_to_shutdown() {
         let events = [
             (Event::Answered { fenced: false }, State::Registering),
             (Event::Registered, State::Fenced),

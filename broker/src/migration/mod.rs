@@ -50,7 +50,7 @@ pub(crate) fn import(node: &Stopped, handover: &Handover) -> Result<PathBuf, Mov
 
 /// Imports the log of a Kafka node that is its quorum's only voter. The log of a larger quorum is left alone,
 /// because another voter's may be newer.
-pub(crate) fn rescue(directory: MetadataDirectory) -> Result<(), MoveError> {
+pub(crate) fn import_if_sole_voter(directory: MetadataDirectory) -> Result<(), MoveError> {
     if directory.owner() != Some(Owner::Kafka) && !is_interrupted(&directory.quorum) {
         return Ok(());
     }

@@ -69,7 +69,7 @@ pub struct Admission {
 
 /// Counts a connection against the limits until it is dropped.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct ConnectionPermit {
     admission: Arc<Admission>,
     ip: IpAddr,
 }
@@ -141,7 +141,7 @@ impl Admission {
     }
 
     /// Admits a connection from `ip`, unless a limit is reached.
-    pub(super) fn admit(self: &Arc<Self>, listener: &str, ip: IpAddr) -> Option<Place> {
+    pub(super) fn admit(self: &Arc<Self>, listener: &str, ip: IpAddr) -> Option<ConnectionPermit> {
         let dynamic = self.dynamic.lock().as_ref().map(|(limits, _)| limits.counts(listener, ip));
         let per_ip = self.overrides.get(&ip.to_canonical()).unwrap_or(&self.limits.connections_per_ip_max);
         let (total_max, per_ip_max) = dynamic.unwrap_or((self.limits.connections_max, *per_ip));
@@ -152,7 +152,7 @@ impl Admission {
             return None;
         }
         connections.insert(ip, from_ip + 1);
-        Some(Place { admission: Arc::clone(self), ip })
+        Some(ConnectionPermit { admission: Arc::clone(self), ip })
     }
 
     /// Starts to count the memory of a new request.
@@ -184,7 +184,7 @@ impl Admission {
     }
 
     /// Waits until unsent responses are below their part of the budget.
-    pub(super) async fn response_room(&self) {
+    pub(super) async fn wait_for_response_capacity(&self) {
         wait_until(&self.has_response_room, || !self.is_full_of_responses()).await;
     }
 
@@ -204,7 +204,7 @@ impl Admission {
 impl RequestMemory {
     /// Waits until more of the request may be read. One request may always continue, or partly read requests
     /// would deadlock.
-    pub(super) async fn room(&mut self) {
+    pub(super) async fn wait_for_capacity(&mut self) {
         let admission = &self.admission;
         while self.exception.is_none() {
             // Register before checking, so that a concurrent release is not missed.
@@ -232,7 +232,7 @@ impl Drop for RequestMemory {
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut connections = self.admission.connections.lock();
         debug_assert!(connections.contains_key(&self.ip), "every open connection is counted");

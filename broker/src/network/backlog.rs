@@ -11,7 +11,7 @@ use super::admission::{Admission, subtract, wait_until};
 /// A connection's next request is handled only while fewer response bytes than this are unsent.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// A connection's next request is read only while its in-flight requests are smaller than this in total.
-const UNANSWERED_BYTES_MAX: usize = 8 << 20;
+const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
 /// While responses exhaust their budget, each must be sent within this time plus its size at the pace below.
 const GRACE: Duration = Duration::from_secs(5);
 const PACE_BYTES_PER_S: usize = 4 << 20;
@@ -20,14 +20,14 @@ const PACE_BYTES_PER_S: usize = 4 << 20;
 #[derive(Debug)]
 pub(super) struct Backlog<'a> {
     admission: &'a Admission,
-    unanswered_bytes: AtomicUsize,
+    in_flight_bytes: AtomicUsize,
     unsent_bytes: AtomicUsize,
     has_room: Notify,
 }
 
 /// Counts one request as in flight until it is dropped.
 #[derive(Debug)]
-pub(super) struct Unanswered<'a> {
+pub(super) struct InFlightPermit<'a> {
     backlog: &'a Backlog<'a>,
     bytes: usize,
 }
@@ -43,18 +43,18 @@ impl<'a> Backlog<'a> {
     pub(super) fn new(admission: &'a Admission) -> Self {
         Self {
             admission,
-            unanswered_bytes: AtomicUsize::new(0),
+            in_flight_bytes: AtomicUsize::new(0),
             unsent_bytes: AtomicUsize::new(0),
             has_room: Notify::new(),
         }
     }
 
     /// Waits until the next request may be read, and counts it.
-    pub(super) async fn admit(&'a self, bytes: usize) -> Unanswered<'a> {
-        let has_room = || self.unanswered_bytes.load(Ordering::Acquire) < UNANSWERED_BYTES_MAX;
+    pub(super) async fn admit(&'a self, bytes: usize) -> InFlightPermit<'a> {
+        let has_room = || self.in_flight_bytes.load(Ordering::Acquire) < IN_FLIGHT_BYTES_MAX;
         wait_until(&self.has_room, has_room).await;
-        self.unanswered_bytes.fetch_add(bytes, Ordering::AcqRel);
-        Unanswered { backlog: self, bytes }
+        self.in_flight_bytes.fetch_add(bytes, Ordering::AcqRel);
+        InFlightPermit { backlog: self, bytes }
     }
 
     pub(super) fn hold(&'a self, bytes: usize) -> ResponseMemory<'a> {
@@ -64,10 +64,10 @@ impl<'a> Backlog<'a> {
     }
 
     /// Waits until there is memory for a response of this API.
-    pub(super) async fn room(&self, api_key: i16) {
+    pub(super) async fn wait_for_capacity(&self, api_key: i16) {
         wait_until(&self.has_room, || self.unsent_bytes() < UNSENT_BYTES_MAX).await;
         if self.admission.is_full_of_responses() && !is_urgent(api_key) {
-            self.admission.response_room().await;
+            self.admission.wait_for_response_capacity().await;
         }
     }
 
@@ -87,9 +87,9 @@ impl<'a> Backlog<'a> {
     }
 }
 
-impl Drop for Unanswered<'_> {
+impl Drop for InFlightPermit<'_> {
     fn drop(&mut self) {
-        subtract(&self.backlog.unanswered_bytes, self.bytes, UNANSWERED_BYTES_MAX, &self.backlog.has_room);
+        subtract(&self.backlog.in_flight_bytes, self.bytes, IN_FLIGHT_BYTES_MAX, &self.backlog.has_room);
     }
 }
 
@@ -130,8 +130,8 @@ mod tests {
     fn a_request_of_any_size_is_read_once_earlier_ones_leave_room() {
         let admission = Admission::new(Limits::default());
         let backlog = Backlog::new(&admission);
-        let small = backlog.admit(UNANSWERED_BYTES_MAX - 1).now_or_never().unwrap();
-        let large = backlog.admit(10 * UNANSWERED_BYTES_MAX).now_or_never().unwrap();
+        let small = backlog.admit(IN_FLIGHT_BYTES_MAX - 1).now_or_never().unwrap();
+        let large = backlog.admit(10 * IN_FLIGHT_BYTES_MAX).now_or_never().unwrap();
         let mut next = pin!(backlog.admit(1));
         drop(small);
         assert!(next.as_mut().now_or_never().is_none());

@@ -18,7 +18,7 @@ use wire::request::{CodecError, RequestHeader, count_elements, encode_response};
 
 use super::Server;
 use super::admission::{Admission, RequestMemory};
-use super::backlog::{Backlog, ResponseMemory, Unanswered};
+use super::backlog::{Backlog, InFlightPermit, ResponseMemory};
 use super::peer::Peer;
 use super::request_errors::shortened;
 use super::sender::{SendError, Sender};
@@ -51,7 +51,7 @@ enum ConnectionError {
     #[error("{principal} may not use API {api_key}")]
     Forbidden { principal: Principal, api_key: i16 },
     #[error("{0}")]
-    Unanswered(String),
+    InFlightPermit(String),
     #[error("timed out reading a request of {length} bytes")]
     Stalled { length: usize },
     #[error("timed out writing a response")]
@@ -63,17 +63,17 @@ enum ConnectionError {
 }
 
 /// A request that is being handled, with the resources that are released after its response.
-struct Begun<'a> {
+struct InFlightRequest<'a> {
     reply: Reply,
     api_key: i16,
     request_bytes: usize,
     since: Instant,
     _memory: RequestMemory,
-    _unanswered: Option<Unanswered<'a>>,
+    _permit: Option<InFlightPermit<'a>>,
     _response: Option<ResponseMemory<'a>>,
 }
 
-impl Begun<'_> {
+impl InFlightRequest<'_> {
     /// A reply of the connection itself, outside any API's metrics.
     fn own(reply: Reply, admission: &Arc<Admission>) -> Self {
         Self {
@@ -82,7 +82,7 @@ impl Begun<'_> {
             request_bytes: 0,
             since: Instant::now(),
             _memory: admission.request(),
-            _unanswered: None,
+            _permit: None,
             _response: None,
         }
     }
@@ -106,13 +106,13 @@ pub(super) async fn serve<S: Service>(
     };
     let mut sender = Sender::new(writer);
     let backlog = Backlog::new(&server.admission);
-    let (begun, to_answer) = mpsc::channel(IN_FLIGHT_MAX);
+    let (in_flight, pending) = mpsc::channel(IN_FLIGHT_MAX);
     let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
     // Reading and writing share one task, so that a ready response needs no cross-thread wake-up.
     let both = async {
         tokio::try_join!(
-            read_requests(frames, session, &peer, &server, &backlog, begun, &stop),
-            write_responses(&mut sender, &server, &backlog, to_answer)
+            read_requests(frames, session, &peer, &server, &backlog, in_flight, &stop),
+            write_responses(&mut sender, &server, &backlog, pending)
         )
     };
     let served = tokio::select! {
@@ -142,11 +142,11 @@ async fn read_requests<'a, S: Service>(
     peer: &Peer,
     server: &Arc<Server<S>>,
     backlog: &'a Backlog<'a>,
-    begun: mpsc::Sender<Begun<'a>>,
+    in_flight: mpsc::Sender<InFlightRequest<'a>>,
     stop: &CancellationToken,
 ) -> Result<(), ConnectionError> {
     let throttle = Throttle::default();
-    let respond = |outcome| send_outcome(outcome, peer, &server.admission, &begun);
+    let respond = |outcome| send_outcome(outcome, peer, &server.admission, &in_flight);
     loop {
         let length = tokio::select! {
             biased;
@@ -160,7 +160,7 @@ async fn read_requests<'a, S: Service>(
             respond(refusal).await;
             return Ok(());
         }
-        let Some(unanswered) = stop.run_until_cancelled(backlog.admit(length)).await else { return Ok(()) };
+        let Some(permit) = stop.run_until_cancelled(backlog.admit(length)).await else { return Ok(()) };
         let max_wait = session.max_wait(GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S));
         let frame = timeout(max_wait, read_body(&mut frames, length, &server.admission)).await;
         let (mut frame, mut memory) = frame.map_err(|_| ConnectionError::Stalled { length })??;
@@ -178,11 +178,11 @@ async fn read_requests<'a, S: Service>(
                 return Ok(());
             }
         };
-        backlog.room(header.api_key).await;
+        backlog.wait_for_capacity(header.api_key).await;
         if length > SHORT_BYTES {
             let decoded_bytes = count_elements(&header, &frame) * ELEMENT_BYTES;
             if decoded_bytes > length {
-                memory.room().await;
+                memory.wait_for_capacity().await;
             }
             memory.holds(length + decoded_bytes);
         }
@@ -198,7 +198,8 @@ async fn read_requests<'a, S: Service>(
             throttle: throttle.with_meter(server.service.meter()),
         };
         let account = context.admit(length);
-        let reply = match (timed(account.clone(), answer(&server.service, context, frame)).await?, account) {
+        let reply = match (timed(account.clone(), dispatch(&server.service, context, frame)).await?, account)
+        {
             (Reply::Later(frame), account @ Some(_)) => Reply::Later(Box::pin(timed(account, frame))),
             (reply, _) => reply,
         };
@@ -206,16 +207,16 @@ async fn read_requests<'a, S: Service>(
             Reply::Now(Ok(frame)) => Some(backlog.hold(frame.memory_bytes())),
             _ => None,
         };
-        let request = Begun {
+        let request = InFlightRequest {
             reply,
             api_key: header.api_key,
             request_bytes: length,
             since,
             _memory: memory,
-            _unanswered: Some(unanswered),
+            _permit: Some(permit),
             _response,
         };
-        if begun.send(request).await.is_err() {
+        if in_flight.send(request).await.is_err() {
             return Ok(());
         }
     }
@@ -226,7 +227,7 @@ async fn send_outcome(
     outcome: Outcome,
     peer: &Peer,
     admission: &Arc<Admission>,
-    begun: &mpsc::Sender<Begun<'_>>,
+    in_flight: &mpsc::Sender<InFlightRequest<'_>>,
 ) -> bool {
     let (response, failure) = match outcome {
         Outcome::Respond(response) => (Some(response), None),
@@ -240,7 +241,7 @@ async fn send_outcome(
     let replies = [response.map(|frame| Reply::Now(Ok(Frame::Whole(frame)))), failure.map(Reply::Disconnect)];
     for reply in replies {
         if let Some(reply) = reply
-            && begun.send(Begun::own(reply, admission)).await.is_err()
+            && in_flight.send(InFlightRequest::own(reply, admission)).await.is_err()
         {
             return false;
         }
@@ -259,14 +260,14 @@ async fn read_body(
     let mut frame = frames.begin(length);
     memory.holds(frame.len());
     while frame.len() < length {
-        memory.room().await;
+        memory.wait_for_capacity().await;
         frames.read_more(&mut frame, length).await?;
         memory.holds(frame.len());
     }
     Ok((frame.freeze(), memory))
 }
 
-async fn answer<S: Service>(
+async fn dispatch<S: Service>(
     service: &Arc<S>,
     context: RequestContext,
     body: Bytes,
@@ -310,10 +311,10 @@ async fn write_responses<'a, S>(
     sender: &mut Sender,
     server: &Arc<Server<S>>,
     backlog: &'a Backlog<'a>,
-    mut to_answer: mpsc::Receiver<Begun<'a>>,
+    mut pending: mpsc::Receiver<InFlightRequest<'a>>,
 ) -> Result<(), ConnectionError> {
     let idle_max = server.admission.limits().idle_max;
-    while let Some(request) = to_answer.recv().await {
+    while let Some(request) = pending.recv().await {
         let sent_bytes = tokio::select! {
             biased;
             sent = write_response(sender, backlog, request.reply, idle_max) => sent?,
@@ -337,7 +338,7 @@ async fn write_response<'a>(
             frame.await.inspect(|frame| _memory = Some(backlog.hold(frame.memory_bytes())))?
         }
         Reply::None => Frame::Whole(Bytes::new()),
-        Reply::Disconnect(reason) => return Err(ConnectionError::Unanswered(reason)),
+        Reply::Disconnect(reason) => return Err(ConnectionError::InFlightPermit(reason)),
     };
     // Apply the idle timeout to clients that stop reading.
     let max_wait = idle_max.saturating_add(Duration::from_secs(frame.size_bytes() as u64 / PACE_BYTES_PER_S));

@@ -23,7 +23,7 @@ const LARGE_BYTES: usize = 20 << 20;
 
 /// Answers Heartbeat once Metadata has been asked for.
 struct Echo {
-    asked: Arc<Notify>,
+    requested: Arc<Notify>,
     request_errors: Arc<RequestErrors>,
 }
 
@@ -63,8 +63,10 @@ mod later {
         _: &RequestContext,
         _: HeartbeatRequest,
     ) -> Answer<HeartbeatResponse> {
-        let asked = Arc::clone(&echo.asked);
-        Answer::Later(async move { asked.notified().await }.map(|()| HeartbeatResponse::default()).boxed())
+        let requested = Arc::clone(&echo.requested);
+        Answer::Later(
+            async move { requested.notified().await }.map(|()| HeartbeatResponse::default()).boxed(),
+        )
     }
 }
 
@@ -76,7 +78,7 @@ mod now {
         context: &RequestContext,
         _: MetadataRequest,
     ) -> MetadataResponse {
-        echo.asked.notify_one();
+        echo.requested.notify_one();
         let is_large = context.client_id.as_deref() == Some("large");
         let padding = is_large.then(|| (99, vec![0; LARGE_BYTES].into()));
         MetadataResponse::default()
@@ -99,7 +101,7 @@ async fn serve(limits: Limits) -> Served {
     let admission = Admission::new(limits);
     let server = Server {
         service: Arc::new(Echo {
-            asked: Arc::default(),
+            requested: Arc::default(),
             request_errors: RequestErrors::new(Echo::APIS, Arc::default),
         }),
         admission: Arc::clone(&admission),
@@ -110,7 +112,7 @@ async fn serve(limits: Limits) -> Served {
 }
 
 #[tokio::test]
-async fn a_request_is_begun_while_the_one_before_waits() {
+async fn a_request_is_handled_while_the_previous_one_waits() {
     let served = serve(Limits::default()).await;
     let client = Client::connect(served.address, "test").await.unwrap();
     let (heartbeat, metadata) =
@@ -125,14 +127,14 @@ async fn a_request_is_begun_while_the_one_before_waits() {
 async fn is_closed_after(address: std::net::SocketAddr, bytes: &[u8]) -> bool {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(bytes).await.unwrap();
-    let mut answer = Vec::new();
-    let read = tokio::time::timeout(Duration::from_secs(60), stream.read_to_end(&mut answer)).await;
+    let mut received = Vec::new();
+    let read = tokio::time::timeout(Duration::from_secs(60), stream.read_to_end(&mut received)).await;
     // A reset is a close as well: the server had not read everything.
-    read.unwrap().is_err() || answer.is_empty()
+    read.unwrap().is_err() || received.is_empty()
 }
 
 #[tokio::test]
-async fn who_breaks_the_protocol_is_disconnected_and_others_notice_nothing() {
+async fn a_protocol_violation_closes_only_its_own_connection() {
     let served = serve(Limits { request_bytes_max: 1000, ..Limits::default() }).await;
     let client = Client::connect(served.address, "test").await.unwrap();
     let unknown_api = [0, 0, 0, 10, 0x70, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
@@ -155,11 +157,11 @@ async fn a_newer_client_learns_which_versions_are_served() {
     let mut stream = TcpStream::connect(served.address).await.unwrap();
     // ApiVersions version 99, with the header of a flexible version.
     stream.write_all(&[0, 0, 0, 11, 0, 18, 0, 99, 0, 0, 0, 5, 0xff, 0xff, 0]).await.unwrap();
-    let mut answer = vec![0; 4];
-    stream.read_exact(&mut answer).await.unwrap();
-    let mut answer = vec![0; u32::from_be_bytes(answer.try_into().unwrap()) as usize];
-    stream.read_exact(&mut answer).await.unwrap();
-    let read = wire::request::decode_response::<ApiVersionsRequest>(answer.into(), 0).unwrap();
+    let mut received = vec![0; 4];
+    stream.read_exact(&mut received).await.unwrap();
+    let mut received = vec![0; u32::from_be_bytes(received.try_into().unwrap()) as usize];
+    stream.read_exact(&mut received).await.unwrap();
+    let read = wire::request::decode_response::<ApiVersionsRequest>(received.into(), 0).unwrap();
     let listed: Vec<_> = read.api_keys.iter().map(|api| api.api_key).collect();
     assert_eq!((read.error_code, listed), (35, vec![18]));
     drop(client);
@@ -168,7 +170,7 @@ async fn a_newer_client_learns_which_versions_are_served() {
 }
 
 #[tokio::test]
-async fn who_is_silent_or_one_too_many_is_disconnected() {
+async fn idle_and_excess_connections_are_closed() {
     let limits =
         Limits { connections_per_ip_max: 1, idle_max: Duration::from_millis(10), ..Limits::default() };
     let served = serve(limits).await;
@@ -185,7 +187,7 @@ async fn who_is_silent_or_one_too_many_is_disconnected() {
 }
 
 #[tokio::test]
-async fn memory_is_held_by_what_has_arrived_and_short_requests_need_none() {
+async fn only_received_bytes_count_as_memory_and_short_requests_do_not_wait() {
     let served = serve(Limits { queued_bytes_max: 10_000, ..Limits::default() }).await;
     let client = Client::connect(served.address, "test").await.unwrap();
     let mut announcing = TcpStream::connect(served.address).await.unwrap();

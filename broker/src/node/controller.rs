@@ -19,7 +19,7 @@ use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY};
 use super::listeners::bind_all;
 use super::{ServedMetrics, SharedBallast, StartError, advertised, directories};
 use crate::api::controller::{
-    AddressBook, ControllerNode, ControllerSettings, PriorState, Surroundings, other_controllers,
+    AddressBook, ControllerNode, ControllerSettings, NodeServices, PriorState, other_controllers,
 };
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties, log_dirs, metadata_dir};
 use crate::lifecycle::AdvertisedListener;
@@ -74,7 +74,7 @@ pub enum InitialVotersError {
 }
 
 /// The directory of the quorum's files.
-pub(crate) fn quorum_folder(config: &BrokerConfig) -> PathBuf {
+pub(crate) fn quorum_path(config: &BrokerConfig) -> PathBuf {
     metadata_dir(config).join(QUORUM_DIRECTORY)
 }
 
@@ -109,8 +109,10 @@ impl RunningController {
         let addresses: Vec<_> =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
         let directory = metadata_dir(config);
-        let folder = quorum_folder(config);
-        rescue(config, node).await.map_err(|source| StartError::Folder { folder: folder.clone(), source })?;
+        let folder = quorum_path(config);
+        import_if_sole_voter(config, node)
+            .await
+            .map_err(|source| StartError::Folder { folder: folder.clone(), source })?;
         let found = MetaProperties::read(&directory)?.or_else(|| rebuild_identity(config, cluster_id));
         let identity = found.as_ref().and_then(|found| found.directory_id).unwrap_or_default();
         let mut options = start_options(config)?;
@@ -149,13 +151,13 @@ impl RunningController {
             own,
             properties: properties.clone(),
         };
-        let surroundings = Surroundings {
+        let services = NodeServices {
             security: Some(Arc::clone(security)),
             release_ballast: Some(ballast.for_quorum()),
             addresses: address_book(node),
             static_voter: static_voter(config, node, &addresses, identity.0),
         };
-        let controller = ControllerNode::start_with(config, settings, options, surroundings).await?;
+        let controller = ControllerNode::start_with(config, settings, options, services).await?;
         security.controller_credentials.follow(controller.images());
         let server = Arc::new(Server {
             metrics: metrics.add_controller(&controller),
@@ -213,9 +215,9 @@ fn static_voter(
 }
 
 /// Imports Apache Kafka's log, if there is one and this node is its only voter.
-async fn rescue(config: &BrokerConfig, node: &NodeConfig) -> std::io::Result<()> {
+async fn import_if_sole_voter(config: &BrokerConfig, node: &NodeConfig) -> std::io::Result<()> {
     let directory = MetadataDirectory::of(config, node);
-    tokio::task::spawn_blocking(move || migration::rescue(directory)).await?.map_err(|error| {
+    tokio::task::spawn_blocking(move || migration::import_if_sole_voter(directory)).await?.map_err(|error| {
         std::io::Error::other(format!(
             "cannot import the metadata log of an Apache Kafka controller: {error}"
         ))
@@ -225,7 +227,7 @@ async fn rescue(config: &BrokerConfig, node: &NodeConfig) -> std::io::Result<()>
 /// Rebuilds the missing `meta.properties` of an initial voter that has its metadata. Peers address a voter by
 /// its directory id.
 fn rebuild_identity(config: &BrokerConfig, cluster_id: &str) -> Option<MetaProperties> {
-    let quorum = quorum_folder(config);
+    let quorum = quorum_path(config);
     let node_id = BrokerId(config.node_id);
     let voter = recorded_initial_voters(&quorum).ok()??.remove(&node_id).filter(|_| has_begun(&quorum))?;
     let directory_id = Some(DirectoryId(voter.directory));
@@ -257,7 +259,7 @@ async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
 
 /// Collects the evidence of an earlier quorum, which forbids bootstrapping unless the operator has forced it.
 fn start_options(config: &BrokerConfig) -> Result<StartOptions, InitialVotersError> {
-    let own = quorum_folder(config);
+    let own = quorum_path(config);
     let mut options = StartOptions::default();
     options.first_producer_id = forced_quorum(&own);
     options.prior_state = match PriorState::find(&directories(config), &own) {
@@ -277,7 +279,7 @@ fn initial_voters(
     directory: Uuid,
     options: &mut StartOptions,
 ) -> Result<BTreeMap<BrokerId, Voter>, InitialVotersError> {
-    let folder = quorum_folder(config);
+    let folder = quorum_path(config);
     let is_new = !has_begun(&folder) && options.prior_state.is_none();
     let recorded = match recorded_initial_voters(&folder) {
         Ok(recorded) => recorded,

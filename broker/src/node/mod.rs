@@ -42,7 +42,7 @@ use crate::telemetry::Telemetry;
 use crate::tiering::Tiering;
 use ballast::SharedBallast;
 pub use controller::InitialVotersError;
-pub(crate) use controller::quorum_folder;
+pub(crate) use controller::quorum_path;
 use controller::{RunningController, Shared};
 use listeners::Listeners;
 use metrics::ServedMetrics;
@@ -131,7 +131,7 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start(properties: Properties) -> Result<Self, StartError> {
-        let begun = Instant::now();
+        let began_at = Instant::now();
         check_enforced(&properties)?;
         let config = BrokerConfig::read(&properties)?;
         config.pressure.check()?;
@@ -195,7 +195,7 @@ impl Node {
             broker = Some(running);
         }
         metrics.started(controller.as_ref(), broker.as_ref());
-        tracing::info!(cluster = cluster_id, listeners = ?addresses, took = ?begun.elapsed(), "started");
+        tracing::info!(cluster = cluster_id, listeners = ?addresses, took = ?began_at.elapsed(), "started");
         Ok(Self { cluster_id, addresses, controller, broker, metrics })
     }
 
@@ -213,7 +213,7 @@ impl Node {
 
     /// Stops the broker while its controller still runs, then the controller.
     pub async fn stop(self) {
-        let begun = Instant::now();
+        let began_at = Instant::now();
         if let Some(broker) = self.broker {
             broker.stop().await;
         }
@@ -221,7 +221,7 @@ impl Node {
             controller.stop().await;
         }
         self.metrics.stop().await;
-        tracing::info!(took = ?begun.elapsed(), "stopped");
+        tracing::info!(took = ?began_at.elapsed(), "stopped");
     }
 }
 

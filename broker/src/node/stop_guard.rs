@@ -15,7 +15,7 @@ impl Node {
     pub async fn until_safe_to_stop(&self) {
         let Some(broker) = &self.broker else { return };
         let since = Instant::now();
-        let mut told = None;
+        let mut logged_count = None;
         loop {
             let dependents = broker.replicas.dependents();
             let count = dependents.len();
@@ -33,7 +33,7 @@ impl Node {
                 );
                 return;
             }
-            if told != Some(count) {
+            if logged_count != Some(count) {
                 tracing::warn!(
                     count,
                     partitions,
@@ -41,7 +41,7 @@ impl Node {
                     "delaying shutdown: it would take partitions below min.insync.replicas. Send the \
                      signal again to stop anyway"
                 );
-                told = Some(count);
+                logged_count = Some(count);
             }
             tokio::time::sleep(INTERVAL.min(max_wait)).await;
         }

@@ -12,7 +12,7 @@ use crate::lifecycle::{BrokerStatus, Controllers};
 use crate::network::Backoff;
 
 /// Runs until the replica manager is dropped.
-pub(super) async fn tell(
+pub(super) async fn report(
     me: BrokerId,
     controllers: Arc<Controllers>,
     broker_status: watch::Receiver<BrokerStatus>,

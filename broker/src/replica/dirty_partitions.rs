@@ -18,9 +18,9 @@ pub(crate) struct DirtyPartitions {
 pub(crate) struct Subscription {
     dirty_partitions: Arc<DirtyPartitions>,
     /// The partition's slot in the session.
-    place: u64,
+    slot: u64,
     /// Whether the subscription is already in `changed`.
-    is_told: AtomicBool,
+    is_queued: AtomicBool,
 }
 
 /// Whether a change completes a waiting fetch or is sent with the next records.
@@ -34,19 +34,19 @@ pub(crate) enum WakePolicy {
 
 impl DirtyPartitions {
     /// Creates a subscription for the partition in the session's `slot`.
-    pub(crate) fn subscription(self: &Arc<Self>, place: u64) -> Arc<Subscription> {
-        Arc::new(Subscription { dirty_partitions: Arc::clone(self), place, is_told: AtomicBool::new(false) })
+    pub(crate) fn subscription(self: &Arc<Self>, slot: u64) -> Arc<Subscription> {
+        Arc::new(Subscription { dirty_partitions: Arc::clone(self), slot, is_queued: AtomicBool::new(false) })
     }
 
     /// Takes the slots of the partitions that changed since the last call. Read the partitions after this
     /// call, not before, or a change can be missed.
     pub(crate) fn take(&self) -> Vec<u64> {
         let changed = std::mem::take(&mut *self.changed());
-        let place = |subscription: Arc<Subscription>| {
-            subscription.is_told.store(false, Ordering::SeqCst);
-            subscription.place
+        let slot = |subscription: Arc<Subscription>| {
+            subscription.is_queued.store(false, Ordering::SeqCst);
+            subscription.slot
         };
-        changed.into_iter().map(place).collect()
+        changed.into_iter().map(slot).collect()
     }
 
     /// Waits for a change marked with [`WakePolicy::Now`].
@@ -77,12 +77,12 @@ impl Subscribers {
     }
 
     /// Marks the partition as changed in each session. Call this after making the change.
-    pub(super) fn tell(&self, urgency: WakePolicy) {
+    pub(super) fn mark_dirty(&self, wake: WakePolicy) {
         for subscription in &*self.lock() {
-            if !subscription.is_told.swap(true, Ordering::SeqCst) {
+            if !subscription.is_queued.swap(true, Ordering::SeqCst) {
                 subscription.dirty_partitions.changed().push(Arc::clone(subscription));
             }
-            if urgency == WakePolicy::Now {
+            if wake == WakePolicy::Now {
                 subscription.dirty_partitions.notify.notify_one();
             }
         }
@@ -96,22 +96,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_told_once_and_only_what_is_urgent_rings() {
+    fn a_change_is_queued_once_and_only_an_urgent_one_wakes_the_fetch() {
         let dirty_partitions = Arc::new(DirtyPartitions::default());
         let partition = Subscribers::default();
         let subscription = dirty_partitions.subscription(7);
         partition.add(Arc::clone(&subscription));
-        partition.tell(WakePolicy::Later);
-        partition.tell(WakePolicy::Later);
+        partition.mark_dirty(WakePolicy::Later);
+        partition.mark_dirty(WakePolicy::Later);
         assert!(dirty_partitions.notified().now_or_never().is_none());
-        partition.tell(WakePolicy::Now);
+        partition.mark_dirty(WakePolicy::Now);
         assert!(dirty_partitions.notified().now_or_never().is_some());
         assert_eq!(dirty_partitions.take(), [7]);
         assert!(dirty_partitions.take().is_empty());
-        partition.tell(WakePolicy::Now);
-        assert_eq!(dirty_partitions.take(), [7], "a later change is told again");
+        partition.mark_dirty(WakePolicy::Now);
+        assert_eq!(dirty_partitions.take(), [7], "a later change is queued again");
         partition.remove(&subscription);
-        partition.tell(WakePolicy::Now);
+        partition.mark_dirty(WakePolicy::Now);
         assert!(dirty_partitions.take().is_empty());
     }
 }

@@ -22,7 +22,7 @@ pub(super) struct FetchSession {
     id: i32,
     epoch: i32,
     /// The partitions in the leader's copy of the session.
-    told: HashMap<Key, TopicName>,
+    established: HashMap<Key, TopicName>,
     /// The partitions that the next request adds or updates.
     changed: HashMap<Key, (TopicName, FetchPartition)>,
     forgotten: Vec<(Key, TopicName)>,
@@ -36,12 +36,12 @@ impl FetchSession {
 
     /// Whether there is nothing to fetch.
     pub(super) fn is_empty(&self) -> bool {
-        self.told.is_empty() && self.changed.is_empty()
+        self.established.is_empty() && self.changed.is_empty()
     }
 
     /// Whether the leader has the partition in this session.
     pub(super) fn contains(&self, key: Key) -> bool {
-        self.told.contains_key(&key)
+        self.established.contains_key(&key)
     }
 
     /// Resets the session when the leader's copy is uncertain. The next request closes the old one.
@@ -57,7 +57,7 @@ impl FetchSession {
     /// Removes a partition from the session.
     pub(super) fn forget(&mut self, key: Key) {
         self.changed.remove(&key);
-        if let Some(topic) = self.told.remove(&key) {
+        if let Some(topic) = self.established.remove(&key) {
             self.forgotten.push((key, topic));
         }
     }
@@ -71,11 +71,13 @@ impl FetchSession {
                 .entry(id)
                 .or_insert_with(|| FetchTopic::default().with_topic(name(&topic)).with_topic_id(id));
             named.partitions.push(wanted);
-            self.told.insert((id, index), topic);
+            self.established.insert((id, index), topic);
         }
         let mut forgotten: HashMap<Uuid, ForgottenTopic> = HashMap::new();
         // Skip partitions that were added again after they were forgotten.
-        for ((id, index), topic) in self.forgotten.drain(..).filter(|(key, _)| !self.told.contains_key(key)) {
+        for ((id, index), topic) in
+            self.forgotten.drain(..).filter(|(key, _)| !self.established.contains_key(key))
+        {
             let named = match forgotten.entry(id) {
                 Entry::Occupied(named) => named.into_mut(),
                 Entry::Vacant(entry) => {
@@ -93,7 +95,7 @@ impl FetchSession {
 
     /// Advances the session after a response. A leader whose cache is full returns id 0, and the next fetch
     /// is a full one again.
-    pub(super) fn answered(&mut self, id: i32) {
+    pub(super) fn advance(&mut self, id: i32) {
         match id {
             0 => self.restart(),
             _ => (self.id, self.epoch) = (id, if self.epoch == i32::MAX { 1 } else { self.epoch + 1 }),
@@ -110,7 +112,7 @@ mod tests {
         session.want(&"t".into(), Uuid::from_u128(7), wanted);
     }
 
-    fn said(session: &mut FetchSession) -> (i32, Vec<(i32, i64)>, Vec<i32>) {
+    fn next_request(session: &mut FetchSession) -> (i32, Vec<(i32, i64)>, Vec<i32>) {
         let request = session.fill(FetchRequest::default());
         let named = request.topics.iter().flat_map(|topic| &topic.partitions);
         let mut named: Vec<_> = named.map(|wanted| (wanted.partition, wanted.fetch_offset)).collect();
@@ -120,21 +122,21 @@ mod tests {
     }
 
     #[test]
-    fn only_what_has_changed_is_said() {
+    fn an_incremental_request_has_only_the_changes() {
         let mut session = FetchSession::default();
         want(&mut session, 0, 5);
         want(&mut session, 1, 6);
-        assert_eq!(said(&mut session), (0, vec![(0, 5), (1, 6)], vec![]));
-        session.answered(42);
-        assert_eq!(said(&mut session), (1, vec![], vec![]));
-        session.answered(42);
+        assert_eq!(next_request(&mut session), (0, vec![(0, 5), (1, 6)], vec![]));
+        session.advance(42);
+        assert_eq!(next_request(&mut session), (1, vec![], vec![]));
+        session.advance(42);
         want(&mut session, 0, 9);
         session.forget((Uuid::from_u128(7), 1));
-        assert_eq!(said(&mut session), (2, vec![(0, 9)], vec![1]));
-        session.answered(42);
+        assert_eq!(next_request(&mut session), (2, vec![(0, 9)], vec![1]));
+        session.advance(42);
         session.forget((Uuid::from_u128(7), 0));
         want(&mut session, 0, 3);
-        assert_eq!(said(&mut session), (3, vec![(0, 3)], vec![]), "wanted again");
+        assert_eq!(next_request(&mut session), (3, vec![(0, 3)], vec![]), "wanted again");
         session.restart();
         assert!(session.is_new() && session.is_empty());
     }

@@ -29,7 +29,7 @@ pub(super) struct PartitionFetchState {
     pub(super) partition: Arc<Partition>,
     following: Following,
     /// The position in the last fetch request.
-    named: Option<Position>,
+    last_requested: Option<Position>,
     /// Whether the log ends below the leader's high watermark.
     lags: bool,
     /// The log end offset when the leader last responded that the next records are only remote.
@@ -41,7 +41,7 @@ impl PartitionFetchState {
     /// Returns `None` if the replica does not follow `leader`.
     pub(super) fn begin(partition: Arc<Partition>, leader: BrokerId, backoff: Backoff) -> Option<Self> {
         let following = partition.following().filter(|following| following.leader == leader)?;
-        Some(Self { partition, following, named: None, lags: true, remote_from: None, backoff })
+        Some(Self { partition, following, last_requested: None, lags: true, remote_from: None, backoff })
     }
 
     pub(super) fn key(&self) -> Key {
@@ -60,7 +60,7 @@ impl PartitionFetchState {
 
     /// Whether the log's position has changed since the last fetch request.
     pub(super) fn has_moved(&self) -> bool {
-        self.named != Some(self.position())
+        self.last_requested != Some(self.position())
     }
 
     /// The end of the partition's throttle delay, if any. A replica that has caught up is never throttled,
@@ -75,7 +75,7 @@ impl PartitionFetchState {
     /// Builds the partition's entry in the next fetch request.
     pub(super) fn wanted(&mut self, bytes_max: i32) -> FetchPartition {
         let position @ (start, end, epoch) = self.position();
-        self.named = Some(position);
+        self.last_requested = Some(position);
         FetchPartition::default()
             .with_partition(self.partition.name().partition)
             .with_current_leader_epoch(self.following.epoch.0)
@@ -86,24 +86,24 @@ impl PartitionFetchState {
     }
 
     /// Applies the leader's response. Returns whether the partition can be fetched again without a backoff.
-    pub(super) async fn take(
+    pub(super) async fn apply_response(
         &mut self,
-        answer: PartitionData,
+        response: PartitionData,
         leader: &Arc<Client>,
         throttle: &Throttle,
     ) -> bool {
         let Self { partition, following, .. } = &*self;
-        let diverging = &answer.diverging_epoch;
-        let done = match ResponseError::try_from_code(answer.error_code) {
+        let diverging = &response.diverging_epoch;
+        let done = match ResponseError::try_from_code(response.error_code) {
             None if diverging.end_offset >= 0 => {
                 let epoch = LeaderEpoch(diverging.epoch);
                 let end = Offset(diverging.end_offset);
                 partition.diverged(*following, epoch, end).await
             }
             None => {
-                let committed = Offset(answer.high_watermark);
-                let start = Offset(answer.log_start_offset);
-                let records = answer.records.unwrap_or_default();
+                let committed = Offset(response.high_watermark);
+                let start = Offset(response.log_start_offset);
+                let records = response.records.unwrap_or_default();
                 if partition.throttled().as_follower() {
                     throttle.pass(records.len(), Instant::now());
                 }

@@ -138,7 +138,7 @@ impl Fetcher {
                     None => break,
                 }
             }
-            match self.round().await {
+            match self.fetch_once().await {
                 Ok(()) => backoff.reset(),
                 Err(error) => {
                     if backoff.failures() == 0 {
@@ -201,14 +201,14 @@ impl Fetcher {
     }
 
     /// Sends one fetch and applies its response.
-    async fn round(&mut self) -> Result<(), FetchError> {
+    async fn fetch_once(&mut self) -> Result<(), FetchError> {
         while let Ok(partition) = self.added.try_recv() {
             self.add(partition);
         }
-        while let Some(Ok((fetch_state, taken))) = self.blocked.try_join_next() {
+        while let Some(Ok((fetch_state, is_applied))) = self.blocked.try_join_next() {
             // The partition may have been added again, in a newer leader epoch.
             if !self.fetch_states.contains_key(&fetch_state.key()) {
-                self.reschedule(fetch_state, taken);
+                self.reschedule(fetch_state, is_applied);
             }
         }
         let now = Instant::now();
@@ -218,7 +218,7 @@ impl Fetcher {
         self.resume(now);
         let resume_at = self.delayed.first().map(|(until, _)| *until);
         if self.session.is_empty() {
-            return self.rest(resume_at).await;
+            return self.wait_for_work(resume_at).await;
         }
         let client = match self.client.take() {
             Some(client) => client,
@@ -236,8 +236,8 @@ impl Fetcher {
         // long, because its producers wait for this replica. Abandon the connection, and send a new fetch.
         let response = tokio::select! {
             biased;
-            answer = tokio::time::timeout(wait + RESPONSE_TIMEOUT, client.call(request)) => {
-                answer.map_err(|_| FetchError::Timeout)??
+            result = tokio::time::timeout(wait + RESPONSE_TIMEOUT, client.call(request)) => {
+                result.map_err(|_| FetchError::Timeout)??
             }
             added = self.added.recv(), if !is_busy => {
                 added.into_iter().for_each(|partition| self.add(partition));
@@ -246,8 +246,8 @@ impl Fetcher {
         };
         match ResponseError::try_from_code(response.error_code) {
             None => {
-                self.session.answered(response.session_id);
-                self.take(response, &client).await;
+                self.session.advance(response.session_id);
+                self.apply_response(response, &client).await;
                 if self.session.is_new() {
                     self.begin_session();
                 }
@@ -264,7 +264,7 @@ impl Fetcher {
     }
 
     /// Waits until a delayed partition is due or a new one is added.
-    async fn rest(&mut self, resume_at: Option<Instant>) -> Result<(), FetchError> {
+    async fn wait_for_work(&mut self, resume_at: Option<Instant>) -> Result<(), FetchError> {
         let until = resume_at.unwrap_or_else(|| Instant::now() + self.config.backoff);
         if let Ok(Some(partition)) = tokio::time::timeout_at(until, self.added.recv()).await {
             self.add(partition);
@@ -304,19 +304,19 @@ impl Fetcher {
     }
 
     /// Appends the records of a response.
-    async fn take(&mut self, response: FetchResponse, leader: &Arc<Client>) {
+    async fn apply_response(&mut self, response: FetchResponse, leader: &Arc<Client>) {
         let responses = response.responses.into_iter().flat_map(|topic| {
             let id = topic.topic_id;
             topic.partitions.into_iter().map(move |partition| ((id, partition.partition_index), partition))
         });
-        let appends = responses.filter_map(|(key, answer)| {
+        let appends = responses.filter_map(|(key, data)| {
             let mut fetch_state = self.fetch_states.remove(&key)?;
             let log = fetch_state.partition.log().clone();
             let leader = Arc::clone(leader);
             let throttles = Arc::clone(&self.throttles);
             let mut append = Box::pin(async move {
-                let taken = fetch_state.take(answer, &leader, &throttles.follower).await;
-                (fetch_state, taken)
+                let is_applied = fetch_state.apply_response(data, &leader, &throttles.follower).await;
+                (fetch_state, is_applied)
             });
             Some(async move {
                 tokio::select! {
@@ -336,7 +336,7 @@ impl Fetcher {
         }
         for outcome in outcomes {
             match outcome {
-                Ok((fetch_state, taken)) => self.reschedule(fetch_state, taken),
+                Ok((fetch_state, is_applied)) => self.reschedule(fetch_state, is_applied),
                 Err((key, append)) => {
                     self.session.forget(key);
                     self.blocked.spawn(append);
@@ -345,14 +345,14 @@ impl Fetcher {
         }
     }
 
-    /// Decides when a partition is fetched next, after its response was applied (`taken`) or has failed.
-    fn reschedule(&mut self, mut fetch_state: PartitionFetchState, taken: bool) {
+    /// Decides when a partition is fetched next, after its response was applied (`is_applied`) or has failed.
+    fn reschedule(&mut self, mut fetch_state: PartitionFetchState, is_applied: bool) {
         let key = fetch_state.key();
         let now = Instant::now();
         if !fetch_state.follows() {
             return self.session.forget(key);
         }
-        let paused_until = if taken {
+        let paused_until = if is_applied {
             fetch_state.backoff.reset();
             fetch_state.throttled_until(&self.throttles.follower, now)
         } else {

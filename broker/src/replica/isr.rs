@@ -22,12 +22,12 @@ pub(super) struct Isr {
     partition_epoch: i32,
     proposed: Option<Vec<BrokerId>>,
     /// The end of the backoff after a rejected proposal.
-    quiet_until: Option<Instant>,
+    retry_at: Option<Instant>,
 }
 
 impl Isr {
     pub(super) fn new(committed: Vec<BrokerId>, partition_epoch: i32) -> Self {
-        Self { committed, partition_epoch, proposed: None, quiet_until: None }
+        Self { committed, partition_epoch, proposed: None, retry_at: None }
     }
 
     pub(super) fn committed(&self) -> &[BrokerId] {
@@ -47,10 +47,10 @@ impl Isr {
     }
 
     /// Forgets the proposal that was made in `partition_epoch`.
-    pub(super) fn refuse(&mut self, partition_epoch: i32, quiet_until: Instant) {
+    pub(super) fn refuse(&mut self, partition_epoch: i32, retry_at: Instant) {
         if partition_epoch == self.partition_epoch {
             self.proposed = None;
-            self.quiet_until = Some(quiet_until);
+            self.retry_at = Some(retry_at);
         }
     }
 
@@ -62,7 +62,7 @@ impl Isr {
         epoch_of: impl Fn(BrokerId) -> BrokerEpoch,
         change: impl FnOnce(&mut Vec<BrokerId>),
     ) -> Option<IsrChange> {
-        if self.proposed.is_some() || self.quiet_until.is_some_and(|until| now < until) {
+        if self.proposed.is_some() || self.retry_at.is_some_and(|until| now < until) {
             return None;
         }
         let mut isr = self.committed.clone();

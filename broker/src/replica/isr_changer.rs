@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::AlterPartitionRequest;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
-use kafka_protocol::messages::alter_partition_response::PartitionData as Answer;
+use kafka_protocol::messages::alter_partition_response::PartitionData as PartitionResponse;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -38,7 +38,7 @@ pub(super) async fn run(
     let mut backoff = Backoff::default();
     while !batch.is_empty() || proposals.recv_many(&mut batch, PARTITIONS_MAX).await > 0 {
         let epoch = broker_status.borrow().epoch.map_or(-1, |epoch| epoch.0);
-        match ask(me, epoch, &controllers, &batch).await {
+        match send(me, epoch, &controllers, &batch).await {
             Ok(mut responses) => {
                 backoff.reset();
                 // A partition's newest proposal comes last, and so does its response.
@@ -61,21 +61,21 @@ pub(super) async fn run(
 }
 
 #[derive(Debug, thiserror::Error)]
-enum AskError {
+enum RequestError {
     #[error(transparent)]
     Controller(#[from] ControllerError),
     #[error("the controller refused: {0}")]
     Refused(ResponseError),
 }
 
-type Responses = HashMap<(Uuid, i32), Answer>;
+type Responses = HashMap<(Uuid, i32), PartitionResponse>;
 
-async fn ask(
+async fn send(
     me: BrokerId,
     epoch: i64,
     controllers: &Controllers,
     batch: &[Proposal],
-) -> Result<Responses, AskError> {
+) -> Result<Responses, RequestError> {
     let mut topics: HashMap<Uuid, Vec<PartitionData>> = HashMap::new();
     for Proposal { partition, change } in batch {
         let data = partition_data(partition.name().partition, change);
@@ -90,7 +90,7 @@ async fn ask(
         .with_topics(topics.collect());
     let response = controllers.call(request).await?;
     if let Some(error) = ResponseError::try_from_code(response.error_code) {
-        return Err(AskError::Refused(error));
+        return Err(RequestError::Refused(error));
     }
     let responses = response.topics.into_iter().flat_map(|topic| {
         let id = topic.topic_id;
@@ -111,20 +111,24 @@ pub(super) fn partition_data(index: i32, change: &IsrChange) -> PartitionData {
         .with_new_isr_with_epochs(change.isr.iter().map(member).collect())
 }
 
-fn apply_response(proposal: &Proposal, answer: Option<Answer>) {
+fn apply_response(proposal: &Proposal, data: Option<PartitionResponse>) {
     let Proposal { partition, change } = proposal;
-    let Some(event) = response_event(change, answer.as_ref(), Instant::now()) else { return };
+    let Some(event) = response_event(change, data.as_ref(), Instant::now()) else { return };
     if let Event::IsrChanged { isr, .. } = &event {
         tracing::info!(partition = %partition.name(), ?isr, "ISR updated");
     } else {
-        let error = answer.and_then(|answer| ResponseError::try_from_code(answer.error_code));
+        let error = data.and_then(|data| ResponseError::try_from_code(data.error_code));
         tracing::debug!(partition = %partition.name(), ?error, "the controller rejected the ISR change");
     }
     partition.step(event);
 }
 
 /// The event that ends a proposal; `None` if the response leaves open whether it was committed.
-pub(super) fn response_event(change: &IsrChange, response: Option<&Answer>, now: Instant) -> Option<Event> {
+pub(super) fn response_event(
+    change: &IsrChange,
+    response: Option<&PartitionResponse>,
+    now: Instant,
+) -> Option<Event> {
     use ResponseError::{FencedLeaderEpoch, InvalidUpdateVersion, NewLeaderElected};
     match response.map(|response| (response, ResponseError::try_from_code(response.error_code))) {
         Some((response, None)) => {

@@ -89,13 +89,14 @@ impl ReplicaManager {
         ready: watch::Sender<bool>,
     ) -> Arc<Self> {
         let (proposals, proposed) = mpsc::unbounded_channel();
-        let (placed, to_tell) = mpsc::unbounded_channel();
+        let (placed, unreported) = mpsc::unbounded_channel();
         let (to_reconcile, unreconciled) = mpsc::unbounded_channel();
         let me = config.node_id;
         let tasks = TaskTracker::new();
         let broker_status = lifecycle.broker_status();
         let isr_changer = isr_changer::run(me, lifecycle.controllers(), broker_status.clone(), proposed);
-        let teller = directories::tell(me, lifecycle.controllers(), broker_status.clone(), to_tell);
+        let directory_reporter =
+            directories::report(me, lifecycle.controllers(), broker_status.clone(), unreported);
         let throttles = Arc::<Throttles>::default();
         let manager = Arc::new(Self {
             fetchers: Fetchers::new(FetcherContext {
@@ -123,7 +124,7 @@ impl ReplicaManager {
             stop: CancellationToken::new(),
         });
         manager.spawn(isr_changer);
-        manager.spawn(teller);
+        manager.spawn(directory_reporter);
         let reporter = LogReporter {
             manager: Arc::clone(&manager),
             controllers: lifecycle.controllers(),
@@ -213,9 +214,10 @@ impl ReplicaManager {
     async fn run(self: Arc<Self>, mut reporter: LogReporter) {
         let mut metadata = self.metadata.clone();
         let mut directories = self.logs.watch_directories();
-        let is_whole = |metadata: &Metadata| metadata.offset.0 > 0 && metadata.offset >= metadata.committed;
+        let has_caught_up =
+            |metadata: &Metadata| metadata.offset.0 > 0 && metadata.offset >= metadata.committed;
         // Wait for the metadata to catch up, or the logs of topics that it lacks would be treated as strays.
-        if metadata.wait_for(is_whole).await.is_err() || reporter.report_start().await.is_none() {
+        if metadata.wait_for(has_caught_up).await.is_err() || reporter.report_start().await.is_none() {
             return;
         }
         let mut applied = Arc::clone(&metadata.borrow_and_update().image);

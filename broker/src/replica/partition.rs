@@ -129,8 +129,8 @@ impl Partition {
     }
 
     /// Calls `read` with the leader state; `None` if this replica is not the leader.
-    pub(crate) fn leading<T>(&self, look: impl FnOnce(&Leadership) -> T) -> Option<T> {
-        self.role().leadership().map(look)
+    pub(crate) fn leading<T>(&self, read: impl FnOnce(&Leadership) -> T) -> Option<T> {
+        self.role().leadership().map(read)
     }
 
     /// Whether this replica leads and its high watermark has reached the start of its epoch. Until then, the
@@ -145,7 +145,7 @@ impl Partition {
 
     /// Applies an assignment from the metadata. Returns whether the role changed.
     pub(crate) async fn assign(self: &Arc<Self>, assignment: Assignment) -> bool {
-        let _arrived = self.appends.write().await;
+        let _no_appends = self.appends.write().await;
         let begins = assignment.leader == Some(self.me)
             && self.leading(Leadership::epoch).is_none_or(|epoch| epoch < assignment.leader_epoch);
         // Record the epoch's start offset so that followers can detect divergence.
@@ -194,9 +194,9 @@ impl Partition {
             self.purgatory.reached(self.reached());
         }
         if outcome.role_changed || is_append {
-            self.subscribers.tell(WakePolicy::Now);
+            self.subscribers.mark_dirty(WakePolicy::Now);
         } else if !is_fetch || outcome.high_watermark.is_some() {
-            self.subscribers.tell(WakePolicy::Later);
+            self.subscribers.mark_dirty(WakePolicy::Later);
         }
         if let Some(change) = outcome.propose {
             // Sending fails only when the broker stops.
@@ -297,22 +297,22 @@ impl Partition {
         origin: Origin,
         acks: Acks,
     ) -> Result<Appending, ReplicaError> {
-        let arriving = self.log.unless_stalled(Arc::clone(&self.appends).read_owned()).await?;
+        let in_flight = self.log.unless_stalled(Arc::clone(&self.appends).read_owned()).await?;
         let epoch = self.admit(origin, acks)?;
         if only.is_some_and(|only| only != epoch) {
             return Err(ReplicaError::NotLeader);
         }
         let leader = Arc::clone(self);
         let bytes = batches.size_bytes();
-        let arrived = move |appended: &Result<Appended, _>| {
+        let on_written = move |appended: &Result<Appended, _>| {
             if let Ok(appended) = appended {
                 leader.traffic.add_produced(bytes, appended.last_offset.0 - appended.first_offset.0 + 1);
                 leader.step(Event::Appended { end: leader.log.end_offset(), now: Instant::now() });
             }
-            drop(arriving);
+            drop(in_flight);
         };
         let appended =
-            self.log.unless_stalled(self.log.queue_leader(batches, epoch, origin, arrived)).await??;
+            self.log.unless_stalled(self.log.queue_leader(batches, epoch, origin, on_written)).await??;
         let leader = Arc::clone(self);
         let committed = async move {
             let appended = leader.log.unless_stalled(appended).await??;
@@ -400,7 +400,7 @@ impl Partition {
         committed: Offset,
         leader_start: Offset,
     ) -> Result<(), ReplicaError> {
-        let _arriving = self.appends.read().await;
+        let _in_flight = self.appends.read().await;
         self.check_following(from)?;
         self.log.truncate_incomparable(leader_start, from.epoch).await?;
         let appended = match (batches.is_empty(), self.uses_reserve.load(Ordering::Relaxed)) {
@@ -438,7 +438,7 @@ impl Partition {
     /// new offset.
     pub(crate) async fn set_start_offset(&self, offset: Offset) -> Result<Offset, PartitionError> {
         let start = self.log.set_start_offset(offset).await?;
-        self.subscribers.tell(WakePolicy::Later);
+        self.subscribers.mark_dirty(WakePolicy::Later);
         Ok(start)
     }
 
@@ -449,7 +449,7 @@ impl Partition {
         epoch: LeaderEpoch,
         end: Offset,
     ) -> Result<(), ReplicaError> {
-        let _arriving = self.appends.read().await;
+        let _in_flight = self.appends.read().await;
         self.check_following(from)?;
         let own_end = self.log.end_offset_for_epoch(epoch).map_or(end, |(_, own_end)| own_end);
         let cut = end.min(own_end);
@@ -471,7 +471,7 @@ impl Partition {
         from: Following,
         leader_start: Offset,
     ) -> Result<(), ReplicaError> {
-        let _arriving = self.appends.read().await;
+        let _in_flight = self.appends.read().await;
         self.check_following(from)?;
         if leader_start > self.log.end_offset() || self.log.latest_epoch().is_none() {
             tracing::info!(partition = %self.name(), %leader_start, "truncating fully and starting at the leader's log start offset");
@@ -482,7 +482,7 @@ impl Partition {
 
     /// Drops the log and continues after records that are in remote storage.
     pub(super) async fn continue_after(&self, from: Following, restart: Restart) -> Result<(), ReplicaError> {
-        let _arriving = self.appends.read().await;
+        let _in_flight = self.appends.read().await;
         self.check_following(from)?;
         Ok(self.log.continue_after(restart.history, restart.producers).await?)
     }

@@ -47,7 +47,7 @@ impl Awaited {
 pub(crate) struct Purgatory {
     waiting: Mutex<Waiting>,
     /// The number of watchers. Most appends find none, and skip the lock.
-    occupied: AtomicUsize,
+    watcher_count: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -63,9 +63,9 @@ impl Purgatory {
     pub(crate) fn enter(self: &Arc<Self>, awaited: Awaited, notify: &Arc<Notify>) -> Watcher {
         let number = self.change(|waiting| {
             if waiting.watchers.len() >= WATCHERS_MAX
-                && let Some((_, (_, longest))) = waiting.watchers.pop_first()
+                && let Some((_, (_, oldest))) = waiting.watchers.pop_first()
             {
-                longest.notify_one();
+                oldest.notify_one();
             }
             let number = waiting.next_watcher;
             waiting.next_watcher += 1;
@@ -87,7 +87,7 @@ impl Purgatory {
     }
 
     fn wake(&self, over: impl Fn(Awaited) -> bool) {
-        if self.occupied.load(Ordering::SeqCst) == 0 {
+        if self.watcher_count.load(Ordering::SeqCst) == 0 {
             return;
         }
         self.change(|waiting| {
@@ -104,7 +104,7 @@ impl Purgatory {
     fn change<T>(&self, change: impl FnOnce(&mut Waiting) -> T) -> T {
         let mut waiting = self.waiting.lock();
         let changed = change(&mut waiting);
-        self.occupied.store(waiting.watchers.len(), Ordering::SeqCst);
+        self.watcher_count.store(waiting.watchers.len(), Ordering::SeqCst);
         changed
     }
 }
@@ -118,7 +118,7 @@ pub(crate) struct Watcher {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        if self.purgatory.occupied.load(Ordering::SeqCst) > 0 {
+        if self.purgatory.watcher_count.load(Ordering::SeqCst) > 0 {
             self.purgatory.change(|waiting| waiting.watchers.remove(&self.number));
         }
     }
@@ -130,12 +130,12 @@ mod tests {
 
     use super::*;
 
-    fn rung(notify: &Notify) -> bool {
+    fn is_notified(notify: &Notify) -> bool {
         notify.notified().now_or_never().is_some()
     }
 
     #[test]
-    fn each_is_woken_by_what_it_waits_for() {
+    fn each_watcher_is_woken_by_its_own_condition() {
         let purgatory = Arc::new(Purgatory::default());
         let [end, committed] = [(); 2].map(|()| Arc::new(Notify::new()));
         let _watchers = [
@@ -143,22 +143,22 @@ mod tests {
             purgatory.enter(Awaited::HighWatermark(Offset(5)), &committed),
         ];
         purgatory.reached(OffsetSnapshot { end: Offset(5), ..OffsetSnapshot::default() });
-        assert!(!rung(&end));
+        assert!(!is_notified(&end));
         purgatory.reached(OffsetSnapshot { end: Offset(6), ..OffsetSnapshot::default() });
-        assert!(rung(&end) && !rung(&committed));
+        assert!(is_notified(&end) && !is_notified(&committed));
         purgatory.wake_all();
-        assert!(rung(&committed) && !rung(&end));
+        assert!(is_notified(&committed) && !is_notified(&end));
     }
 
     #[test]
-    fn a_seat_is_given_up_and_a_full_room_wakes_the_longest_waiting() {
+    fn drop_unregisters_a_watcher_and_overflow_wakes_the_oldest() {
         let purgatory = Arc::new(Purgatory::default());
         let bells: Vec<_> = (0..=WATCHERS_MAX).map(|_| Arc::new(Notify::new())).collect();
         let watchers: Vec<_> =
             bells.iter().map(|notify| purgatory.enter(Awaited::End(Offset(0)), notify)).collect();
-        assert!(rung(&bells[0]) && !rung(&bells[1]));
-        assert_eq!(purgatory.occupied.load(Ordering::SeqCst), WATCHERS_MAX);
+        assert!(is_notified(&bells[0]) && !is_notified(&bells[1]));
+        assert_eq!(purgatory.watcher_count.load(Ordering::SeqCst), WATCHERS_MAX);
         drop(watchers);
-        assert_eq!(purgatory.occupied.load(Ordering::SeqCst), 0);
+        assert_eq!(purgatory.watcher_count.load(Ordering::SeqCst), 0);
     }
 }

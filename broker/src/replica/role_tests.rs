@@ -147,7 +147,7 @@ proptest! {
         let mut high_watermark = 0;
         let mut isr = [0, 1, 2].map(BrokerId).to_vec();
         let mut partition_epoch = 1;
-        let mut asked: Option<IsrChange> = None;
+        let mut requested: Option<IsrChange> = None;
         for step in steps {
             let outcome = match step {
                 Step::Append(count) => {
@@ -164,7 +164,7 @@ proptest! {
                     now += Duration::from_secs(seconds);
                     role.transition(Event::Ticked { now, lag_max: LAG_MAX })
                 }
-                Step::Answer(taken) => match asked.take() {
+                Step::Answer(taken) => match requested.take() {
                     Some(change) if taken => {
                         partition_epoch += 1;
                         isr = ids(&change);
@@ -175,15 +175,15 @@ proptest! {
                 },
             };
             if let Some(change) = outcome.propose {
-                prop_assert!(asked.is_none() && change.partition_epoch == partition_epoch);
+                prop_assert!(requested.is_none() && change.partition_epoch == partition_epoch);
                 prop_assert!(ids(&change).contains(&ME));
-                asked = Some(change);
+                requested = Some(change);
             }
             if let Some(Offset(moved)) = outcome.high_watermark {
                 prop_assert!(moved > high_watermark);
                 high_watermark = moved;
             }
-            let electable = isr.iter().copied().chain(asked.iter().flat_map(ids));
+            let electable = isr.iter().copied().chain(requested.iter().flat_map(ids));
             for replica in electable {
                 prop_assert!(held[usize::try_from(replica.0).unwrap()] >= high_watermark);
             }

@@ -88,7 +88,7 @@ impl World {
             lost_power: None,
         };
         if world.random.random_bool(0.2) {
-            world.bootstrap_as_first_release();
+            world.bootstrap_as_release_0_1_0();
         }
         world.activate_controller();
         (1..=BROKERS).for_each(|id| world.start(id));

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_has_passed_is_waited_for_while_there_is_a_rate() {
+    async fn transferred_bytes_cause_a_delay_only_while_a_rate_is_set() {
         let throttles = Throttles::default();
         let now = Instant::now();
         throttles.follower.pass(1 << 30, now);

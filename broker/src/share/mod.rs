@@ -38,7 +38,7 @@ pub(crate) use session::{Member, SessionAction, ShareSessions, Shared};
 use settings::ShareSettings;
 
 /// The slot of a share partition. The task that initializes it holds the lock.
-type Place = Arc<tokio::sync::Mutex<Option<Arc<SharePartition>>>>;
+type Slot = Arc<tokio::sync::Mutex<Option<Arc<SharePartition>>>>;
 
 type Opened = Result<Arc<SharePartition>, ResponseError>;
 
@@ -50,7 +50,7 @@ pub struct Shares {
     replicas: Arc<ReplicaManager>,
     coordinators: Arc<Coordinators>,
     persister: Arc<Persister>,
-    places: Mutex<HashMap<SharePartitionKey, Place>>,
+    slots: Mutex<HashMap<SharePartitionKey, Slot>>,
     /// The share sessions on this broker.
     pub(crate) sessions: ShareSessions,
     tasks: TaskTracker,
@@ -71,7 +71,7 @@ impl Shares {
             replicas,
             persister: Arc::clone(coordinators.persister()),
             coordinators,
-            places: Mutex::default(),
+            slots: Mutex::default(),
             sessions: ShareSessions::new(sessions_max),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
@@ -152,8 +152,8 @@ impl Shares {
         epoch: LeaderEpoch,
     ) -> Option<Arc<SharePartition>> {
         let key = SharePartitionKey { group_id: group_id.clone(), topic_id, partition };
-        let place = self.places.lock().get(&key).cloned()?;
-        let open = place.try_lock().ok()?;
+        let slot = self.slots.lock().get(&key).cloned()?;
+        let open = slot.try_lock().ok()?;
         open.clone().filter(|found| found.is_current(epoch))
     }
 
@@ -163,21 +163,21 @@ impl Shares {
         let (replica, epoch) = self.replica(partition)?;
         let (topic_id, partition) = partition;
         let key = SharePartitionKey { group_id: owned_text(group_id), topic_id, partition };
-        let place = {
-            let mut places = self.places.lock();
-            Arc::clone(places.entry(key.clone()).or_default())
+        let slot = {
+            let mut slots = self.slots.lock();
+            Arc::clone(slots.entry(key.clone()).or_default())
         };
-        let mut open = place.lock().await;
+        let mut open = slot.lock().await;
         if let Some(found) = open.as_ref().filter(|found| found.is_current(epoch)) {
             return Ok(Arc::clone(found));
         }
-        let begun = SharePartition::begin(self, key.clone(), replica, epoch).await;
-        match begun {
-            Ok(begun) => {
-                let begun = Arc::new(begun);
-                *open = Some(Arc::clone(&begun));
+        let loaded = SharePartition::begin(self, key.clone(), replica, epoch).await;
+        match loaded {
+            Ok(loaded) => {
+                let loaded = Arc::new(loaded);
+                *open = Some(Arc::clone(&loaded));
                 let shares = Arc::clone(self);
-                let running = Arc::clone(&begun);
+                let running = Arc::clone(&loaded);
                 self.tasks.spawn(async move {
                     let run = Arc::clone(&running).run(Arc::clone(&shares));
                     let dead_letters = running.write_dead_letters(&shares);
@@ -188,11 +188,11 @@ impl Shares {
                     running.close();
                     shares.forget(&key);
                 });
-                Ok(begun)
+                Ok(loaded)
             }
             Err(error) => {
                 drop(open);
-                drop(place);
+                drop(slot);
                 self.forget(&key);
                 Err(error)
             }
@@ -206,21 +206,21 @@ impl Shares {
         (topic_id, partition): Shared,
     ) -> Option<Arc<SharePartition>> {
         let key = SharePartitionKey { group_id: group_id.clone(), topic_id, partition };
-        let place = self.places.lock().get(&key).cloned()?;
-        let open = place.lock().await;
+        let slot = self.slots.lock().get(&key).cloned()?;
+        let open = slot.lock().await;
         open.clone().filter(|found| !found.is_closed())
     }
 
     /// Removes a slot that is not in use. Slots are cloned only under the lock, so no new user can appear
     /// meanwhile.
     fn forget(&self, key: &SharePartitionKey) {
-        let mut places = self.places.lock();
-        let is_used = places.get_mut(key).is_some_and(|place| match Arc::get_mut(place) {
-            Some(place) => place.get_mut().as_ref().is_some_and(|open| !open.is_closed()),
+        let mut slots = self.slots.lock();
+        let is_used = slots.get_mut(key).is_some_and(|slot| match Arc::get_mut(slot) {
+            Some(slot) => slot.get_mut().as_ref().is_some_and(|open| !open.is_closed()),
             None => true,
         });
         if !is_used {
-            places.remove(key);
+            slots.remove(key);
         }
     }
 }

@@ -15,7 +15,7 @@ use wire::records::share_state::SharePartitionKey;
 
 use super::Shares;
 use super::found::Found;
-use super::settings::Begin;
+use super::settings::OffsetReset;
 use crate::replica::{Awaited, Partition, Purgatory, Watcher};
 
 /// A share partition that is idle for this long is closed. Its state is already persisted.
@@ -29,7 +29,7 @@ pub(crate) struct Wanted {
     /// Whether `records_max` applies even in the middle of a batch.
     pub(crate) is_limit_strict: bool,
     /// The request's `batch_size`: the preferred number of records in each acquired range.
-    pub(crate) portion: i64,
+    pub(crate) batch_size: i64,
 }
 
 impl Wanted {
@@ -37,7 +37,7 @@ impl Wanted {
         AcquireSize {
             records_max: self.records_max,
             is_limit_strict: self.is_limit_strict,
-            portion: self.portion,
+            portion: self.batch_size,
         }
     }
 }
@@ -83,19 +83,20 @@ impl SharePartition {
         replica: Arc<Partition>,
         epoch: LeaderEpoch,
     ) -> Result<Self, ResponseError> {
-        let kept = shares.persister.read(&key, epoch).await?;
+        let persisted = shares.persister.read(&key, epoch).await?;
         let settings = shares.settings(&key.group_id);
-        let start = match kept.start {
+        let start = match persisted.start {
             Some(start) => start,
             None => first_offset(&replica, settings.begin, storage::now_ms()).await?,
         };
-        let deliveries = Deliveries::new(settings.limits, start, kept.start.is_none(), &kept.batches);
+        let deliveries =
+            Deliveries::new(settings.limits, start, persisted.start.is_none(), &persisted.batches);
         tracing::debug!(group = %key.group_id, partition = %replica.name(), %start, "a share group reads");
         Ok(Self {
             key,
             replica,
             epoch,
-            state_epoch: kept.state_epoch,
+            state_epoch: persisted.state_epoch,
             deliveries: Mutex::new(Some(deliveries)),
             reading: tokio::sync::Mutex::default(),
             stepped: Notify::new(),
@@ -122,7 +123,7 @@ impl SharePartition {
     /// it again.
     pub(crate) async fn check(&self, shares: &Shares) -> Result<(), ResponseError> {
         match shares.persister.read(&self.key, self.epoch).await {
-            Ok(kept) if kept.state_epoch == self.state_epoch => {}
+            Ok(persisted) if persisted.state_epoch == self.state_epoch => {}
             // INVALID_REQUEST means that the state was deleted.
             Ok(_) | Err(ResponseError::InvalidRequest | ResponseError::FencedLeaderEpoch) => self.close(),
             Err(error) => return Err(error),
@@ -216,14 +217,14 @@ impl SharePartition {
         member: &StrBytes,
         acknowledgements: &[Acknowledgement],
     ) -> Result<(), ResponseError> {
-        let (reply, answer) = Reply::channel();
+        let (reply, response) = Reply::channel();
         let settings = shares.settings(&self.key.group_id);
         self.with(|deliveries| {
             deliveries.set_dead_letter_queue(settings.has_dead_letter_queue);
             deliveries.acknowledge(member, acknowledgements, reply, shares.now());
         })?;
         self.stepped.notify_one();
-        answer.await.map_err(|_| ResponseError::NotLeaderOrFollower)?
+        response.await.map_err(|_| ResponseError::NotLeaderOrFollower)?
     }
 
     /// Releases the records of a member that has left.
@@ -286,12 +287,12 @@ impl SharePartition {
 }
 
 /// The start offset of a new share partition.
-async fn first_offset(replica: &Partition, begin: Begin, now: Millis) -> Result<Offset, ResponseError> {
+async fn first_offset(replica: &Partition, begin: OffsetReset, now: Millis) -> Result<Offset, ResponseError> {
     let log = replica.log();
     match begin {
-        Begin::Latest => Ok(replica.reached().high_watermark),
-        Begin::Earliest => Ok(log.start_offset()),
-        Begin::Since(age) => {
+        OffsetReset::Latest => Ok(replica.reached().high_watermark),
+        OffsetReset::Earliest => Ok(log.start_offset()),
+        OffsetReset::Since(age) => {
             let age_ms = Millis::try_from(age.as_millis()).unwrap_or(Millis::MAX);
             let found = replica.offset_for_timestamp(now.saturating_sub(age_ms), None).await?;
             Ok(found.map_or(replica.reached().high_watermark, |found| found.offset))

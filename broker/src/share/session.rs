@@ -15,8 +15,8 @@ use wire::ids::TopicId;
 const IDLE_MIN: Duration = Duration::from_secs(120);
 
 /// The session epochs that open and close a session.
-const BEGINS: i32 = 0;
-const ENDS: i32 = -1;
+const INITIAL_EPOCH: i32 = 0;
+const FINAL_EPOCH: i32 = -1;
 
 /// A topic id and a partition index.
 pub(crate) type Shared = (TopicId, i32);
@@ -75,7 +75,7 @@ impl ShareSessions {
         now: Instant,
     ) -> Result<SessionAction, ResponseError> {
         let mut sessions = self.lock();
-        if epoch == BEGINS {
+        if epoch == INITIAL_EPOCH {
             sessions.remove(member);
             if sessions.len() >= self.count_max {
                 let idle = sessions.iter().min_by_key(|(_, session)| session.used);
@@ -93,7 +93,7 @@ impl ShareSessions {
             return Ok(SessionAction::Read(partitions));
         }
         let session = sessions.get_mut(member).ok_or(ResponseError::ShareSessionNotFound)?;
-        if epoch == ENDS {
+        if epoch == FINAL_EPOCH {
             let partitions = sessions.remove(member).map(|session| session.partitions);
             return Ok(SessionAction::End(partitions.unwrap_or_default()));
         }

@@ -13,7 +13,7 @@ const DEAD_LETTER_SHARE_VERSION: i16 = 2;
 
 /// `share.auto.offset.reset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Begin {
+pub(super) enum OffsetReset {
     /// Start at the high watermark.
     Latest,
     /// Start at the log start offset.
@@ -26,7 +26,7 @@ pub(super) enum Begin {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ShareSettings {
     pub(super) limits: DeliveryLimits,
-    pub(super) begin: Begin,
+    pub(super) begin: OffsetReset,
     /// Whether `share.isolation.level` is `read_committed`.
     pub(super) committed_only: bool,
     /// `share.renew.acknowledge.enable`
@@ -51,9 +51,9 @@ impl ShareSettings {
                 lock_ms: lock_ms.into(),
             },
             begin: match text("share.auto.offset.reset") {
-                Some("earliest") => Begin::Earliest,
-                Some(value) => duration_of(value).map_or(Begin::Latest, Begin::Since),
-                None => Begin::Latest,
+                Some("earliest") => OffsetReset::Earliest,
+                Some(value) => duration_of(value).map_or(OffsetReset::Latest, OffsetReset::Since),
+                None => OffsetReset::Latest,
             },
             committed_only: text("share.isolation.level") == Some("read_committed"),
             may_renew: own.get("share.renew.acknowledge.enable", true),

@@ -28,9 +28,9 @@ pub(super) async fn handle(
 ) -> AlterReplicaLogDirsResponse {
     let mut results = Vec::new();
     let mut moving = HashSet::new();
-    for asked in request.dirs {
-        let directory = find_directory(broker, Path::new(asked.path.as_str()));
-        for topic in asked.topics {
+    for requested in request.dirs {
+        let directory = find_directory(broker, Path::new(requested.path.as_str()));
+        for topic in requested.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for index in topic.partitions {
                 let name = TopicPartition::new(topic.name.0.as_str(), index);

@@ -42,7 +42,7 @@ pub(super) async fn handle(
 fn last_offsets(request: DeleteRecordsRequest) -> BTreeMap<TopicName, BTreeMap<i32, DeleteRecordsPartition>> {
     let mut topics: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
-        let partitions = topic.partitions.into_iter().map(|asked| (asked.partition_index, asked));
+        let partitions = topic.partitions.into_iter().map(|requested| (requested.partition_index, requested));
         topics.entry(topic.name).or_default().extend(partitions);
     }
     topics
@@ -54,9 +54,9 @@ async fn delete_from(
     offsets: BTreeMap<i32, DeleteRecordsPartition>,
     deadline: Instant,
 ) -> DeleteRecordsTopicResult {
-    let partitions = offsets.values().map(async |asked| {
-        let result = DeleteRecordsPartitionResult::default().with_partition_index(asked.partition_index);
-        match delete(broker, &name, asked, deadline).await {
+    let partitions = offsets.values().map(async |requested| {
+        let result = DeleteRecordsPartitionResult::default().with_partition_index(requested.partition_index);
+        match delete(broker, &name, requested, deadline).await {
             Ok(start) => result.with_low_watermark(start.0),
             Err(error) => result.with_low_watermark(-1).with_error_code(error.code()),
         }
@@ -68,10 +68,10 @@ async fn delete_from(
 async fn delete(
     broker: &Broker,
     topic: &str,
-    asked: &DeleteRecordsPartition,
+    requested: &DeleteRecordsPartition,
     deadline: Instant,
 ) -> Result<Offset, ResponseError> {
-    let partition = broker.replicas.find(topic, Uuid::nil(), asked.partition_index);
+    let partition = broker.replicas.find(topic, Uuid::nil(), requested.partition_index);
     let partition = partition.map_err(|error| error.response_error())?;
     if super::topics::is_internal(topic) {
         return Err(ResponseError::InvalidTopicException);
@@ -82,7 +82,7 @@ async fn delete(
     }
     let log = partition.log();
     let committed = log.high_watermark();
-    let start = match asked.offset {
+    let start = match requested.offset {
         HIGH_WATERMARK => committed,
         offset if (0..=committed.0).contains(&offset) => Offset(offset),
         // A new leader may not know yet that the offset is committed.

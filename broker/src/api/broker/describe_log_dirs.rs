@@ -16,7 +16,7 @@ use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
 /// The partitions that are asked for; `None` for all.
-type Asked = Option<HashMap<TopicName, HashSet<i32>>>;
+type Requested = Option<HashMap<TopicName, HashSet<i32>>>;
 
 struct Described {
     log: PartitionLog,
@@ -30,7 +30,7 @@ pub(super) async fn handle(
     _context: &RequestContext,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
-    let asked: Asked = request.topics.map(|topics| {
+    let requested: Requested = request.topics.map(|topics| {
         topics.into_iter().map(|topic| (topic.topic, topic.partitions.into_iter().collect())).collect()
     });
     let mut logs: HashMap<DirectoryId, Vec<Described>> = HashMap::new();
@@ -38,7 +38,7 @@ pub(super) async fn handle(
     // shows as either both logs or its result.
     let futures: HashMap<_, _> =
         broker.logs.futures().into_iter().map(|log| (log.topic_partition().clone(), log)).collect();
-    for log in broker.logs.partitions().into_iter().filter(|log| is_asked(&asked, log)) {
+    for log in broker.logs.partitions().into_iter().filter(|log| is_requested(&requested, log)) {
         let directory = log.directory();
         if let Some(future) = futures.get(log.topic_partition()).filter(|it| it.directory() != directory) {
             let lag = (log.end_offset().0 - future.end_offset().0).max(0);
@@ -59,10 +59,10 @@ pub(super) async fn handle(
     DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }
 }
 
-fn is_asked(asked: &Asked, log: &PartitionLog) -> bool {
+fn is_requested(requested: &Requested, log: &PartitionLog) -> bool {
     let partition = log.topic_partition();
-    asked.as_ref().is_none_or(|asked| {
-        asked.get(&partition.topic).is_some_and(|indexes| indexes.contains(&partition.partition))
+    requested.as_ref().is_none_or(|requested| {
+        requested.get(&partition.topic).is_some_and(|indexes| indexes.contains(&partition.partition))
     })
 }
 

@@ -29,7 +29,7 @@ const WITH_LEADERS: i16 = 16;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
-    asked: &RequestContext,
+    context: &RequestContext,
     request: FetchRequest,
 ) -> Answer<FetchResponse> {
     let now = Instant::now();
@@ -39,43 +39,44 @@ pub(super) async fn handle(
         bytes_min: usize::try_from(request.min_bytes).unwrap_or_default(),
         bytes_max: usize::try_from(request.max_bytes.min(broker.config.fetch_max_bytes)).unwrap_or_default(),
         rack: request.rack_id.to_string(),
-        uses_topic_ids: asked.api_version >= BY_TOPIC_ID,
+        uses_topic_ids: context.api_version >= BY_TOPIC_ID,
     };
     if let Reader::Follower(follower) = fetch.reader {
-        return follow(broker, asked, fetch, follower, request);
+        return follow(broker, context, fetch, follower, request);
     }
-    let request_time = asked.request_time();
-    if let Some(account) = asked.account(Quota::Fetch) {
-        asked.charge(Quota::Fetch, 0);
+    let request_time = context.request_time();
+    if let Some(account) = context.account(Quota::Fetch) {
+        context.charge(Quota::Fetch, 0);
         // Throttle a full fetch up front, so that a client cannot escape its quota by reconnecting. An
         // incremental fetch has already waited on its connection.
-        if let (throttle_time_ms @ 1.., ..=0) = (asked.throttle.time_ms(), request.session_epoch) {
+        if let (throttle_time_ms @ 1.., ..=0) = (context.throttle.time_ms(), request.session_epoch) {
             return FetchResponse::default().with_throttle_time_ms(throttle_time_ms).into();
         }
         fetch.bytes_max = fetch.bytes_max.min(account.per_second() as usize);
         fetch.bytes_min = fetch.bytes_min.min(fetch.bytes_max);
     }
-    let mut context = match broker.fetch_sessions.begin(request, fetch.uses_topic_ids, now) {
-        Ok(context) => context,
+    let mut session = match broker.fetch_sessions.begin(request, fetch.uses_topic_ids, now) {
+        Ok(session) => session,
         Err(error) => return FetchResponse::default().with_error_code(error.code()).into(),
     };
     let broker = Arc::clone(broker);
-    let asked = asked.clone();
+    let context = context.clone();
     let frame = async move {
-        let refused = remove_denied(&broker.authorization.access(&asked), fetch.reader, &mut context.wanted);
-        let mut responses = fetch.run(&broker.replicas, &context.wanted).await;
+        let refused =
+            remove_denied(&broker.authorization.access(&context), fetch.reader, &mut session.wanted);
+        let mut responses = fetch.run(&broker.replicas, &session.wanted).await;
         responses.extend(refused);
-        broker.fetch_sessions.responses(&context, &mut responses);
-        let leaders = name_leaders(&broker, asked.api_version, &mut responses);
+        broker.fetch_sessions.responses(&session, &mut responses);
+        let leaders = name_leaders(&broker, context.api_version, &mut responses);
         let (topics, records) = by_topic(responses);
-        asked.charge(Quota::Fetch, records.iter().map(StoredRecords::size_bytes).sum());
+        context.charge(Quota::Fetch, records.iter().map(StoredRecords::size_bytes).sum());
         let response = FetchResponse::default()
-            .with_session_id(context.session_id)
-            .with_throttle_time_ms(asked.throttle.time_ms())
-            .with_node_endpoints(endpoints(&broker, &asked.listener, leaders))
+            .with_session_id(session.session_id)
+            .with_throttle_time_ms(context.throttle.time_ms())
+            .with_node_endpoints(endpoints(&broker, &context.listener, leaders))
             .with_responses(topics);
-        broker.request_errors.record(&asked, &response);
-        Frame::spliced::<FetchRequest>(&asked, &response, records)
+        broker.request_errors.record(&context, &response);
+        Frame::spliced::<FetchRequest>(&context, &response, records)
     };
     // Start the fetch only when it is next to be sent. If it were suspended behind a response that a slow
     // client does not read, it would hold a place in the directory's read queue.
@@ -104,24 +105,24 @@ fn remove_denied(access: &Access, reader: Reader, wanted: &mut Vec<Wanted>) -> R
 
 fn follow(
     broker: &Arc<Broker>,
-    asked: &RequestContext,
+    context: &RequestContext,
     fetch: Fetch,
     follower: Follower,
     request: FetchRequest,
 ) -> Answer<FetchResponse> {
     let broker = Arc::clone(broker);
-    let asked = asked.clone();
+    let context = context.clone();
     let frame = async move {
-        let answered = broker.follower_sessions.answer(&broker.replicas, &fetch, follower, request).await;
-        let (response, mut responses) = match answered {
+        let served = broker.follower_sessions.serve(&broker.replicas, &fetch, follower, request).await;
+        let (response, mut responses) = match served {
             Ok((session_id, responses)) => (FetchResponse::default().with_session_id(session_id), responses),
             Err(error) => (FetchResponse::default().with_error_code(error.code()), Responses::new()),
         };
-        name_leaders(&broker, asked.api_version, &mut responses);
+        name_leaders(&broker, context.api_version, &mut responses);
         let (topics, records) = by_topic(responses);
         let response = response.with_responses(topics);
-        broker.request_errors.record(&asked, &response);
-        Frame::spliced::<FetchRequest>(&asked, &response, records)
+        broker.request_errors.record(&context, &response);
+        Frame::spliced::<FetchRequest>(&context, &response, records)
     };
     Answer::Encoded(Reply::Later(frame.boxed()))
 }
@@ -173,17 +174,17 @@ pub(super) fn reader(request: &FetchRequest) -> Reader {
 fn by_topic(responses: Responses) -> (Vec<FetchableTopicResponse>, Vec<StoredRecords>) {
     let mut topics: Vec<FetchableTopicResponse> = Vec::new();
     let mut all_records = Vec::with_capacity(responses.len());
-    for (key, answer, records) in responses {
+    for (key, partition, records) in responses {
         all_records.push(records);
         match topics.last_mut() {
             Some(topic) if topic.topic_id == key.topic_id && topic.topic.0 == key.topic => {
-                topic.partitions.push(answer);
+                topic.partitions.push(partition);
             }
             _ => topics.push(
                 FetchableTopicResponse::default()
                     .with_topic(TopicName(key.topic))
                     .with_topic_id(key.topic_id)
-                    .with_partitions(vec![answer]),
+                    .with_partitions(vec![partition]),
             ),
         }
     }

@@ -75,13 +75,13 @@ async fn forward<R: Request>(
     let deadline = Instant::now() + WAIT_TIMEOUT;
     let mut backoff = Backoff::default();
     loop {
-        let answer = if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&R::KEY) {
+        let result = if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&R::KEY) {
             controllers.call_apart(envelope.clone(), VOTER_CHANGE_MAX).await
         } else {
             controllers.call(envelope.clone()).await
         };
         // Retry only if the controller has certainly not processed the request.
-        match answer {
+        match result {
             Ok(response) if response.error_code == 0 => {
                 return Ok(decode_response::<R>(response.response_data.unwrap_or_default(), version)?);
             }

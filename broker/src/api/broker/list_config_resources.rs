@@ -36,11 +36,12 @@ pub(super) async fn handle(
         .filter(|resource| matches!(resource, ConfigResource::ClientMetrics(_) | ConfigResource::Group(_)));
     found.extend(configured.map(|resource| (resource.kind(), resource.name())));
     // Version 0 was ListClientMetricsResources.
-    let asked = if context.api_version == 0 { vec![CLIENT_METRICS] } else { request.resource_types };
-    let asked = BTreeSet::from_iter(asked);
-    let listed =
-        found.into_iter().filter(|(kind, _)| asked.is_empty() || asked.contains(kind)).map(|(kind, name)| {
+    let requested = if context.api_version == 0 { vec![CLIENT_METRICS] } else { request.resource_types };
+    let requested = BTreeSet::from_iter(requested);
+    let listed = found.into_iter().filter(|(kind, _)| requested.is_empty() || requested.contains(kind)).map(
+        |(kind, name)| {
             Listed::default().with_resource_type(kind).with_resource_name(StrBytes::from_string(name))
-        });
+        },
+    );
     ListConfigResourcesResponse::default().with_config_resources(listed.collect())
 }

@@ -41,24 +41,24 @@ pub(super) async fn handle(
     let named = request
         .topics
         .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|asked| (&topic.name, asked.partition_index)));
+        .flat_map(|topic| topic.partitions.iter().map(|requested| (&topic.name, requested.partition_index)));
     let repeated = duplicates(named);
     let mut answered = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
-            let key = (&topic.name, asked.partition_index);
-            let found = match asked.timestamp {
+        for requested in &topic.partitions {
+            let key = (&topic.name, requested.partition_index);
+            let found = match requested.timestamp {
                 _ if repeated.contains(&key) && !answered.insert(key) => continue,
                 _ if repeated.contains(&key) => Err(ResponseError::InvalidRequest),
                 timestamp if context.api_version < first_version(timestamp) => {
                     Err(ResponseError::UnsupportedVersion)
                 }
-                _ => find(broker, &request, &topic.name, asked).await,
+                _ => find(broker, &request, &topic.name, requested).await,
             };
             let response = ListOffsetsPartitionResponse {
-                partition_index: asked.partition_index,
+                partition_index: requested.partition_index,
                 ..ListOffsetsPartitionResponse::default()
             };
             partitions.push(match found {
@@ -100,13 +100,13 @@ async fn find(
     broker: &Broker,
     request: &ListOffsetsRequest,
     topic: &TopicName,
-    asked: &ListOffsetsPartition,
+    requested: &ListOffsetsPartition,
 ) -> Result<(i64, Offset, LeaderEpoch), ResponseError> {
     let consumer = request.replica_id == BrokerId::NONE;
     let committed = request.isolation_level == 1;
-    let partition = broker.replicas.find(topic.as_str(), Uuid::nil(), asked.partition_index);
+    let partition = broker.replicas.find(topic.as_str(), Uuid::nil(), requested.partition_index);
     let partition = partition.map_err(|error| error.response_error())?;
-    let checked = partition.check_epoch(asked.current_leader_epoch, request.replica_id != ANY_REPLICA);
+    let checked = partition.check_epoch(requested.current_leader_epoch, request.replica_id != ANY_REPLICA);
     checked.map_err(|error| error.response_error())?;
     let log = partition.log();
     let reached = partition.reached();
@@ -121,7 +121,7 @@ async fn find(
     let at = |offset: Offset| (-1, offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE));
     let nothing = (-1, Offset(-1), LeaderEpoch::NONE);
     let timeout = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
-    let found = match asked.timestamp {
+    let found = match requested.timestamp {
         LATEST if !end_is_known => return Err(ResponseError::OffsetNotAvailable),
         LATEST => return Ok((-1, end, log.latest_epoch().unwrap_or(LeaderEpoch::NONE))),
         EARLIEST => return Ok(at(log.start_offset())),

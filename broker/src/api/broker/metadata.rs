@@ -27,18 +27,18 @@ pub(super) async fn handle(
     request: MetadataRequest,
 ) -> MetadataResponse {
     // Version 0 has no null: there an empty list asks for all topics.
-    let asked = request.topics.filter(|topics| context.api_version > 0 || !topics.is_empty());
+    let requested = request.topics.filter(|topics| context.api_version > 0 || !topics.is_empty());
     let is_malformed = |topic: &MetadataRequestTopic| topic.name.is_none() || !topic.topic_id.is_nil();
-    if let Some(asked) =
-        asked.as_ref().filter(|asked| context.api_version < 12 && asked.iter().any(is_malformed))
+    if let Some(requested) =
+        requested.as_ref().filter(|requested| context.api_version < 12 && requested.iter().any(is_malformed))
     {
-        return refused(asked);
+        return refused(requested);
     }
-    let asked = asked.map(distinct);
+    let requested = requested.map(distinct);
     let access = broker.authorization.access(context);
     let mut missing = Missing::default();
     if request.allow_auto_topic_creation && broker.config.auto_create_topics_enable {
-        missing = auto_create(broker, context, &access, asked.as_deref().unwrap_or_default()).await;
+        missing = auto_create(broker, context, &access, requested.as_deref().unwrap_or_default()).await;
     }
     let image = broker.image();
     let view = View {
@@ -49,9 +49,9 @@ pub(super) async fn handle(
         missing,
         includes_operations: request.include_topic_authorized_operations,
     };
-    let topics = match asked {
+    let topics = match requested {
         None => view.all(),
-        Some(asked) => asked.into_iter().map(|asked| view.asked(asked)).collect(),
+        Some(requested) => requested.into_iter().map(|requested| view.requested(requested)).collect(),
     };
     let brokers: Vec<_> = topics::reachable(&image, &context.listener, broker.node_id)
         .into_iter()
@@ -81,8 +81,8 @@ pub(super) async fn handle(
 }
 
 /// Topic ids came with version 10, but may be used only from version 12.
-fn refused(asked: &[MetadataRequestTopic]) -> MetadataResponse {
-    let topics = asked.iter().map(|topic| {
+fn refused(requested: &[MetadataRequestTopic]) -> MetadataResponse {
+    let topics = requested.iter().map(|topic| {
         MetadataResponseTopic::default()
             .with_error_code(ResponseError::InvalidRequest.code())
             .with_name(Some(topic.name.clone().unwrap_or_default()))
@@ -92,14 +92,14 @@ fn refused(asked: &[MetadataRequestTopic]) -> MetadataResponse {
 }
 
 /// Removes duplicate topics. As in Kafka, a request with any topic id ignores topic names.
-fn distinct(mut asked: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopic> {
-    if asked.iter().any(|topic| !topic.topic_id.is_nil()) {
-        asked.retain(|topic| !topic.topic_id.is_nil());
-        asked.iter_mut().for_each(|topic| topic.name = None);
+fn distinct(mut requested: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopic> {
+    if requested.iter().any(|topic| !topic.topic_id.is_nil()) {
+        requested.retain(|topic| !topic.topic_id.is_nil());
+        requested.iter_mut().for_each(|topic| topic.name = None);
     }
     let mut seen = HashSet::new();
-    asked.retain(|topic| seen.insert((topic.name.clone(), topic.topic_id)));
-    asked
+    requested.retain(|topic| seen.insert((topic.name.clone(), topic.topic_id)));
+    requested
 }
 
 /// The topics that did not exist when a request that allows their creation arrived.
@@ -116,9 +116,9 @@ async fn auto_create(
     broker: &Broker,
     context: &RequestContext,
     access: &Access,
-    asked: &[MetadataRequestTopic],
+    requested: &[MetadataRequestTopic],
 ) -> Missing {
-    let (creatable, uncreatable): (Vec<_>, Vec<_>) = missing(&broker.image(), asked)
+    let (creatable, uncreatable): (Vec<_>, Vec<_>) = missing(&broker.image(), requested)
         .into_iter()
         .filter(|name| access.allows_quietly(Describe, Resource::topic(name)))
         .partition(|name| access.may_create(name));
@@ -126,8 +126,9 @@ async fn auto_create(
     Missing { created: HashSet::from_iter(creatable), uncreatable: HashSet::from_iter(uncreatable) }
 }
 
-fn missing(image: &MetadataImage, asked: &[MetadataRequestTopic]) -> Vec<String> {
-    let names = asked.iter().filter(|topic| topic.topic_id.is_nil()).filter_map(|topic| topic.name.as_ref());
+fn missing(image: &MetadataImage, requested: &[MetadataRequestTopic]) -> Vec<String> {
+    let names =
+        requested.iter().filter(|topic| topic.topic_id.is_nil()).filter_map(|topic| topic.name.as_ref());
     names.filter(|name| image.topic(name).is_none()).map(|name| name.to_string()).collect()
 }
 
@@ -156,34 +157,35 @@ impl View<'_> {
         topic.map_or(OPERATIONS_OMITTED, |name| self.access.operations(Resource::topic(name)))
     }
 
-    fn asked(&self, asked: MetadataRequestTopic) -> MetadataResponseTopic {
-        let found = match &asked.name {
-            Some(name) if asked.topic_id.is_nil() => self.image.topic(name),
-            _ => self.image.topic_by_id(TopicId(asked.topic_id)),
+    fn requested(&self, requested: MetadataRequestTopic) -> MetadataResponseTopic {
+        let found = match &requested.name {
+            Some(name) if requested.topic_id.is_nil() => self.image.topic(name),
+            _ => self.image.topic_by_id(TopicId(requested.topic_id)),
         };
-        let name = found.map(|topic| topic.name.as_str()).or(asked.name.as_ref().map(|name| name.as_str()));
+        let name =
+            found.map(|topic| topic.name.as_str()).or(requested.name.as_ref().map(|name| name.as_str()));
         let is_uncreatable = name.is_some_and(|name| self.missing.uncreatable.contains(name));
         if is_uncreatable || name.is_some_and(|name| !self.access.allows(Describe, Resource::topic(name))) {
             return MetadataResponseTopic::default()
                 .with_error_code(ResponseError::TopicAuthorizationFailed.code())
                 .with_is_internal(is_uncreatable && name.is_some_and(topics::is_internal))
-                .with_name(asked.name)
-                .with_topic_id(asked.topic_id);
+                .with_name(requested.name)
+                .with_topic_id(requested.topic_id);
         }
         if let Some(topic) = found.filter(|topic| !self.missing.created.contains(topic.name.as_str())) {
             return self.topic(topic);
         }
-        let error = match &asked.name {
-            _ if !asked.topic_id.is_nil() => ResponseError::UnknownTopicId,
+        let error = match &requested.name {
+            _ if !requested.topic_id.is_nil() => ResponseError::UnknownTopicId,
             Some(name) if !topics::is_valid_name(name) => ResponseError::InvalidTopicException,
             _ => ResponseError::UnknownTopicOrPartition,
         };
         MetadataResponseTopic::default()
             .with_error_code(error.code())
-            .with_is_internal(asked.name.as_ref().is_some_and(|name| topics::is_internal(name)))
+            .with_is_internal(requested.name.as_ref().is_some_and(|name| topics::is_internal(name)))
             .with_topic_authorized_operations(self.operations(name))
-            .with_name(asked.name)
-            .with_topic_id(asked.topic_id)
+            .with_name(requested.name)
+            .with_topic_id(requested.topic_id)
     }
 
     fn topic(&self, topic: &TopicImage) -> MetadataResponseTopic {

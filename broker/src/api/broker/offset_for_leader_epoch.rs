@@ -20,14 +20,14 @@ pub(super) async fn handle(
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
     let topics = request.topics.into_iter().map(|topic| {
-        let answer = |asked: &OffsetForLeaderPartition| {
-            let response = EpochEndOffset::default().with_partition(asked.partition);
-            match end(broker, &topic.topic.0, asked) {
+        let respond = |requested: &OffsetForLeaderPartition| {
+            let response = EpochEndOffset::default().with_partition(requested.partition);
+            match end(broker, &topic.topic.0, requested) {
                 Ok((epoch, end)) => response.with_leader_epoch(epoch.0).with_end_offset(end.0),
                 Err(error) => response.with_error_code(error.response_error().code()),
             }
         };
-        let partitions = topic.partitions.iter().map(answer).collect();
+        let partitions = topic.partitions.iter().map(respond).collect();
         OffsetForLeaderTopicResult::default().with_topic(topic.topic).with_partitions(partitions)
     });
     OffsetForLeaderEpochResponse::default().with_topics(topics.collect())
@@ -36,11 +36,11 @@ pub(super) async fn handle(
 fn end(
     broker: &Broker,
     topic: &str,
-    asked: &OffsetForLeaderPartition,
+    requested: &OffsetForLeaderPartition,
 ) -> Result<(LeaderEpoch, Offset), ReplicaError> {
-    let partition = broker.replicas.find(topic, Uuid::nil(), asked.partition)?;
-    partition.check_epoch(LeaderEpoch(asked.current_leader_epoch), true)?;
-    let epoch = Some(LeaderEpoch(asked.leader_epoch)).filter(|epoch| *epoch != LeaderEpoch::NONE);
+    let partition = broker.replicas.find(topic, Uuid::nil(), requested.partition)?;
+    partition.check_epoch(LeaderEpoch(requested.current_leader_epoch), true)?;
+    let epoch = Some(LeaderEpoch(requested.leader_epoch)).filter(|epoch| *epoch != LeaderEpoch::NONE);
     let found = epoch.and_then(|epoch| partition.log().end_offset_for_epoch(epoch));
     Ok(found.unwrap_or((LeaderEpoch::NONE, Offset(-1))))
 }

@@ -104,7 +104,7 @@ impl ControllerClaims {
 
 /// Probes all addresses concurrently. The most trusted one that does not refuse the connection decides.
 async fn find_holder(peers: &Peers, claimant: &Process, stored: Option<&Voter>) -> Holder {
-    let ask = async |address: String| {
+    let probe = async |address: String| {
         let verdict = async { claim(&peers.connect(&address).await?, None).await };
         match timeout(WITNESS_TIMEOUT, verdict).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(Some(verdict)) if verdict.receiver.is_namesake_of(claimant) => {
@@ -115,7 +115,7 @@ async fn find_holder(peers: &Peers, claimant: &Process, stored: Option<&Voter>) 
             Ok(Some(_)) | Err(_) => Holder::Nobody,
         }
     };
-    let mut holders: FuturesOrdered<_> = peers.witnesses(claimant, stored).into_iter().map(ask).collect();
+    let mut holders: FuturesOrdered<_> = peers.witnesses(claimant, stored).into_iter().map(probe).collect();
     while let Some(holder) = holders.next().await {
         if !matches!(holder, Holder::Nobody) {
             return holder;

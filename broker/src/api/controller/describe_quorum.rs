@@ -67,8 +67,10 @@ pub(super) async fn handle(
 fn unknown_partitions(request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     let unknown = PartitionData::default().with_error_code(ResponseError::UnknownTopicOrPartition.code());
     let topics = request.topics.into_iter().map(|topic| {
-        let partitions =
-            topic.partitions.iter().map(|asked| unknown.clone().with_partition_index(asked.partition_index));
+        let partitions = topic
+            .partitions
+            .iter()
+            .map(|requested| unknown.clone().with_partition_index(requested.partition_index));
         TopicData::default().with_partitions(partitions.collect()).with_topic_name(topic.topic_name)
     });
     DescribeQuorumResponse::default().with_topics(topics.collect())
@@ -135,7 +137,7 @@ impl ControllerNode {
     }
 
     /// The time of a broker's last metadata fetch from this controller.
-    pub(super) fn heard_of(&self, broker: BrokerId) -> Option<Instant> {
+    pub(super) fn last_fetch_of(&self, broker: BrokerId) -> Option<Instant> {
         let observers = self.observers.lock();
         observers.get(&broker).map(|observer| observer.fetched_at)
     }

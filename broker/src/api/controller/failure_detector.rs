@@ -26,17 +26,17 @@ pub(super) async fn watch(node: Arc<ControllerNode>) {
         let since = Instant::now();
         while leadership.borrow_and_update().active {
             sleep(INTERVAL).await;
-            look(&node, since).await;
+            check_brokers(&node, since).await;
         }
     }
 }
 
 /// `since` is when this controller became the leader. Brokers did not fetch from it before then.
-async fn look(node: &ControllerNode, since: Instant) {
+async fn check_brokers(node: &ControllerNode, since: Instant) {
     let image = Arc::clone(&node.member.log().committed().borrow().image);
     let is_silent = |broker: &&BrokerImage| {
-        let heard = node.heard_of(broker.id).map_or(since, |heard| heard.max(since));
-        (!broker.fenced || broker.is_full()) && heard.elapsed() > FETCH_GAP_MAX
+        let fetched_at = node.last_fetch_of(broker.id).map_or(since, |fetched_at| fetched_at.max(since));
+        (!broker.fenced || broker.is_full()) && fetched_at.elapsed() > FETCH_GAP_MAX
     };
     join_all(image.brokers().filter(is_silent).map(|broker| async {
         if is_dead(broker).await {

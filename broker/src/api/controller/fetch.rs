@@ -48,7 +48,7 @@ async fn fetch(node: &ControllerNode, request: FetchRequest) -> FetchResponse {
     let replica = BrokerId(request.replica_id.0.max(request.replica_state.replica_id.0));
     node.observe(replica, partition);
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or_default()).min(WAIT_MAX);
-    node.wait_for_news(partition, wait).await;
+    node.wait_for_change(partition, wait).await;
     let leadership = node.member.leadership().borrow().clone();
     let data = node.read(partition, &leadership, usize::try_from(request.max_bytes).unwrap_or(usize::MAX));
     let topic = FetchableTopicResponse::default()
@@ -78,20 +78,20 @@ fn endpoints(node: &ControllerNode, leadership: &Leadership) -> Vec<NodeEndpoint
 
 impl ControllerNode {
     /// Waits for new records after the fetch offset, or for a change of leadership.
-    async fn wait_for_news(&self, partition: &FetchPartition, wait: Duration) {
+    async fn wait_for_change(&self, partition: &FetchPartition, wait: Duration) {
         let mut committed = self.member.log().committed();
         let mut leadership = self.member.leadership();
         let known = (Offset(partition.fetch_offset), Offset(partition.high_watermark));
         let epoch = LeaderEpoch(partition.current_leader_epoch);
         // An error means that the controller is stopping, which also ends the wait.
-        let dirty_partitions = async {
+        let changed = async {
             tokio::select! {
                 _ = committed.wait_for(|log| log.end != known.0 || log.end > known.1) => {}
                 _ = leadership.wait_for(|now| !now.active || (epoch.0 >= 0 && now.epoch != epoch)) => {}
             }
         };
         // A timeout is the normal outcome on an idle log.
-        let _ = tokio::time::timeout(wait, dirty_partitions).await;
+        let _ = tokio::time::timeout(wait, changed).await;
     }
 
     fn read(&self, partition: &FetchPartition, leadership: &Leadership, bytes_max: usize) -> PartitionData {

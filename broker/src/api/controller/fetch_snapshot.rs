@@ -43,8 +43,8 @@ fn part(node: &ControllerNode, wanted: &Wanted, bytes_max: usize) -> PartitionSn
     let leader = leadership.leader.map_or(BrokerId::NONE, |(id, _)| id);
     let leader =
         LeaderIdAndEpoch::default().with_leader_id(leader.0.into()).with_leader_epoch(leadership.epoch.0);
-    let answer = PartitionSnapshot::default().with_index(wanted.partition).with_current_leader(leader);
-    let refused = |error: ResponseError| answer.clone().with_error_code(error.code());
+    let response = PartitionSnapshot::default().with_index(wanted.partition).with_current_leader(leader);
+    let refused = |error: ResponseError| response.clone().with_error_code(error.code());
     let snapshot = node.member.log().snapshot();
     let end = snapshot.id.end.0;
     let epoch = snapshot.id.epoch.0;
@@ -59,7 +59,7 @@ fn part(node: &ControllerNode, wanted: &Wanted, bytes_max: usize) -> PartitionSn
         return refused(ResponseError::PositionOutOfRange);
     };
     let bytes = snapshot.bytes.slice_ref(rest.get(..bytes_max).unwrap_or(rest));
-    answer
+    response
         .with_snapshot_id(SnapshotId::default().with_end_offset(end).with_epoch(epoch))
         .with_size(i64::try_from(snapshot.bytes.len()).unwrap_or(i64::MAX))
         .with_position(wanted.position)

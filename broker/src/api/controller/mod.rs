@@ -168,7 +168,7 @@ pub struct ControllerSettings {
 
 /// The components that a node provides to its controller. A standalone controller uses the default.
 #[derive(Default)]
-pub(crate) struct Surroundings {
+pub(crate) struct NodeServices {
     pub(crate) security: Option<Arc<NodeSecurity>>,
     pub(crate) release_ballast: Option<ReleaseBallast>,
     pub(crate) addresses: AddressBook,
@@ -194,16 +194,16 @@ impl ControllerNode {
     /// # Errors
     /// When its log cannot be used.
     pub async fn start(config: &BrokerConfig, settings: ControllerSettings) -> Result<Arc<Self>, StartError> {
-        Self::start_with(config, settings, StartOptions::default(), Surroundings::default()).await
+        Self::start_with(config, settings, StartOptions::default(), NodeServices::default()).await
     }
 
     pub(crate) async fn start_with(
         config: &BrokerConfig,
         settings: ControllerSettings,
         mut options: StartOptions,
-        surroundings: Surroundings,
+        services: NodeServices,
     ) -> Result<Arc<Self>, StartError> {
-        let Surroundings { security, release_ballast, addresses, static_voter } = surroundings;
+        let NodeServices { security, release_ballast, addresses, static_voter } = services;
         let connector = security.as_ref().map(|security| security.to_controllers()).unwrap_or_default();
         let checkpoint = Checkpoint::beside(&settings.folder);
         options.applied_index = checkpoint.read();
@@ -294,8 +294,8 @@ impl ControllerNode {
             if settings.own.is_none() {
                 own.directory = uuid::Uuid::nil();
             }
-            let tell = own_address::tell(Arc::clone(&node), NodeId(config.node_id), own);
-            tokio::spawn(stop.clone().run_until_cancelled_owned(tell));
+            let announce = own_address::announce(Arc::clone(&node), NodeId(config.node_id), own);
+            tokio::spawn(stop.clone().run_until_cancelled_owned(announce));
         }
         tokio::spawn(stop.clone().run_until_cancelled_owned(identify::repeat_claims(Arc::clone(&node))));
         tokio::spawn(stop.clone().run_until_cancelled_owned(tokens::sweep(Arc::clone(&node))));

@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Updates this voter's stored address to `own`.
-pub(super) async fn tell(node: Arc<ControllerNode>, id: BrokerId, own: Voter) {
+pub(super) async fn announce(node: Arc<ControllerNode>, id: BrokerId, own: Voter) {
     loop {
         let voters = node.member.voters();
         let (this, others): (Vec<_>, Vec<_>) = voters.into_iter().partition(|state| state.id == id);

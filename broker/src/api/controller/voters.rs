@@ -26,8 +26,8 @@ const ROLL_CALL_MAX: Duration = Duration::from_secs(3);
 /// The reason why a voter change was rejected.
 #[derive(Debug, thiserror::Error)]
 enum ChangeError {
-    #[error("the request is for cluster {asked}, this is cluster {own}")]
-    OtherCluster { asked: String, own: String },
+    #[error("the request is for cluster {requested}, this is cluster {own}")]
+    OtherCluster { requested: String, own: String },
     #[error("a controller needs a non-negative id and a listener")]
     Incomplete,
     #[error(transparent)]
@@ -51,9 +51,9 @@ fn outcome(changed: Result<(), ChangeError>) -> (i16, Option<StrBytes>) {
 
 /// Checks the request's cluster id, and returns the voter's id.
 fn subject(node: &ControllerNode, cluster_id: Option<&str>, id: i32) -> Result<BrokerId, ChangeError> {
-    match cluster_id.filter(|asked| !asked.is_empty() && *asked != node.cluster_id) {
-        Some(asked) => {
-            Err(ChangeError::OtherCluster { asked: asked.to_owned(), own: node.cluster_id.clone() })
+    match cluster_id.filter(|requested| !requested.is_empty() && *requested != node.cluster_id) {
+        Some(requested) => {
+            Err(ChangeError::OtherCluster { requested: requested.to_owned(), own: node.cluster_id.clone() })
         }
         None if id < 0 => Err(ChangeError::Incomplete),
         None => Ok(BrokerId(id)),

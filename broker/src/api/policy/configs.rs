@@ -28,11 +28,16 @@ pub(in crate::api) fn describe(
 ) -> Screening<DescribeConfigsResponse> {
     let refused = extract(
         &mut request.resources,
-        |asked| access.check(Operation::DescribeConfigs, resource(asked.resource_type, &asked.resource_name)),
-        |asked, error| {
+        |requested| {
+            access.check(
+                Operation::DescribeConfigs,
+                resource(requested.resource_type, &requested.resource_name),
+            )
+        },
+        |requested, error| {
             DescribeConfigsResult::default()
-                .with_resource_type(asked.resource_type)
-                .with_resource_name(asked.resource_name.clone())
+                .with_resource_type(requested.resource_type)
+                .with_resource_name(requested.resource_name.clone())
                 .with_error_code(error.code())
                 .with_error_message(message(error))
         },
@@ -49,11 +54,11 @@ macro_rules! alter {
         ) -> Screening<$response> {
             let refused = extract(
                 &mut request.resources,
-                |asked| check(asked.resource_type, &asked.resource_name),
-                |asked, error| {
+                |requested| check(requested.resource_type, &requested.resource_name),
+                |requested, error| {
                     <$result>::default()
-                        .with_resource_type(asked.resource_type)
-                        .with_resource_name(asked.resource_name.clone())
+                        .with_resource_type(requested.resource_type)
+                        .with_resource_name(requested.resource_name.clone())
                         .with_error_code(error.code())
                         .with_error_message(message(error))
                 },

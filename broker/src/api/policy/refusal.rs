@@ -78,7 +78,8 @@ pub(in crate::api) fn refused_partition(index: i32, error: ResponseError) -> Par
 /// The response with the same error for every partition of a fetch.
 pub(in crate::api) fn refused_fetch(request: &FetchRequest, error: ResponseError) -> FetchResponse {
     let topics = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|asked| refused_partition(asked.partition, error));
+        let partitions =
+            topic.partitions.iter().map(|requested| refused_partition(requested.partition, error));
         FetchableTopicResponse::default()
             .with_topic(topic.topic.clone())
             .with_topic_id(topic.topic_id)

@@ -136,7 +136,7 @@ mod tests {
     const PRODUCER: Producer = Producer { id: ProducerId(7), epoch: ProducerEpoch(1) };
 
     #[tokio::test]
-    async fn the_end_of_a_transaction_waits_for_who_may_write() {
+    async fn a_marker_waits_for_the_guards_of_its_transaction() {
         let admitted = Admitted::default();
         let partition = TopicPartition::new("t", 0);
         let state = admitted.entry(&partition, PRODUCER, None);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_was_admitted_while_the_transaction_ended_cannot_write() {
+    async fn a_transaction_that_ended_during_verification_cannot_write() {
         let admitted = Admitted::default();
         let partition = TopicPartition::new("t", 0);
         let asking = admitted.entry(&partition, PRODUCER, None);

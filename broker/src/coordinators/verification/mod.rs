@@ -67,7 +67,7 @@ impl Coordinators {
             }
         }
         let mut refused = BTreeMap::new();
-        for (partition, outcome) in self.ask_until_settled(verification, &unknown).await {
+        for (partition, outcome) in self.verify_with_retries(verification, &unknown).await {
             match (outcome, entries.get(&partition)) {
                 (Ok(()), Some(state)) => note_admitted(state).await,
                 (Ok(()), None) => {}
@@ -102,14 +102,14 @@ impl Coordinators {
     }
 
     /// Asks the coordinator, and retries briefly while the producer's previous transaction is ending.
-    async fn ask_until_settled(
+    async fn verify_with_retries(
         &self,
         verification: &VerificationRequest,
         partitions: &[TopicPartition],
     ) -> BTreeMap<TopicPartition, Result<(), ResponseError>> {
         let until = Instant::now() + WAIT_TIMEOUT;
         while !partitions.is_empty() {
-            let outcomes = self.ask_for_admission(verification, partitions).await;
+            let outcomes = self.verify_once(verification, partitions).await;
             let is_ending =
                 outcomes.values().any(|outcome| *outcome == Err(ResponseError::ConcurrentTransactions));
             if !is_ending || Instant::now() >= until {
@@ -125,7 +125,7 @@ impl Coordinators {
         self.admitted.end(partition, producer).await;
     }
 
-    async fn ask_for_admission(
+    async fn verify_once(
         &self,
         verification: &VerificationRequest,
         partitions: &[TopicPartition],

@@ -48,9 +48,9 @@ struct Session {
 #[derive(Debug, Default)]
 struct State {
     next_epoch: i32,
-    places: HashMap<Key, u64>,
+    slots: HashMap<Key, u64>,
     wanted: HashMap<u64, Wanted>,
-    next_place: u64,
+    next_slot: u64,
     /// The slots to read, least recently served first.
     pending: VecDeque<u64>,
     /// Whether the controller would let the follower join an ISR, as of its current request.
@@ -73,10 +73,10 @@ enum Progress {
 #[derive(Debug)]
 struct Wanted {
     key: Key,
-    asked: FetchPartition,
+    requested: FetchPartition,
     replica: Option<Watched>,
     /// The high watermark and log start offset last sent to the follower.
-    told: Option<(i64, i64)>,
+    last_sent: Option<(i64, i64)>,
     is_pending: bool,
     was_served: bool,
 }
@@ -96,7 +96,7 @@ impl Drop for Watched {
 
 impl FollowerSessions {
     /// Serves a follower's fetch. Returns the session id and the responses of the partitions that changed.
-    pub(crate) async fn answer(
+    pub(crate) async fn serve(
         &self,
         replicas: &ReplicaManager,
         fetch: &Fetch,
@@ -106,16 +106,16 @@ impl FollowerSessions {
         let session = self.session(follower.id, request.session_id, request.session_epoch)?;
         let mut state = session.state.lock().await;
         state.begin(request)?;
-        state.note(replicas, follower, &session.dirty_partitions);
-        let mut over = state.wanted.is_empty();
+        state.record_progress(replicas, follower, &session.dirty_partitions);
+        let mut is_done = state.wanted.is_empty();
         loop {
             state.collect_dirty(&session.dirty_partitions);
-            let responses = state.look(replicas, fetch, follower).await;
-            if over || fetch.is_enough(&responses) {
-                state.tell(&responses, &replicas.throttles().leader);
+            let responses = state.read_pending(replicas, fetch, follower).await;
+            if is_done || fetch.is_enough(&responses) {
+                state.record_sent(&responses, &replicas.throttles().leader);
                 return Ok((session.id, responses));
             }
-            over = timeout_at(fetch.deadline, session.dirty_partitions.notified()).await.is_err();
+            is_done = timeout_at(fetch.deadline, session.dirty_partitions.notified()).await.is_err();
         }
     }
 
@@ -130,7 +130,7 @@ impl FollowerSessions {
             FINAL_EPOCH | INITIAL_EPOCH => {
                 // A restarted follower does not close its previous session, so evict its idle ones.
                 sessions.retain(|_, session| {
-                    session.id != id && (session.follower != follower || !session.is_forgotten())
+                    session.id != id && (session.follower != follower || !session.is_idle())
                 });
                 if epoch == FINAL_EPOCH {
                     return Ok(begin(0));
@@ -150,7 +150,7 @@ impl FollowerSessions {
 }
 
 impl Session {
-    fn is_forgotten(&self) -> bool {
+    fn is_idle(&self) -> bool {
         self.used.lock().elapsed() > IDLE_MAX
     }
 }
@@ -163,47 +163,48 @@ impl State {
         }
         self.next_epoch = next_epoch(request.session_epoch);
         for key in forgotten(&mut request) {
-            if let Some(place) = self.places.remove(&key) {
-                self.wanted.remove(&place);
+            if let Some(slot) = self.slots.remove(&key) {
+                self.wanted.remove(&slot);
             }
         }
-        for (key, asked) in named(request) {
-            let place = match self.places.get(&key) {
-                Some(place) => *place,
+        for (key, requested) in named(request) {
+            let slot = match self.slots.get(&key) {
+                Some(slot) => *slot,
                 None => self.add(key.detached()),
             };
-            if let Some(wanted) = self.wanted.get_mut(&place) {
-                wanted.asked = asked;
+            if let Some(wanted) = self.wanted.get_mut(&slot) {
+                wanted.requested = requested;
             }
-            self.pend(place);
+            self.mark_pending(slot);
         }
         Ok(())
     }
 
     fn add(&mut self, key: Key) -> u64 {
-        let place = self.next_place;
-        self.next_place += 1;
-        self.places.insert(key.clone(), place);
-        let asked = FetchPartition::default();
-        let wanted = Wanted { key, asked, replica: None, told: None, is_pending: false, was_served: false };
-        self.wanted.insert(place, wanted);
-        place
+        let slot = self.next_slot;
+        self.next_slot += 1;
+        self.slots.insert(key.clone(), slot);
+        let requested = FetchPartition::default();
+        let wanted =
+            Wanted { key, requested, replica: None, last_sent: None, is_pending: false, was_served: false };
+        self.wanted.insert(slot, wanted);
+        slot
     }
 
-    fn pend(&mut self, place: u64) {
-        if let Some(wanted) = self.wanted.get_mut(&place)
+    fn mark_pending(&mut self, slot: u64) {
+        if let Some(wanted) = self.wanted.get_mut(&slot)
             && !std::mem::replace(&mut wanted.is_pending, true)
         {
-            self.pending.push_back(place);
+            self.pending.push_back(slot);
         }
     }
 
     fn collect_dirty(&mut self, dirty_partitions: &DirtyPartitions) {
-        dirty_partitions.take().into_iter().for_each(|place| self.pend(place));
+        dirty_partitions.take().into_iter().for_each(|slot| self.mark_pending(slot));
     }
 
     /// Records the follower's progress: it has every record below its fetch offset.
-    fn note(
+    fn record_progress(
         &mut self,
         replicas: &ReplicaManager,
         follower: Follower,
@@ -212,42 +213,49 @@ impl State {
         let eligible = replicas.may_join(follower.id, follower.epoch);
         self.is_eligible = eligible;
         if eligible {
-            std::mem::take(&mut self.awaiting_eligibility).into_iter().for_each(|place| self.pend(place));
+            std::mem::take(&mut self.awaiting_eligibility)
+                .into_iter()
+                .for_each(|slot| self.mark_pending(slot));
         }
         // A fetch with another broker epoch, as from a restored copy of the broker, says nothing about the
         // registered follower's log.
         let is_registered = replicas.is_registered(follower.id, follower.epoch);
-        for place in &self.pending {
-            if let Some(wanted) = self.wanted.get_mut(place) {
-                wanted.find(replicas, dirty_partitions, *place);
+        for slot in &self.pending {
+            if let Some(wanted) = self.wanted.get_mut(slot) {
+                wanted.find(replicas, dirty_partitions, *slot);
                 if is_registered {
-                    wanted.note(follower, eligible);
+                    wanted.record_progress(follower, eligible);
                 } else {
-                    self.awaiting_eligibility.insert(*place);
+                    self.awaiting_eligibility.insert(*slot);
                 }
             }
         }
     }
 
     /// Reads the pending partitions, and removes those that need no further read from the queue.
-    async fn look(&mut self, replicas: &ReplicaManager, fetch: &Fetch, follower: Follower) -> Responses {
+    async fn read_pending(
+        &mut self,
+        replicas: &ReplicaManager,
+        fetch: &Fetch,
+        follower: Follower,
+    ) -> Responses {
         let mut responses = Responses::new();
         let mut total = 0;
-        for place in &self.pending {
-            let Some(wanted) = self.wanted.get_mut(place) else { continue };
+        for slot in &self.pending {
+            let Some(wanted) = self.wanted.get_mut(slot) else { continue };
             if wanted.is_throttled(replicas, follower) {
                 continue;
             }
-            let (answer, records) = wanted.look(replicas, fetch, total).await.unwrap_or_else(refused);
+            let (response, records) = wanted.read(replicas, fetch, total).await.unwrap_or_else(refused);
             total += records.size_bytes();
-            let told = Some((answer.high_watermark, answer.log_start_offset));
-            let failed = answer.error_code != 0 || answer.diverging_epoch.end_offset >= 0;
-            let has_changed = failed || records.size_bytes() > 0 || wanted.told != told;
+            let last_sent = Some((response.high_watermark, response.log_start_offset));
+            let failed = response.error_code != 0 || response.diverging_epoch.end_offset >= 0;
+            let has_changed = failed || records.size_bytes() > 0 || wanted.last_sent != last_sent;
             wanted.is_pending = has_changed
                 || match wanted.progress(follower) {
                     Progress::InIsr => false,
                     Progress::OutOfIsr if !self.is_eligible => {
-                        self.awaiting_eligibility.insert(*place);
+                        self.awaiting_eligibility.insert(*slot);
                         false
                     }
                     Progress::OutOfIsr | Progress::Behind => true,
@@ -255,23 +263,23 @@ impl State {
             if has_changed {
                 responses.push((
                     wanted.key.clone(),
-                    answer.with_partition_index(wanted.asked.partition),
+                    response.with_partition_index(wanted.requested.partition),
                     records,
                 ));
             }
         }
         let wanted = &self.wanted;
-        self.pending.retain(|place| wanted.get(place).is_some_and(|wanted| wanted.is_pending));
+        self.pending.retain(|slot| wanted.get(slot).is_some_and(|wanted| wanted.is_pending));
         responses
     }
 
     /// Records the offsets sent to the follower. Partitions that returned records move to the back of the
     /// queue, so that none is starved.
-    fn tell(&mut self, responses: &Responses, throttle: &Throttle) {
-        for (key, answer, records) in responses {
-            let wanted = self.places.get(key).and_then(|place| self.wanted.get_mut(place));
+    fn record_sent(&mut self, responses: &Responses, throttle: &Throttle) {
+        for (key, response, records) in responses {
+            let wanted = self.slots.get(key).and_then(|slot| self.wanted.get_mut(slot));
             if let Some(wanted) = wanted {
-                wanted.told = Some((answer.high_watermark, answer.log_start_offset));
+                wanted.last_sent = Some((response.high_watermark, response.log_start_offset));
                 wanted.was_served = records.size_bytes() > 0;
                 if wanted.replica.as_ref().is_some_and(|watched| watched.partition.throttled().as_leader()) {
                     throttle.pass(records.size_bytes(), Instant::now());
@@ -280,34 +288,34 @@ impl State {
         }
         let wanted = &mut self.wanted;
         let was_served =
-            |place: &u64| wanted.get_mut(place).is_some_and(|wanted| std::mem::take(&mut wanted.was_served));
+            |slot: &u64| wanted.get_mut(slot).is_some_and(|wanted| std::mem::take(&mut wanted.was_served));
         self.pending.make_contiguous().sort_by_cached_key(was_served);
     }
 }
 
 impl Wanted {
-    fn find(&mut self, replicas: &ReplicaManager, dirty_partitions: &Arc<DirtyPartitions>, place: u64) {
+    fn find(&mut self, replicas: &ReplicaManager, dirty_partitions: &Arc<DirtyPartitions>, slot: u64) {
         if self.replica.is_none() {
-            let found = replicas.find(&self.key.topic, self.key.topic_id, self.asked.partition);
+            let found = replicas.find(&self.key.topic, self.key.topic_id, self.requested.partition);
             self.replica = found.ok().map(|partition| {
-                let subscription = dirty_partitions.subscription(place);
+                let subscription = dirty_partitions.subscription(slot);
                 partition.subscribers().add(Arc::clone(&subscription));
                 Watched { partition, subscription }
             });
         }
     }
 
-    fn note(&self, follower: Follower, eligible: bool) {
-        let asked = &self.asked;
-        let from = Offset(self.asked.fetch_offset);
+    fn record_progress(&self, follower: Follower, eligible: bool) {
+        let requested = &self.requested;
+        let from = Offset(self.requested.fetch_offset);
         if let Some(Watched { partition, .. }) = &self.replica
-            && partition.check_epoch(known_epoch(asked), true).is_ok()
+            && partition.check_epoch(known_epoch(requested), true).is_ok()
             && from <= partition.log().end_offset()
-            && diverging(partition, asked).is_ok_and(|diverging| diverging.is_none())
+            && diverging(partition, requested).is_ok_and(|diverging| diverging.is_none())
         {
             // The follower may be elected as soon as it joins the ISR, and must not serve deleted records
             // then.
-            let start = Offset(asked.log_start_offset);
+            let start = Offset(requested.log_start_offset);
             let has_start = start < Offset(0) || start >= partition.log().start_offset();
             partition.fetched(follower.id, follower.epoch, (start, from), eligible && has_start);
         }
@@ -322,30 +330,30 @@ impl Wanted {
         })
     }
 
-    async fn look(
+    async fn read(
         &mut self,
         replicas: &ReplicaManager,
         fetch: &Fetch,
         total: usize,
     ) -> Result<(PartitionData, StoredRecords), ResponseError> {
         let Some(Watched { partition, .. }) = &self.replica else {
-            let found = replicas.find(&self.key.topic, self.key.topic_id, self.asked.partition);
+            let found = replicas.find(&self.key.topic, self.key.topic_id, self.requested.partition);
             // The replica does not exist, or was created after this request arrived.
             return Err(
                 found.map_or_else(|error| error.response_error(), |_| ResponseError::NotLeaderOrFollower)
             );
         };
-        let answer = fetch.read(replicas, partition, &self.asked, total).await;
-        if answer.is_err() {
+        let response = fetch.read(replicas, partition, &self.requested, total).await;
+        if response.is_err() {
             // The replica may have been deleted, so the next request looks it up again.
             self.replica = None;
         }
-        answer
+        response
     }
 
     fn progress(&self, follower: Follower) -> Progress {
         let Some(Watched { partition, .. }) = &self.replica else { return Progress::Behind };
-        if Offset(self.asked.fetch_offset) < partition.log().end_offset() {
+        if Offset(self.requested.fetch_offset) < partition.log().end_offset() {
             return Progress::Behind;
         }
         match partition.leading(|leader| leader.may_be_in_isr(follower.id)) {

@@ -61,12 +61,12 @@ fn size_bytes(responses: &Responses) -> usize {
 
 /// Whether the fetch can complete. An error, a divergence or a preferred read replica completes it at once.
 fn is_enough(responses: &Responses, bytes_min: usize) -> bool {
-    let told = |(_, answer, _): &(Key, PartitionData, StoredRecords)| {
-        answer.error_code != 0
-            || answer.diverging_epoch.end_offset >= 0
-            || answer.preferred_read_replica.0 >= 0
+    let completes_fetch = |(_, response, _): &(Key, PartitionData, StoredRecords)| {
+        response.error_code != 0
+            || response.diverging_epoch.end_offset >= 0
+            || response.preferred_read_replica.0 >= 0
     };
-    size_bytes(responses) >= bytes_min || responses.iter().any(told)
+    size_bytes(responses) >= bytes_min || responses.iter().any(completes_fetch)
 }
 
 impl Fetch {
@@ -97,17 +97,16 @@ impl Fetch {
     ) -> Responses {
         let responses = self.read_all(replicas, found, wanted).await;
         // As in Kafka, a remote fetch waits for its first records, and ignores `min_bytes`.
-        let remote_wait = found
-            .iter()
-            .zip(wanted)
-            .find_map(|(found, (_, asked))| found.as_ref().ok()?.remote_wait(Offset(asked.fetch_offset)));
+        let remote_wait = found.iter().zip(wanted).find_map(|(found, (_, requested))| {
+            found.as_ref().ok()?.remote_wait(Offset(requested.fetch_offset))
+        });
         let deadline = remote_wait.map_or(self.deadline, |wait| self.deadline.max(Instant::now() + wait));
         let bytes_min = if remote_wait.is_some() { 1 } else { self.bytes_min };
         if wanted.is_empty() || is_enough(&responses, bytes_min) {
             return responses;
         }
         let notify = Arc::new(Notify::new());
-        let mut over = false;
+        let mut timed_out = false;
         loop {
             // Register watchers before reading, so a concurrent append is not missed.
             let _watchers: Vec<Watcher> = found
@@ -119,11 +118,11 @@ impl Fetch {
                 })
                 .collect();
             let responses = self.read_all(replicas, found, wanted).await;
-            if over || is_enough(&responses, bytes_min) {
+            if timed_out || is_enough(&responses, bytes_min) {
                 return responses;
             }
-            over = tokio::time::timeout_at(deadline, notify.notified()).await.is_err();
-            if !over && size_bytes(&responses) > 0 {
+            timed_out = tokio::time::timeout_at(deadline, notify.notified()).await.is_err();
+            if !timed_out && size_bytes(&responses) > 0 {
                 tokio::time::sleep_until(self.deadline.min(Instant::now() + LINGER)).await;
             }
         }
@@ -149,31 +148,31 @@ impl Fetch {
     ) -> Responses {
         let mut responses = Responses::with_capacity(wanted.len());
         let mut total = 0;
-        for (partition, (key, asked)) in found.iter().zip(wanted) {
-            let answer = match partition {
-                Ok(partition) => self.read(replicas, partition, asked, total).await,
+        for (partition, (key, requested)) in found.iter().zip(wanted) {
+            let response = match partition {
+                Ok(partition) => self.read(replicas, partition, requested, total).await,
                 Err(error) => Err(error.response_error()),
             };
-            let (answer, records) = answer.unwrap_or_else(refused);
+            let (response, records) = response.unwrap_or_else(refused);
             total += records.size_bytes();
-            responses.push((key.clone(), answer.with_partition_index(asked.partition), records));
+            responses.push((key.clone(), response.with_partition_index(requested.partition), records));
         }
         responses
     }
 
     /// Rejects a follower that is not a replica, and a consumer whose last fetched epoch is ahead of the log.
-    fn check_reader(&self, partition: &Partition, asked: &FetchPartition) -> Result<(), ResponseError> {
-        let is_ahead = || Some(LeaderEpoch(asked.last_fetched_epoch)) > partition.log().latest_epoch();
+    fn check_reader(&self, partition: &Partition, requested: &FetchPartition) -> Result<(), ResponseError> {
+        let is_ahead = || Some(LeaderEpoch(requested.last_fetched_epoch)) > partition.log().latest_epoch();
         match self.reader {
             Reader::Follower(follower)
                 if partition.leading(|it| it.has_follower(follower.id)) != Some(true) =>
             {
-                Err(match known_epoch(asked) {
+                Err(match known_epoch(requested) {
                     LeaderEpoch::NONE => ResponseError::NotLeaderOrFollower,
                     _ => ResponseError::UnknownLeaderEpoch,
                 })
             }
-            Reader::Uncommitted | Reader::Committed if asked.last_fetched_epoch >= 0 && is_ahead() => {
+            Reader::Uncommitted | Reader::Committed if requested.last_fetched_epoch >= 0 && is_ahead() => {
                 Err(ResponseError::OffsetOutOfRange)
             }
             _ => Ok(()),
@@ -184,31 +183,31 @@ impl Fetch {
         &self,
         replicas: &ReplicaManager,
         partition: &Partition,
-        asked: &FetchPartition,
+        requested: &FetchPartition,
         total: usize,
     ) -> Result<(PartitionData, StoredRecords), ResponseError> {
         let from_follower = matches!(self.reader, Reader::Follower(..));
         if self.reader != Reader::Debugging {
             partition
-                .check_epoch(known_epoch(asked), from_follower)
+                .check_epoch(known_epoch(requested), from_follower)
                 .map_err(|error| error.response_error())?;
         }
-        self.check_reader(partition, asked)?;
+        self.check_reader(partition, requested)?;
         let reached = partition.reached();
         let log = partition.log();
-        let answer = PartitionData::default()
+        let response = PartitionData::default()
             .with_high_watermark(reached.high_watermark.0)
             .with_last_stable_offset(reached.last_stable.0)
             .with_log_start_offset(log.start_offset().0)
             .with_aborted_transactions((self.reader == Reader::Committed).then(Vec::new))
             .with_records(Some(bytes::Bytes::new()));
-        if let Some(diverging) = diverging(partition, asked)? {
-            return Ok((answer.with_diverging_epoch(diverging), StoredRecords::default()));
+        if let Some(diverging) = diverging(partition, requested)? {
+            return Ok((response.with_diverging_epoch(diverging), StoredRecords::default()));
         }
         if !from_follower && let Some(nearer) = replicas.nearer_replica(partition, &self.rack) {
-            return Ok((answer.with_preferred_read_replica(nearer.0.into()), StoredRecords::default()));
+            return Ok((response.with_preferred_read_replica(nearer.0.into()), StoredRecords::default()));
         }
-        let from = Offset(asked.fetch_offset);
+        let from = Offset(requested.fetch_offset);
         let upto = match self.reader {
             Reader::Follower(..) | Reader::Debugging => reached.end,
             Reader::Uncommitted => reached.high_watermark,
@@ -220,19 +219,19 @@ impl Fetch {
         if from_follower && from < log.local_start_offset() {
             return Err(ResponseError::OffsetMovedToTieredStorage);
         }
-        let bytes_max = usize::try_from(asked.partition_max_bytes).unwrap_or_default();
+        let bytes_max = usize::try_from(requested.partition_max_bytes).unwrap_or_default();
         let bytes_max = bytes_max.min(self.bytes_max.saturating_sub(total));
         // The first batch of a response is sent whatever its size, so that the reader makes progress
         // (KIP-74).
         if from >= upto || (bytes_max == 0 && total > 0) {
-            return Ok((answer, StoredRecords::default()));
+            return Ok((response, StoredRecords::default()));
         }
         let Some((records, aborted)) = self.find(partition, from..upto, bytes_max, total == 0).await? else {
             // A repair must not mistake an empty response for the end of the log.
             return if self.reader == Reader::Debugging {
                 Err(ResponseError::KafkaStorageError)
             } else {
-                Ok((answer, StoredRecords::default()))
+                Ok((response, StoredRecords::default()))
             };
         };
         let aborted = Some(aborted).filter(|_| self.reader == Reader::Committed);
@@ -245,7 +244,7 @@ impl Fetch {
             aborted.into_iter().map(transaction).collect()
         });
         let placeholder = placeholder(records.size_bytes()).ok_or(ResponseError::MessageTooLarge)?;
-        Ok((answer.with_records(Some(placeholder)).with_aborted_transactions(aborted), records))
+        Ok((response.with_records(Some(placeholder)).with_aborted_transactions(aborted), records))
     }
 
     /// The records and the aborted transactions among them. `None` if the disk or remote storage would keep
@@ -285,31 +284,31 @@ impl Fetch {
 }
 
 /// The request's current leader epoch. Any negative value means none.
-pub(super) fn known_epoch(asked: &FetchPartition) -> LeaderEpoch {
-    LeaderEpoch(asked.current_leader_epoch).max(LeaderEpoch::NONE)
+pub(super) fn known_epoch(requested: &FetchPartition) -> LeaderEpoch {
+    LeaderEpoch(requested.current_leader_epoch).max(LeaderEpoch::NONE)
 }
 
 pub(super) fn refused(error: ResponseError) -> (PartitionData, StoredRecords) {
     // Kafka sends an empty list for an unknown partition, and null for the errors of a replica.
     let is_unknown = matches!(error, ResponseError::UnknownTopicOrPartition | ResponseError::UnknownTopicId);
-    let answer = PartitionData::default()
+    let response = PartitionData::default()
         .with_aborted_transactions(is_unknown.then(Vec::new))
         .with_error_code(error.code())
         .with_high_watermark(-1)
         .with_last_stable_offset(-1)
         .with_log_start_offset(-1);
-    (answer, StoredRecords::default())
+    (response, StoredRecords::default())
 }
 
 /// The diverging epoch, if the reader's log does not match this one at its fetch offset (KIP-595).
 pub(super) fn diverging(
     partition: &Partition,
-    asked: &FetchPartition,
+    requested: &FetchPartition,
 ) -> Result<Option<EpochEndOffset>, ResponseError> {
-    if asked.last_fetched_epoch < 0 {
+    if requested.last_fetched_epoch < 0 {
         return Ok(None);
     }
-    let last = LeaderEpoch(asked.last_fetched_epoch);
+    let last = LeaderEpoch(requested.last_fetched_epoch);
     let log = partition.log();
     let (epoch, end) = match log.end_offset_for_epoch(last) {
         Some(found) => found,
@@ -323,6 +322,6 @@ pub(super) fn diverging(
     if epoch < last && log.damage().iter().any(|damage| damage.offsets.end == end) {
         return Err(ResponseError::KafkaStorageError);
     }
-    let parts = epoch < last || end < Offset(asked.fetch_offset);
-    Ok(parts.then(|| EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end.0)))
+    let diverges = epoch < last || end < Offset(requested.fetch_offset);
+    Ok(diverges.then(|| EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end.0)))
 }

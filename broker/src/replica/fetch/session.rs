@@ -54,16 +54,16 @@ struct Session {
     used: Instant,
     uses_topic_ids: bool,
     /// Each partition's key in `wanted`.
-    places: HashMap<Key, u64>,
+    slots: HashMap<Key, u64>,
     wanted: BTreeMap<u64, Entry>,
-    next_place: u64,
+    next_slot: u64,
 }
 
 #[derive(Debug)]
 struct Entry {
     wanted: Wanted,
     /// The high watermark, log start offset and error flag last sent to the client.
-    told: Option<(i64, i64, bool)>,
+    last_sent: Option<(i64, i64, bool)>,
     /// Whether the topic id has ever named a topic.
     was_known: bool,
 }
@@ -139,9 +139,9 @@ impl Sessions {
             next_epoch: next_epoch(INITIAL_EPOCH),
             used: now,
             uses_topic_ids,
-            places: HashMap::with_capacity(wanted.len()),
+            slots: HashMap::with_capacity(wanted.len()),
             wanted: BTreeMap::new(),
-            next_place: 0,
+            next_slot: 0,
         };
         for (key, partition) in wanted {
             session.put((key.detached(), partition.clone()));
@@ -159,17 +159,17 @@ impl Sessions {
         }
         let mut sessions = self.lock();
         let Some(session) = sessions.get_mut(&context.session_id) else { return };
-        responses.retain_mut(|(key, answer, _)| session.tell(key, answer) || !context.incremental);
+        responses.retain_mut(|(key, response, _)| session.record_sent(key, response) || !context.incremental);
     }
 }
 
 /// Removes duplicate partitions. The last entry wins, at the position of the first.
 fn distinct(all: impl Iterator<Item = Wanted>) -> Vec<Wanted> {
-    let mut places = HashMap::new();
+    let mut slots = HashMap::new();
     let mut wanted = Vec::<Wanted>::new();
     for (key, partition) in all {
-        let place = *places.entry(key.clone()).or_insert(wanted.len());
-        match wanted.get_mut(place) {
+        let slot = *slots.entry(key.clone()).or_insert(wanted.len());
+        match wanted.get_mut(slot) {
             Some(earlier) => earlier.1 = partition,
             None => wanted.push((key, partition)),
         }
@@ -202,12 +202,12 @@ pub(super) fn forgotten(request: &mut FetchRequest) -> impl Iterator<Item = Key>
 impl Session {
     fn update(&mut self, mut request: FetchRequest) {
         for key in forgotten(&mut request) {
-            if let Some(place) = self.places.remove(&key) {
-                self.wanted.remove(&place);
+            if let Some(slot) = self.slots.remove(&key) {
+                self.wanted.remove(&slot);
             }
         }
         for (key, partition) in named(request) {
-            match self.places.get(&key).and_then(|place| self.wanted.get_mut(place)) {
+            match self.slots.get(&key).and_then(|slot| self.wanted.get_mut(slot)) {
                 Some(entry) => entry.wanted.1 = partition,
                 None => self.put((key.detached(), partition)),
             }
@@ -215,35 +215,35 @@ impl Session {
     }
 
     fn put(&mut self, wanted: Wanted) {
-        self.places.insert(wanted.0.clone(), self.next_place);
-        self.wanted.insert(self.next_place, Entry { wanted, told: None, was_known: false });
-        self.next_place += 1;
-        debug_assert_eq!(self.places.len(), self.wanted.len(), "a session has each partition once");
+        self.slots.insert(wanted.0.clone(), self.next_slot);
+        self.wanted.insert(self.next_slot, Entry { wanted, last_sent: None, was_known: false });
+        self.next_slot += 1;
+        debug_assert_eq!(self.slots.len(), self.wanted.len(), "a session has each partition once");
     }
 
     /// Records the values sent to the client, and returns whether they changed.
-    fn tell(&mut self, key: &Key, answer: &mut PartitionData) -> bool {
-        let has_records = answer.records.as_ref().is_some_and(|records| !records.is_empty());
-        let Some(place) = self.places.get_mut(key) else { return true };
-        let Some(entry) = self.wanted.get_mut(place) else { return true };
+    fn record_sent(&mut self, key: &Key, response: &mut PartitionData) -> bool {
+        let has_records = response.records.as_ref().is_some_and(|records| !records.is_empty());
+        let Some(slot) = self.slots.get_mut(key) else { return true };
+        let Some(entry) = self.wanted.get_mut(slot) else { return true };
         // Kafka's session remembers the topic's name, so it reports a deleted topic as
         // UNKNOWN_TOPIC_OR_PARTITION.
-        if answer.error_code != ResponseError::UnknownTopicId.code() {
+        if response.error_code != ResponseError::UnknownTopicId.code() {
             entry.was_known = true;
         } else if entry.was_known {
-            answer.error_code = ResponseError::UnknownTopicOrPartition.code();
+            response.error_code = ResponseError::UnknownTopicOrPartition.code();
         }
-        let failed = answer.error_code != 0 || answer.diverging_epoch.end_offset >= 0;
-        let told = Some((answer.high_watermark, answer.log_start_offset, failed));
-        let dirty_partitions =
-            has_records || failed || answer.preferred_read_replica.0 >= 0 || entry.told != told;
-        entry.told = told;
-        if has_records && let Some(entry) = self.wanted.remove(place) {
-            *place = self.next_place;
-            self.wanted.insert(self.next_place, entry);
-            self.next_place += 1;
+        let failed = response.error_code != 0 || response.diverging_epoch.end_offset >= 0;
+        let last_sent = Some((response.high_watermark, response.log_start_offset, failed));
+        let has_changed =
+            has_records || failed || response.preferred_read_replica.0 >= 0 || entry.last_sent != last_sent;
+        entry.last_sent = last_sent;
+        if has_records && let Some(entry) = self.wanted.remove(slot) {
+            *slot = self.next_slot;
+            self.wanted.insert(self.next_slot, entry);
+            self.next_slot += 1;
         }
-        dirty_partitions
+        has_changed
     }
 }
 
@@ -273,7 +273,7 @@ mod tests {
         context.wanted.iter().map(|(key, partition)| (key.partition, partition.fetch_offset)).collect()
     }
 
-    fn answer(sessions: &Sessions, context: &Context, high_watermark: i64, bytes: [usize; 2]) -> Vec<i32> {
+    fn response(sessions: &Sessions, context: &Context, high_watermark: i64, bytes: [usize; 2]) -> Vec<i32> {
         let mut responses: Vec<_> = context
             .wanted
             .iter()
@@ -288,17 +288,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_session_remembers_what_was_asked_and_what_was_told() {
+    async fn a_session_remembers_its_partitions_and_the_offsets_sent() {
         let sessions = Sessions::new(SESSIONS_MAX);
         let now = Instant::now();
         let first = sessions.begin(request(0, 0, &[(0, 5), (1, 6)]), false, now).unwrap();
-        assert_eq!(answer(&sessions, &first, 7, [1, 0]), [0, 1], "the first answer is whole");
+        assert_eq!(response(&sessions, &first, 7, [1, 0]), [0, 1], "the first response is a full one");
         let id = first.session_id;
         let second = sessions.begin(request(id, 1, &[(0, 7)]), false, now).unwrap();
         assert_eq!(offsets(&second), [(1, 6), (0, 7)], "who had records comes last");
-        assert_eq!(answer(&sessions, &second, 7, [0, 0]), [0; 0], "nothing new");
+        assert_eq!(response(&sessions, &second, 7, [0, 0]), [0; 0], "nothing new");
         let third = sessions.begin(request(id, 2, &[]), false, now).unwrap();
-        assert_eq!(answer(&sessions, &third, 8, [0, 0]), [1, 0], "the high watermark has moved");
+        assert_eq!(response(&sessions, &third, 8, [0, 0]), [1, 0], "the high watermark has moved");
         let forgotten = ForgottenTopic::default()
             .with_topic(TopicName(StrBytes::from_static_str("a")))
             .with_partitions(vec![1]);
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn idle_sessions_make_room_for_new_ones() {
+    async fn idle_sessions_are_evicted_for_new_ones() {
         let sessions = Sessions::new(SESSIONS_MAX);
         let now = Instant::now();
         for _ in 0..SESSIONS_MAX {

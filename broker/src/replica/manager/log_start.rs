@@ -65,10 +65,11 @@ impl ReplicaManager {
         };
         for topic in response.topics {
             for listed in topic.partitions.iter().filter(|listed| listed.error_code == 0) {
-                let asked = followed.get(topic.name.as_str()).and_then(|it| it.get(&listed.partition_index));
+                let requested =
+                    followed.get(topic.name.as_str()).and_then(|it| it.get(&listed.partition_index));
                 // ListOffsets names topics, and a new topic may have taken the name.
                 let current = self.find(&topic.name, Uuid::nil(), listed.partition_index).ok();
-                if let Some((partition, _)) = asked
+                if let Some((partition, _)) = requested
                     && current.is_some_and(|current| Arc::ptr_eq(&current, partition))
                     && let Err(error) = partition.adopt_start(Offset(listed.offset)).await
                 {

@@ -22,7 +22,7 @@ use crate::replica::role::Event;
 use crate::replica::saturation::{ReplicaView, has_reserve};
 
 /// The delay before retrying a log creation that failed in an online directory.
-const AGAIN: Duration = Duration::from_secs(1);
+const CREATE_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The limit on tasks that are spawned but not yet polled. Tasks that wait for a disk do not count.
 const UNSTARTED_MAX: usize = 64;
 
@@ -255,7 +255,7 @@ impl ReplicaManager {
         // The directory is online, so the process has run out of file descriptors. No directory event will
         // trigger a retry.
         if matches!(&error, CreateError::Unavailable(why) if why.state == State::Online) {
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(CREATE_RETRY_DELAY).await;
             self.reconcile(name.clone());
         }
     }

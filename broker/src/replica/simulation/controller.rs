@@ -52,7 +52,7 @@ impl World {
     pub(super) fn decide<A>(&mut self, decide: impl FnOnce(&mut Draft<'_>) -> A) -> A {
         let (image, end) = self.versions.last().unwrap().clone();
         let mut draft = Draft::new(image, end, &mut self.sessions, &self.rules, self.now);
-        let answer = decide(&mut draft);
+        let result = decide(&mut draft);
         let next = (draft.image().clone(), draft.next_offset());
         if next.1 > end {
             if let Some(PartitionImage { leader, replicas, isr, eligible, last_eligible, .. }) =
@@ -62,11 +62,11 @@ impl World {
             }
             self.versions.push(next);
         }
-        answer
+        result
     }
 
     /// Release 0.1.0 wrote no cluster-wide `min.insync.replicas`, and accepted one for a single broker.
-    pub(super) fn bootstrap_as_first_release(&mut self) {
+    pub(super) fn bootstrap_as_release_0_1_0(&mut self) {
         self.decide(|draft| {
             for (name, levels) in SUPPORTED_FEATURES {
                 draft.push(FeatureLevelRecord { name: (*name).to_owned(), feature_level: *levels.end() });

@@ -22,12 +22,12 @@ pub(super) enum Message {
         end: usize,
         last: LeaderEpoch,
     },
-    Answer {
+    Response {
         to: i32,
         incarnation: u128,
         following: Following,
         end: usize,
-        answer: Answer,
+        response: Response,
     },
     Alter {
         from: i32,
@@ -49,7 +49,7 @@ impl Message {
     /// Whether the broker sends or receives this message.
     pub(super) fn concerns(&self, broker: i32) -> bool {
         match self {
-            Self::Fetch { from: id, following, .. } | Self::Answer { to: id, following, .. } => {
+            Self::Fetch { from: id, following, .. } | Self::Response { to: id, following, .. } => {
                 [*id, following.leader.0].contains(&broker)
             }
             Self::Alter { from: id, .. } | Self::Altered { to: id, .. } => *id == broker,
@@ -59,7 +59,7 @@ impl Message {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Answer {
+pub(super) enum Response {
     Records(Vec<Record>, usize),
     Diverged(LeaderEpoch, usize),
 }
@@ -82,14 +82,14 @@ impl World {
             Message::Fetch { from, broker_epoch, following, end, last } => {
                 self.serve(from, broker_epoch, following, end, last);
             }
-            Message::Answer { to, incarnation, following, end, answer } => {
+            Message::Response { to, incarnation, following, end, response } => {
                 let broker = self.brokers.get_mut(&to).unwrap();
                 let is_awaited = broker.incarnation == incarnation && broker.log.records.len() == end;
                 if !is_awaited || !matches!(broker.role, Role::Follower(now) if now == following) {
                     return;
                 }
-                match answer {
-                    Answer::Records(records, high_watermark) => {
+                match response {
+                    Response::Records(records, high_watermark) => {
                         for record in records {
                             if !broker.take_space(broker.uses_reserve) {
                                 break;
@@ -99,7 +99,7 @@ impl World {
                         let committed = high_watermark.min(broker.log.records.len());
                         broker.log.high_watermark = broker.log.high_watermark.max(committed);
                     }
-                    Answer::Diverged(epoch, end) => {
+                    Response::Diverged(epoch, end) => {
                         let own_end = broker.log.end_of(epoch).map_or(end, |(_, own_end)| own_end);
                         broker.log.truncate(end.min(own_end));
                     }
@@ -152,8 +152,8 @@ impl World {
             Some((epoch, own_end)) => (epoch < last || own_end < end).then_some((epoch, own_end)),
             None => Some((log.latest().max(LeaderEpoch(0)), log.records.len())),
         });
-        let answer = match parts.flatten() {
-            Some((epoch, end)) => Answer::Diverged(epoch, end),
+        let response = match parts.flatten() {
+            Some((epoch, end)) => Response::Diverged(epoch, end),
             None if end > log.records.len() => return,
             None => {
                 let known = self.versions[leader.version].0.broker(BrokerId(from));
@@ -166,13 +166,13 @@ impl World {
                 let count = self.random.random_range(0..12);
                 let log = &self.brokers[&following.leader.0].log;
                 let records = log.records.iter().skip(end).take(count).copied().collect();
-                Answer::Records(records, log.high_watermark)
+                Response::Records(records, log.high_watermark)
             }
         };
         let incarnation = self.brokers[&from].incarnation;
         // A restarted process gets no response to its predecessor's request.
         if self.brokers[&from].epoch == broker_epoch {
-            self.messages.push(Message::Answer { to: from, incarnation, following, end, answer });
+            self.messages.push(Message::Response { to: from, incarnation, following, end, response });
         }
     }
 }

@@ -25,17 +25,17 @@ pub(in crate::api::broker) async fn handle(
         takes_id_first: context.api_version >= 4,
         can_skip_assignment: context.api_version >= 9,
     };
-    let answer =
+    let response =
         broker.coordinators.ask_groups(&group_id, |groups, reply, now| groups.join(join, reply, now)).await;
-    finish(answer.unwrap_or_else(|error| refusal(member_id, error)), context)
+    finish(response.unwrap_or_else(|error| refusal(member_id, error)), context)
 }
 
-fn finish(mut answer: JoinGroupResponse, context: &RequestContext) -> JoinGroupResponse {
+fn finish(mut response: JoinGroupResponse, context: &RequestContext) -> JoinGroupResponse {
     if context.api_version < 7 {
         // The field is not nullable in this version.
-        answer.protocol_name.get_or_insert_default();
+        response.protocol_name.get_or_insert_default();
     } else {
-        answer.protocol_name.take_if(|name| name.is_empty());
+        response.protocol_name.take_if(|name| name.is_empty());
     }
-    answer
+    response
 }

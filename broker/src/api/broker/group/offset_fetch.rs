@@ -62,10 +62,10 @@ pub(in crate::api::broker) async fn handle(
     });
     let group =
         OffsetFetchRequestGroup { group_id: request.group_id, topics, ..OffsetFetchRequestGroup::default() };
-    let asked = (context.api_version < GROUP_ERROR).then(|| group.topics.clone().unwrap_or_default());
+    let requested = (context.api_version < GROUP_ERROR).then(|| group.topics.clone().unwrap_or_default());
     let fetched = fetcher.fetch(group).await;
-    if let Some(asked) = asked.filter(|_| fetched.error_code != 0) {
-        let topics = asked.into_iter().map(|topic| failed(topic, fetched.error_code));
+    if let Some(requested) = requested.filter(|_| fetched.error_code != 0) {
+        let topics = requested.into_iter().map(|topic| failed(topic, fetched.error_code));
         return OffsetFetchResponse::default().with_topics(topics.collect());
     }
     OffsetFetchResponse::default()

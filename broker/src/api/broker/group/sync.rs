@@ -25,9 +25,9 @@ pub(in crate::api::broker) async fn handle(
     if let Err(error) = require_group_id(&group_id) {
         return SyncGroupResponse::default().with_error_code(error.code());
     }
-    let answer = broker
+    let response = broker
         .coordinators
         .ask_groups(&group_id, |groups, reply, now| groups.sync(request, reply, now))
         .await;
-    answer.unwrap_or_else(|error| SyncGroupResponse::default().with_error_code(error.code()))
+    response.unwrap_or_else(|error| SyncGroupResponse::default().with_error_code(error.code()))
 }

@@ -46,7 +46,7 @@ impl BrokerPolicy for OffsetCommitRequest {
                 let partitions = topic
                     .partitions
                     .iter()
-                    .map(|asked| refused.clone().with_partition_index(asked.partition_index));
+                    .map(|requested| refused.clone().with_partition_index(requested.partition_index));
                 OffsetCommitResponseTopic::default()
                     .with_name(crate::api::broker::topics::name(&topic.name))
                     .with_topic_id(topic.topic_id.0)
@@ -69,8 +69,8 @@ impl BrokerPolicy for TxnOffsetCommitRequest {
             &mut self.topics,
             |topic| group.and_then(|()| check_topic(access, BY_ID, &topic.name, topic.topic_id)),
             |topic, error| {
-                let partitions = topic.partitions.iter().map(|asked| TxnOffsetCommitResponsePartition {
-                    partition_index: asked.partition_index,
+                let partitions = topic.partitions.iter().map(|requested| TxnOffsetCommitResponsePartition {
+                    partition_index: requested.partition_index,
                     error_code: error.code(),
                 });
                 TxnOffsetCommitResponseTopic {
@@ -98,7 +98,7 @@ impl BrokerPolicy for OffsetDeleteRequest {
                 let partitions = topic
                     .partitions
                     .iter()
-                    .map(|asked| refused.clone().with_partition_index(asked.partition_index));
+                    .map(|requested| refused.clone().with_partition_index(requested.partition_index));
                 OffsetDeleteResponseTopic::default()
                     .with_name(topic.name.clone())
                     .with_partitions(partitions.collect())
@@ -123,7 +123,7 @@ impl BrokerPolicy for AlterShareGroupOffsetsRequest {
                 let partitions = topic
                     .partitions
                     .iter()
-                    .map(|asked| refused.clone().with_partition_index(asked.partition_index));
+                    .map(|requested| refused.clone().with_partition_index(requested.partition_index));
                 AlterShareGroupOffsetsResponseTopic::default()
                     .with_topic_name(topic.topic_name.clone())
                     .with_partitions(partitions.collect())

@@ -78,8 +78,8 @@ impl BrokerPolicy for ListOffsetsRequest {
             &mut self.topics,
             |topic| access.check(Describe, Resource::topic(topic.name.as_str())),
             |topic, error| {
-                let partitions = topic.partitions.iter().map(|asked| ListOffsetsPartitionResponse {
-                    partition_index: asked.partition_index,
+                let partitions = topic.partitions.iter().map(|requested| ListOffsetsPartitionResponse {
+                    partition_index: requested.partition_index,
                     error_code: error.code(),
                     ..ListOffsetsPartitionResponse::default()
                 });
@@ -100,8 +100,10 @@ impl BrokerPolicy for OffsetForLeaderEpochRequest {
             |topic| access.check(Describe, Resource::topic(&topic.topic)),
             |topic, error| {
                 let refused = EpochEndOffset::default().with_error_code(error.code());
-                let partitions =
-                    topic.partitions.iter().map(|asked| refused.clone().with_partition(asked.partition));
+                let partitions = topic
+                    .partitions
+                    .iter()
+                    .map(|requested| refused.clone().with_partition(requested.partition));
                 OffsetForLeaderTopicResult::default()
                     .with_topic(topic.topic.clone())
                     .with_partitions(partitions.collect())
@@ -123,7 +125,7 @@ impl BrokerPolicy for DeleteRecordsRequest {
                 let partitions = topic
                     .partitions
                     .iter()
-                    .map(|asked| refused.clone().with_partition_index(asked.partition_index));
+                    .map(|requested| refused.clone().with_partition_index(requested.partition_index));
                 DeleteRecordsTopicResult::default()
                     .with_name(topic.name.clone())
                     .with_partitions(partitions.collect())

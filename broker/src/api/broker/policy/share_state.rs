@@ -23,8 +23,10 @@ macro_rules! refused {
                 let refused = $module::PartitionResult::default()
                     .with_error_code($error.code())
                     .with_error_message(message($error));
-                let partitions =
-                    $it.partitions.iter().map(|asked| refused.clone().with_partition(asked.partition));
+                let partitions = $it
+                    .partitions
+                    .iter()
+                    .map(|requested| refused.clone().with_partition(requested.partition));
                 $module::$topic::default().with_topic_id($id).with_partitions(partitions.collect())
             })
             .collect()
@@ -68,8 +70,8 @@ impl BrokerPolicy for ReadShareGroupStateSummaryRequest {
     fn screen(&mut self, access: &Access) -> Screening<ReadShareGroupStateSummaryResponse> {
         access.require(ClusterAction, Resource::CLUSTER, |error| {
             let results = self.0.topics.iter().map(|topic| {
-                let partitions = topic.partitions.iter().map(|asked| StateSummary {
-                    partition: asked.partition,
+                let partitions = topic.partitions.iter().map(|requested| StateSummary {
+                    partition: requested.partition,
                     error_code: error.code(),
                     error_message: message(error),
                     start_offset: Offset(0),

@@ -19,7 +19,7 @@ use crate::api::broker::Broker;
 use crate::network::{Answer, RequestContext};
 use crate::replica::Acks;
 pub(super) use write::has_transactional_batch;
-use write::{ApiError, Topic, Write};
+use write::{ProduceError, Topic, Write};
 
 /// The time that an error response waits for another replica to take over from a full directory, which takes
 /// milliseconds. A client that got the error sooner would find the old leader in the metadata and back off
@@ -76,7 +76,7 @@ async fn throttle(broker: &Broker, request: &ProduceRequest, topics: &mut [Topic
     for topic in topics {
         for (index, entry) in topic.partitions.iter_mut().filter(|(_, entry)| entry.is_ok()) {
             if throttled.refuses(&topic.name, topic.id, *index) {
-                *entry = Err(ApiError::Throttled(throttled.reason()));
+                *entry = Err(ProduceError::Throttled(throttled.reason()));
             }
         }
     }
@@ -101,12 +101,15 @@ async fn verify(
         let Ok(write) = entry else { continue };
         match &verified {
             Err(error) => {
-                *entry = Err(ApiError::Refused(*error, "the transactional batches have several producers"))
+                *entry =
+                    Err(ProduceError::Refused(*error, "the transactional batches have several producers"))
             }
             Ok(verified) => match write.transactional().and_then(|(partition, _)| verified.get(partition)) {
                 None => {}
                 Some(Ok(verified)) => write.verified = Some(verified.clone()),
-                Some(Err(error)) => *entry = Err(ApiError::Refused(*error, verification::explain(*error))),
+                Some(Err(error)) => {
+                    *entry = Err(ProduceError::Refused(*error, verification::explain(*error)))
+                }
             },
         }
     }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 use wire::ids::BrokerId;
 
-use super::write::{ApiError, Queued, Topic};
+use super::write::{ProduceError, Queued, Topic};
 use crate::api::broker::Broker;
 use crate::replica::ReplicaError;
 
@@ -39,7 +39,7 @@ async fn await_one(
     broker: &Broker,
     topic: (&StrBytes, Uuid),
     index: i32,
-    queued: Result<Queued, ApiError>,
+    queued: Result<Queued, ProduceError>,
     handover_by: Instant,
 ) -> PartitionProduceResponse {
     let mut response = PartitionProduceResponse::default().with_index(index).with_base_offset(-1);
@@ -56,12 +56,12 @@ async fn await_one(
                 error
             }
         },
-        Err(ApiError::Replica(error)) => error,
-        Err(ApiError::Throttled(reason)) => {
+        Err(ProduceError::Replica(error)) => error,
+        Err(ProduceError::Throttled(reason)) => {
             let response = response.with_error_code(ResponseError::KafkaStorageError.code());
             return response.with_error_message(Some(reason.into()));
         }
-        Err(ApiError::Refused(error, reason)) => {
+        Err(ProduceError::Refused(error, reason)) => {
             return response.with_error_code(error.code()).with_error_message(Some(reason.into()));
         }
     };

@@ -22,18 +22,18 @@ use crate::replica::{Acks, Appending, Partition, ReplicaError};
 /// The client id that Kafka allows to write to internal topics, for repair tools.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-const INVALID_ACKS: ApiError =
-    ApiError::Refused(ResponseError::InvalidRequiredAcks, "acks must be -1, 0 or 1");
+const INVALID_ACKS: ProduceError =
+    ProduceError::Refused(ResponseError::InvalidRequiredAcks, "acks must be -1, 0 or 1");
 
 /// One topic of the request, with each partition's index and progress.
 pub(super) struct Topic<T> {
     pub(super) name: TopicName,
     pub(super) id: Uuid,
-    pub(super) partitions: Vec<(i32, Result<T, ApiError>)>,
+    pub(super) partitions: Vec<(i32, Result<T, ProduceError>)>,
 }
 
 /// The reason why a partition's batch was rejected.
-pub(super) enum ApiError {
+pub(super) enum ProduceError {
     Refused(ResponseError, &'static str),
     /// A directory of its replicas is nearly full.
     Throttled(String),
@@ -72,7 +72,7 @@ impl Write {
     }
 
     /// Returns once the batch is queued in the log. Only then may its transaction's marker follow.
-    async fn queue(self, request_bytes: usize, request_batches: usize) -> Result<Queued, ApiError> {
+    async fn queue(self, request_bytes: usize, request_batches: usize) -> Result<Queued, ProduceError> {
         let rejected = RejectedRecords::default();
         let mut incoming = Incoming::in_request(self.batch.bytes, request_bytes)
             .one_of(request_batches)
@@ -81,7 +81,7 @@ impl Write {
             incoming = incoming.starting_by(verified.first_sequence_max);
         }
         let appending = self.replica.queue(incoming, Origin::Client, self.acks.ok_or(INVALID_ACKS)?).await;
-        Ok(Queued { appending: appending.map_err(ApiError::Replica)?, rejected })
+        Ok(Queued { appending: appending.map_err(ProduceError::Replica)?, rejected })
     }
 }
 
@@ -96,10 +96,10 @@ pub(super) fn resolve(
     let write = |topic: &TopicProduceData, data: &PartitionProduceData| {
         if lacks_id {
             let reason = "a request with a transactional batch must have a transactional id";
-            return Err(ApiError::Refused(ResponseError::TransactionalIdAuthorizationFailed, reason));
+            return Err(ProduceError::Refused(ResponseError::TransactionalIdAuthorizationFailed, reason));
         }
         let is_internal =
-            look_up(broker, context.api_version, topic, data.index).map_err(ApiError::Replica)?;
+            look_up(broker, context.api_version, topic, data.index).map_err(ProduceError::Replica)?;
         let batch = framing::only_batch(data.records.as_ref(), context.api_version)?;
         // Kafka verifies a transactional batch before it looks at acks.
         if acks.is_none() && !batch.header.attributes.is_transactional() {
@@ -107,14 +107,14 @@ pub(super) fn resolve(
         }
         if is_internal && context.client_id.as_deref() != Some(ADMIN_CLIENT_ID) {
             let reason = "clients may not write to an internal topic";
-            return Err(ApiError::Refused(ResponseError::InvalidTopicException, reason));
+            return Err(ProduceError::Refused(ResponseError::InvalidTopicException, reason));
         }
         // The partition exists, so a broker without a replica of it is not its leader.
         let replica = broker.replicas.find(&topic.name, topic.topic_id, data.index);
-        let replica = replica.map_err(|_| ApiError::Replica(ReplicaError::NotLeader))?;
+        let replica = replica.map_err(|_| ProduceError::Replica(ReplicaError::NotLeader))?;
         if batch.header.attributes.is_transactional() {
             // Only the leader may add the partition to the transaction.
-            replica.check_epoch(LeaderEpoch::NONE, true).map_err(ApiError::Replica)?;
+            replica.check_epoch(LeaderEpoch::NONE, true).map_err(ProduceError::Replica)?;
         }
         Ok(Write { replica, batch, acks, verified: None })
     };

@@ -11,7 +11,7 @@ use wire::messages::{
     ShareAcknowledgeTopicResponse,
 };
 
-use super::{Asked, abandon, by_topic, current_leader, given, member};
+use super::{SessionRequest, abandon, by_topic, current_leader, given, member};
 use crate::api::broker::Broker;
 use crate::api::broker::group::error_code;
 use crate::api::policy::Access;
@@ -26,7 +26,7 @@ pub(in crate::api::broker) async fn handle(
     let access = broker.authorization.access(context);
     let broker = Arc::clone(broker);
     let peer = context.peer;
-    let answer = async move {
+    let respond = async move {
         let acquisition_lock_timeout_ms =
             broker.shares.lock_ms(request.group_id.as_deref().unwrap_or_default());
         let response = ShareAcknowledgeResponse::default();
@@ -35,7 +35,7 @@ pub(in crate::api::broker) async fn handle(
             Err(error) => ShareAcknowledgeResponse { error_code: error.code(), ..response },
         }
     };
-    Answer::Later(answer.boxed())
+    Answer::Later(respond.boxed())
 }
 
 async fn acknowledge(
@@ -44,7 +44,7 @@ async fn acknowledge(
     access: Access,
     request: ShareAcknowledgeRequest,
 ) -> Result<Vec<ShareAcknowledgeTopicResponse>, ResponseError> {
-    let asked = Asked {
+    let requested = SessionRequest {
         peer,
         access,
         member: member(request.group_id, request.member_id),
@@ -53,13 +53,13 @@ async fn acknowledge(
         forgotten: Vec::new(),
         can_renew: request.is_renew_ack,
     };
-    if asked.epoch == 0 {
+    if requested.epoch == 0 {
         return Err(ResponseError::InvalidShareSessionEpoch);
     }
-    let turn = asked.begin(broker, false)?;
-    let outcomes = asked.acknowledge(broker).await;
+    let turn = requested.begin(broker, false)?;
+    let outcomes = requested.acknowledge(broker).await;
     if let SessionAction::End(partitions) = turn {
-        abandon(broker, &asked.member, &partitions).await;
+        abandon(broker, &requested.member, &partitions).await;
     }
     let topic = |topic_id| ShareAcknowledgeTopicResponse { topic_id, partitions: Vec::new() };
     Ok(by_topic(outcomes, topic, |topic, partition_index, outcome| {

@@ -86,7 +86,7 @@ fn all_partitions(
 }
 
 /// Removes the topics that the client may not describe, and returns their errors.
-fn remove_denied(access: &Access, asked: &mut Partitions) -> Vec<ShareOffsetsTopic> {
+fn remove_denied(access: &Access, requested: &mut Partitions) -> Vec<ShareOffsetsTopic> {
     let error = ResponseError::TopicAuthorizationFailed;
     let partition = |partition_index| ShareOffsetsPartition {
         partition_index,
@@ -95,7 +95,7 @@ fn remove_denied(access: &Access, asked: &mut Partitions) -> Vec<ShareOffsetsTop
         ..ShareOffsetsPartition::default()
     };
     let denied: Partitions;
-    (*asked, denied) = std::mem::take(asked)
+    (*requested, denied) = std::mem::take(requested)
         .into_iter()
         .partition(|(name, _)| access.allows(Describe, Resource::topic(name.as_str())));
     let topics = denied.into_iter().map(|(topic_name, indexes)| ShareOffsetsTopic {
@@ -109,12 +109,12 @@ fn remove_denied(access: &Access, asked: &mut Partitions) -> Vec<ShareOffsetsTop
 async fn describe(
     broker: &Broker,
     group_id: &StrBytes,
-    asked: Partitions,
+    requested: Partitions,
     with_lag: bool,
 ) -> Vec<ShareOffsetsTopic> {
     let image = broker.image();
     let mut topics = Vec::new();
-    for (topic_name, indexes) in asked {
+    for (topic_name, indexes) in requested {
         let topic_id = image.topic(topic_name.as_str()).map(|topic| topic.id).unwrap_or_default();
         let describe = |partition: i32| {
             let key = SharePartitionKey { group_id: group_id.clone(), topic_id, partition };

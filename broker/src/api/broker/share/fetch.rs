@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use wire::ids::TopicId;
 use wire::messages::{ShareFetchRequest, ShareFetchResponse};
 
-use super::{Asked, abandon, by_topic, current_leader, given, member};
+use super::{SessionRequest, abandon, by_topic, current_leader, given, member};
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::api::policy::refusal::extract;
@@ -83,31 +83,31 @@ async fn fetch(
         bytes_max: usize::try_from(request.max_bytes.min(broker.config.fetch_max_bytes)).unwrap_or_default(),
         records_max: if request.max_records > 0 { request.max_records } else { RECORDS_MAX }.into(),
         is_limit_strict: request.share_acquire_mode == RECORD_LIMIT,
-        portion: request.batch_size.max(1).into(),
+        batch_size: request.batch_size.max(1).into(),
     };
-    let asked = asked(peer, version, access, request);
-    let turn = match asked.begin(broker, true) {
+    let requested = requested(peer, version, access, request);
+    let turn = match requested.begin(broker, true) {
         Ok(turn) => turn,
         Err(error) => return Response::default().with_error_code(error.code()),
     };
     let mut outcomes = BTreeMap::<Shared, Outcome>::new();
-    for (partition, acknowledged) in asked.acknowledge(broker).await {
+    for (partition, acknowledged) in requested.acknowledge(broker).await {
         outcomes.entry(partition).or_default().acknowledged = Some(acknowledged);
     }
     match turn {
-        SessionAction::End(partitions) => abandon(broker, &asked.member, &partitions).await,
+        SessionAction::End(partitions) => abandon(broker, &requested.member, &partitions).await,
         SessionAction::Read(mut partitions) => {
-            let denied = remove_denied(&asked.access, &mut partitions);
+            let denied = remove_denied(&requested.access, &mut partitions);
             let deadline = if partitions.is_empty() && !denied.is_empty() { now } else { now + wait };
-            if asked.epoch == 0 {
-                check(broker, &asked, &partitions).await;
+            if requested.epoch == 0 {
+                check(broker, &requested, &partitions).await;
                 // The first response of a session also names the partitions that have no records.
                 for partition in partitions.iter().filter(|_| wanted.bytes_max > 0) {
                     outcomes.entry(*partition).or_default();
                 }
             }
             for (partition, fetched) in
-                read(broker, &asked, &partitions, wanted, deadline).await.into_iter().chain(denied)
+                read(broker, &requested, &partitions, wanted, deadline).await.into_iter().chain(denied)
             {
                 outcomes.entry(partition).or_default().fetched = Some(fetched);
             }
@@ -115,10 +115,10 @@ async fn fetch(
     }
     let topic = |topic: TopicId| ShareFetchableTopicResponse::default().with_topic_id(topic.0);
     let topics = by_topic(outcomes.into_iter().collect(), topic, |topic, index, outcome| {
-        topic.partitions.push(answer(index, outcome));
+        topic.partitions.push(partition_data(index, outcome));
     });
     Response::default()
-        .with_acquisition_lock_timeout_ms(broker.shares.lock_ms(&asked.member.group_id))
+        .with_acquisition_lock_timeout_ms(broker.shares.lock_ms(&requested.member.group_id))
         .with_responses(topics)
 }
 
@@ -134,12 +134,12 @@ fn remove_denied(
     )
 }
 
-fn asked(peer: SocketAddr, version: i16, access: Access, request: ShareFetchRequest) -> Asked {
+fn requested(peer: SocketAddr, version: i16, access: Access, request: ShareFetchRequest) -> SessionRequest {
     let forgotten = request
         .forgotten_topics_data
         .into_iter()
         .flat_map(|topic| topic.partitions.into_iter().map(move |partition| (topic.topic_id, partition)));
-    Asked {
+    SessionRequest {
         peer,
         access,
         member: member(request.group_id, request.member_id),
@@ -151,12 +151,12 @@ fn asked(peer: SocketAddr, version: i16, access: Access, request: ShareFetchRequ
 }
 
 /// Closes share partitions whose offsets were reset since they were loaded here.
-async fn check(broker: &Broker, asked: &Asked, partitions: &[Shared]) {
+async fn check(broker: &Broker, requested: &SessionRequest, partitions: &[Shared]) {
     let checks = partitions.iter().map(async |partition| {
-        if let Some(open) = broker.shares.find(&asked.member.group_id, *partition).await
+        if let Some(open) = broker.shares.find(&requested.member.group_id, *partition).await
             && let Err(error) = open.check(&broker.shares).await
         {
-            tracing::debug!(group = %asked.member.group_id, %error, "cannot read the share partition's state");
+            tracing::debug!(group = %requested.member.group_id, %error, "cannot read the share partition's state");
         }
     });
     join_all(checks).await;
@@ -165,7 +165,7 @@ async fn check(broker: &Broker, asked: &Asked, partitions: &[Shared]) {
 /// Reads until there are records or errors to return, or the deadline passes.
 async fn read(
     broker: &Broker,
-    asked: &Asked,
+    requested: &SessionRequest,
     partitions: &[Shared],
     wanted: Wanted,
     deadline: Instant,
@@ -173,13 +173,13 @@ async fn read(
     let notify = Arc::new(Notify::new());
     let mut over = false;
     loop {
-        let mut told = Vec::new();
+        let mut results = Vec::new();
         let mut watchers = Vec::new();
         let mut left = wanted;
-        let mut opening = broker.shares.open_all(&asked.member.group_id, partitions);
+        let mut opening = broker.shares.open_all(&requested.member.group_id, partitions);
         while left.bytes_max > 0 && left.records_max > 0 {
             // A response that has content does not wait for further share partitions to initialize.
-            let next = if told.is_empty() {
+            let next = if results.is_empty() {
                 next_open(&mut opening, &notify, deadline).await
             } else {
                 opening.next().now_or_never().flatten()
@@ -189,19 +189,19 @@ async fn read(
                 Ok(open) => {
                     // Register the watcher before reading, so a concurrent append is not missed.
                     watchers.push(open.wait(&notify));
-                    open.fetch(&broker.shares, &asked.member.member_id, left).await
+                    open.fetch(&broker.shares, &requested.member.member_id, left).await
                 }
                 Err(error) => Err(error),
             };
-            if let Ok(Some(portion)) = &fetched {
-                left.bytes_max = left.bytes_max.saturating_sub(portion.records.len());
-                left.records_max -= portion.count();
-                broker.shares.sessions.served(&asked.member, &partition);
+            if let Ok(Some(batch_size)) = &fetched {
+                left.bytes_max = left.bytes_max.saturating_sub(batch_size.records.len());
+                left.records_max -= batch_size.count();
+                broker.shares.sessions.served(&requested.member, &partition);
             }
-            told.extend(fetched.transpose().map(|fetched| (partition, fetched)));
+            results.extend(fetched.transpose().map(|fetched| (partition, fetched)));
         }
-        if over || !told.is_empty() {
-            return told;
+        if over || !results.is_empty() {
+            return results;
         }
         over = tokio::time::timeout_at(deadline, notify.notified()).await.is_err();
     }
@@ -225,21 +225,21 @@ async fn next_open<T>(
     }
 }
 
-fn answer(index: i32, Outcome { acknowledged, fetched }: Outcome) -> PartitionData {
+fn partition_data(index: i32, Outcome { acknowledged, fetched }: Outcome) -> PartitionData {
     let code = |outcome: Option<ResponseError>| outcome.map_or(0, |error| error.code());
     let errors = [
         acknowledged.and_then(Result::err),
         fetched.as_ref().and_then(|fetched| fetched.as_ref().err().copied()),
     ];
     let leader = errors.map(|error| current_leader(code(error))).into_iter().min().unwrap_or(0);
-    let answer = PartitionData::default()
+    let data = PartitionData::default()
         .with_partition_index(index)
         .with_current_leader(LeaderIdAndEpoch::default().with_leader_id(leader).with_leader_epoch(leader))
         .with_acknowledge_error_code(code(acknowledged.and_then(Result::err)))
         .with_records(Some(bytes::Bytes::new()));
     match fetched {
-        None => answer,
-        Some(Err(error)) => answer.with_error_code(error.code()),
+        None => data,
+        Some(Err(error)) => data.with_error_code(error.code()),
         Some(Ok(AcquiredBatches { acquired, records })) => {
             let acquired = acquired.iter().map(|acquired| {
                 AcquiredRecords::default()
@@ -247,7 +247,7 @@ fn answer(index: i32, Outcome { acknowledged, fetched }: Outcome) -> PartitionDa
                     .with_last_offset(acquired.last.0)
                     .with_delivery_count(acquired.deliveries)
             });
-            answer.with_records(Some(records)).with_acquired_records(acquired.collect())
+            data.with_records(Some(records)).with_acquired_records(acquired.collect())
         }
     }
 }

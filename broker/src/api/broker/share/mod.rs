@@ -38,7 +38,7 @@ struct Given {
 }
 
 /// A request within a member's share session.
-struct Asked {
+struct SessionRequest {
     peer: SocketAddr,
     access: Access,
     member: Member,
@@ -49,7 +49,7 @@ struct Asked {
     can_renew: bool,
 }
 
-impl Asked {
+impl SessionRequest {
     /// Advances the member's session. If `reads` is set, the request's partitions are added to it.
     fn begin(&self, broker: &Broker, reads: bool) -> Result<SessionAction, ResponseError> {
         if self.member.group_id.is_empty()

@@ -20,8 +20,8 @@ pub(in crate::api::broker) async fn handle(
         return DeleteShareGroupStateResponse::default();
     }
     let topics = request.topics.iter().map(async |topic| {
-        let partitions = topic.partitions.iter().map(async |asked| {
-            let key = key(group_id, topic.topic_id, asked.partition);
+        let partitions = topic.partitions.iter().map(async |requested| {
+            let key = key(group_id, topic.topic_id, requested.partition);
             let done = async {
                 check_partition(broker, &key)?;
                 broker
@@ -32,7 +32,7 @@ pub(in crate::api::broker) async fn handle(
                     .await
             };
             let error_code = done.await.flatten().map_or_else(|error| error.code(), |()| 0);
-            PartitionResult::default().with_partition(asked.partition).with_error_code(error_code)
+            PartitionResult::default().with_partition(requested.partition).with_error_code(error_code)
         });
         let partitions = join_all(partitions).await;
         DeleteStateResult::default().with_topic_id(topic.topic_id).with_partitions(partitions)

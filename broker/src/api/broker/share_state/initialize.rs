@@ -23,10 +23,10 @@ pub(in crate::api::broker) async fn handle(
         return InitializeShareGroupStateResponse::default();
     }
     let topics = request.topics.iter().map(async |topic| {
-        let partitions = topic.partitions.iter().map(async |asked| {
-            let key = key(group_id, topic.topic_id, asked.partition);
-            let state_epoch = asked.state_epoch;
-            let start = Offset(asked.start_offset);
+        let partitions = topic.partitions.iter().map(async |requested| {
+            let key = key(group_id, topic.topic_id, requested.partition);
+            let state_epoch = requested.state_epoch;
+            let start = Offset(requested.start_offset);
             let done = async {
                 check_numbers(&[state_epoch])?;
                 check_partition(broker, &key)?;
@@ -38,7 +38,7 @@ pub(in crate::api::broker) async fn handle(
                     .await
             };
             let error_code = done.await.flatten().map_or_else(|error| error.code(), |()| 0);
-            PartitionResult::default().with_partition(asked.partition).with_error_code(error_code)
+            PartitionResult::default().with_partition(requested.partition).with_error_code(error_code)
         });
         let partitions = join_all(partitions).await;
         InitializeStateResult::default().with_topic_id(topic.topic_id).with_partitions(partitions)

@@ -27,15 +27,15 @@ pub(in crate::api::broker) async fn handle(
     }
     let mut passes = limit_repeats();
     for topic in &mut request.topics {
-        topic.partitions.retain(|asked| passes(&(topic.topic_id, asked.partition)));
+        topic.partitions.retain(|requested| passes(&(topic.topic_id, requested.partition)));
     }
     let wants_token = request.unknown_tagged_fields.contains_key(&WRITE_TOKEN_TAG);
     let topics = request.topics.iter().map(async |topic| {
-        let partitions = topic.partitions.iter().map(async |asked| {
-            let key = key(group_id, topic.topic_id, asked.partition);
-            let leader_epoch = LeaderEpoch(asked.leader_epoch);
+        let partitions = topic.partitions.iter().map(async |requested| {
+            let key = key(group_id, topic.topic_id, requested.partition);
+            let leader_epoch = LeaderEpoch(requested.leader_epoch);
             let read = async {
-                check_numbers(&[asked.leader_epoch])?;
+                check_numbers(&[requested.leader_epoch])?;
                 broker
                     .coordinators
                     .ask_share_states(&key, |states, reply, now| {
@@ -43,7 +43,7 @@ pub(in crate::api::broker) async fn handle(
                     })
                     .await
             };
-            let result = PartitionResult::default().with_partition(asked.partition);
+            let result = PartitionResult::default().with_partition(requested.partition);
             match read.await.flatten() {
                 Ok(state) if wants_token => with_state(result, &state).with_state_epoch(state.write_token()),
                 Ok(state) => with_state(result, &state),

@@ -25,8 +25,10 @@ pub(in crate::api::broker) async fn handle(
     }
     let group_id = &request.group_id;
     let topics = request.topics.iter().map(|topic| async move {
-        let partitions =
-            topic.partitions.iter().map(|asked| read(broker, key(group_id, topic.topic_id, asked.partition)));
+        let partitions = topic
+            .partitions
+            .iter()
+            .map(|requested| read(broker, key(group_id, topic.topic_id, requested.partition)));
         StateSummaryTopic { topic_id: TopicId(topic.topic_id), partitions: join_all(partitions).await }
     });
     ReadShareGroupStateSummaryResponse { results: join_all(topics).await }

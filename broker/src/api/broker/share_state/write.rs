@@ -23,13 +23,13 @@ pub(in crate::api::broker) async fn handle(
         return WriteShareGroupStateResponse::default();
     }
     let topics = request.topics.into_iter().map(async |WriteStateTopic { topic_id, partitions }| {
-        let partitions = partitions.into_iter().map(async |asked| {
-            let key = key(group_id, topic_id.0, asked.partition);
+        let partitions = partitions.into_iter().map(async |requested| {
+            let key = key(group_id, topic_id.0, requested.partition);
             let write = StateWrite {
-                state_epoch: asked.state_epoch,
-                leader_epoch: asked.leader_epoch,
-                start: asked.start_offset,
-                batches: asked.state_batches,
+                state_epoch: requested.state_epoch,
+                leader_epoch: requested.leader_epoch,
+                start: requested.start_offset,
+                batches: requested.state_batches,
             };
             let written = async {
                 let state_epoch =
@@ -41,7 +41,7 @@ pub(in crate::api::broker) async fn handle(
                         states.write_with_count(
                             key.clone(),
                             write,
-                            asked.delivery_complete_count,
+                            requested.delivery_complete_count,
                             reply,
                             now,
                         );
@@ -49,7 +49,7 @@ pub(in crate::api::broker) async fn handle(
                     .await
             };
             PartitionResult::default()
-                .with_partition(asked.partition)
+                .with_partition(requested.partition)
                 .with_error_code(error_code(written.await.flatten()))
         });
         WriteStateResult::default().with_topic_id(topic_id.0).with_partitions(join_all(partitions).await)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use wire::ids::TopicPartition;
 
-use super::{ask_coordinator, code, producer};
+use super::{call_coordinator, code, producer};
 use crate::api::broker::Broker;
 use crate::coordinators::internal_topics::OFFSETS_TOPIC;
 use crate::network::RequestContext;
@@ -25,9 +25,9 @@ pub(in crate::api::broker) async fn handle(
     });
     let id = &request.transactional_id.0;
     let partitions = [partition].into();
-    let asker = producer(request.producer_id, request.producer_epoch);
-    let added = ask_coordinator(broker, id, |known, reply, now| {
-        known.add_partitions(id, asker, &partitions, reply, now)
+    let sender = producer(request.producer_id, request.producer_epoch);
+    let added = call_coordinator(broker, id, |known, reply, now| {
+        known.add_partitions(id, sender, &partitions, reply, now)
     })
     .await;
     let error_code = added.err().map_or(0, |error| code(error, context.api_version >= KNOWS_FENCED));

@@ -15,7 +15,7 @@ use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResp
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::{TopicName, TopicPartition};
 
-use super::{ask_coordinator, code, producer, with_coordinator};
+use super::{call_coordinator, code, producer, with_coordinator};
 use crate::api::broker::Broker;
 use crate::coordinators::internal_topics::is_internal;
 use crate::join::join_all;
@@ -56,7 +56,7 @@ async fn add(
     transaction: AddPartitionsToTxnTransaction,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
     let id = &transaction.transactional_id.0;
-    let asker = producer(transaction.producer_id, transaction.producer_epoch);
+    let sender = producer(transaction.producer_id, transaction.producer_epoch);
     let names = transaction.topics.iter().flat_map(|topic| {
         let name = TopicName::from(topic.name.as_str());
         topic.partitions.iter().map(move |index| TopicPartition { topic: name.clone(), partition: *index })
@@ -79,11 +79,11 @@ async fn add(
     }
     if transaction.verify_only {
         let verify =
-            |name: &_| with_coordinator(broker, id, |known| known.verify(id, asker, name)).flatten().err();
+            |name: &_| with_coordinator(broker, id, |known| known.verify(id, sender, name)).flatten().err();
         return results(&partitions, version, verify);
     }
-    let added = ask_coordinator(broker, id, |known, reply, now| {
-        known.add_partitions(id, asker, &partitions, reply, now)
+    let added = call_coordinator(broker, id, |known, reply, now| {
+        known.add_partitions(id, sender, &partitions, reply, now)
     })
     .await;
     // Here Kafka repeats the request's entries as they are.

@@ -6,7 +6,7 @@ use coordinator::journal::Producer;
 use coordinator::transaction::{Answer, Decision, EndRequest};
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse};
 
-use super::{ask_coordinator, code, producer, with_coordinator};
+use super::{call_coordinator, code, producer, with_coordinator};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -43,5 +43,5 @@ async fn end(broker: &Broker, request: EndTxnRequest, new_epoch: bool) -> Answer
         new_epoch,
         fresh: if needs_id { Some(coordinators.new_producer_id().await?) } else { None },
     };
-    ask_coordinator(broker, &id, |known, reply, now| known.end(request, reply, now)).await
+    call_coordinator(broker, &id, |known, reply, now| known.end(request, reply, now)).await
 }

@@ -8,7 +8,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use wire::ids::{ProducerEpoch, ProducerId};
 
-use super::{ask_coordinator, code, producer, with_coordinator};
+use super::{call_coordinator, code, producer, with_coordinator};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
@@ -49,5 +49,5 @@ async fn init(broker: &Broker, request: InitProducerIdRequest) -> Answer {
         with_coordinator(broker, &id, |known| known.get(&id).is_none() || known.needs_producer_id(&id))?;
     let fresh = if needs_id { coordinators.new_producer_id().await? } else { ProducerId::NONE };
     let init = Init { transactional_id: id.clone(), timeout_ms, expected, fresh };
-    ask_coordinator(broker, &id, |known, reply, now| known.init(init, reply, now)).await
+    call_coordinator(broker, &id, |known, reply, now| known.init(init, reply, now)).await
 }

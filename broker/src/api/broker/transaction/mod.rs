@@ -34,7 +34,7 @@ fn with_coordinator<T>(
 }
 
 /// Runs `step` on a transactional id's coordinator, and awaits its commit.
-async fn ask_coordinator(
+async fn call_coordinator(
     broker: &Broker,
     id: &str,
     step: impl FnOnce(&mut Transactions, Reply<Answer>, Millis),

@@ -43,13 +43,16 @@ pub(in crate::api::broker) async fn handle(
     WriteTxnMarkersResponse { markers }
 }
 
-async fn write(broker: &Broker, asked: WritableTxnMarker) -> WritableTxnMarkerResult {
+async fn write(broker: &Broker, requested: WritableTxnMarker) -> WritableTxnMarkerResult {
     let end = End {
-        producer: Producer { id: asked.producer_id, epoch: asked.producer_epoch },
-        marker: Marker { committed: asked.transaction_result, coordinator_epoch: asked.coordinator_epoch.0 },
-        is_of_next_epoch: asked.transaction_version >= EPOCH_PER_TRANSACTION,
+        producer: Producer { id: requested.producer_id, epoch: requested.producer_epoch },
+        marker: Marker {
+            committed: requested.transaction_result,
+            coordinator_epoch: requested.coordinator_epoch.0,
+        },
+        is_of_next_epoch: requested.transaction_version >= EPOCH_PER_TRANSACTION,
     };
-    let topics = asked.topics.into_iter().map(async |topic| {
+    let topics = requested.topics.into_iter().map(async |topic| {
         let partitions = topic.partition_indexes.iter().map(async |partition| {
             let written = write_to(broker, TopicPartition::new(topic.name.as_str(), *partition), end).await;
             WritableTxnMarkerPartitionResult {
@@ -60,7 +63,7 @@ async fn write(broker: &Broker, asked: WritableTxnMarker) -> WritableTxnMarkerRe
         let partitions = join_all(partitions).await;
         WritableTxnMarkerTopicResult { name: topic.name.clone(), partitions }
     });
-    WritableTxnMarkerResult { producer_id: asked.producer_id, topics: join_all(topics).await }
+    WritableTxnMarkerResult { producer_id: requested.producer_id, topics: join_all(topics).await }
 }
 
 async fn write_to(broker: &Broker, to: TopicPartition, end: End) -> Result<(), ResponseError> {

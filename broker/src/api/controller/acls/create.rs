@@ -78,16 +78,16 @@ fn check(image: &MetadataImage, creation: &AclCreation) -> Result<AccessControlE
     Ok(acl)
 }
 
-/// The distinct ACLs among `asked` that the image does not have.
+/// The distinct ACLs among `requested` that the image does not have.
 fn new_ones<'a>(
     image: &'a MetadataImage,
-    asked: impl Iterator<Item = &'a AccessControlEntryRecord>,
+    requested: impl Iterator<Item = &'a AccessControlEntryRecord>,
 ) -> Vec<AccessControlEntryRecord> {
     let content = |acl: &'a AccessControlEntryRecord| {
         let codes = [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type];
         (codes, &acl.resource_name, &acl.principal, &acl.host)
     };
-    let mut new: BTreeMap<_, _> = asked.map(|acl| (content(acl), acl)).collect();
+    let mut new: BTreeMap<_, _> = requested.map(|acl| (content(acl), acl)).collect();
     for existing in image.access().rules.values() {
         new.remove(&content(existing));
     }

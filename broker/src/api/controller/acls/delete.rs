@@ -110,15 +110,15 @@ impl<'a> Index<'a> {
     }
 }
 
-fn filter(asked: &DeleteAclsFilter) -> AclFilter<'_> {
+fn filter(requested: &DeleteAclsFilter) -> AclFilter<'_> {
     AclFilter {
-        resource_type: asked.resource_type_filter,
-        resource_name: asked.resource_name_filter.as_deref(),
-        pattern_type: asked.pattern_type_filter,
-        principal: asked.principal_filter.as_deref(),
-        host: asked.host_filter.as_deref(),
-        operation: asked.operation,
-        permission_type: asked.permission_type,
+        resource_type: requested.resource_type_filter,
+        resource_name: requested.resource_name_filter.as_deref(),
+        pattern_type: requested.pattern_type_filter,
+        principal: requested.principal_filter.as_deref(),
+        host: requested.host_filter.as_deref(),
+        operation: requested.operation,
+        permission_type: requested.permission_type,
     }
 }
 

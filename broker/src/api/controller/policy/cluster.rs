@@ -109,7 +109,7 @@ impl ControllerPolicy for AlterPartitionReassignmentsRequest {
                 let partitions = topic
                     .partitions
                     .iter()
-                    .map(|asked| refused.clone().with_partition_index(asked.partition_index));
+                    .map(|requested| refused.clone().with_partition_index(requested.partition_index));
                 ReassignableTopicResponse::default()
                     .with_name(topic.name.clone())
                     .with_partitions(partitions.collect())
