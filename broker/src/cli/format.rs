@@ -81,11 +81,13 @@ impl Format {
         let node_id = BrokerId(config.node_id);
         let node = NodeConfig::read(&config)?;
         let initial_voters = self.quorum.initial_voters(node_id, &node)?;
+
         // Brokers, and controllers that have metadata, get the feature levels from their cluster.
         let is_new = node.is_controller && (self.force_new_quorum || !has_begun(&quorum_path(&config)));
         let levels = if is_new { self.features.levels(node.voters.is_empty())? } else { Vec::new() };
         let users = self.add_scram.iter().map(|argument| parse_scram_argument(argument.expose()));
         let users = users.collect::<Result<Vec<_>, _>>()?;
+
         // Nothing is written until every directory has been checked.
         let identities = directories(&config)
             .into_iter()
@@ -98,6 +100,7 @@ impl Format {
             println!("{} holds Apache Kafka's metadata, and is left as it is", quorum.display());
             return Ok(());
         }
+
         let metadata = identities.iter().find(|(_, directory)| *directory == metadata_dir(&config));
         if self.force_new_quorum {
             if let (Some((Some(identity), _)), Some(initial_voters)) = (metadata, &initial_voters) {
@@ -111,12 +114,14 @@ impl Format {
                 .map_or(node.voters.len() == 1, |initial_voters| initial_voters.keys().eq([&node_id]));
             check_bootstrap(&directories(&config), &quorum, is_alone)?;
         }
+
         add_users(&users, &config, &node)?;
         if !levels.is_empty() {
             let directory = metadata_dir(&config);
             bootstrap::write_features(&directory, &levels)
                 .with_context(|| format!("cannot record the feature levels in {}", directory.display()))?;
         }
+
         for (found, directory) in identities {
             let is_new = found.is_none();
             let mut identity = found.unwrap_or_else(|| MetaProperties {
@@ -135,6 +140,7 @@ impl Format {
                 println!("formatted {} for cluster {}", directory.display(), self.cluster_id);
             }
         }
+
         for finding in config::review(&self.config)?.iter().filter(|finding| finding.blocks) {
             eprintln!("warning: the node will not start, because {finding}");
         }

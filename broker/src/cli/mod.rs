@@ -129,6 +129,7 @@ pub fn run() -> ExitCode {
         _ => tracing::Level::INFO,
     };
     let log = crate::log_levels::start(arguments.log_level.unwrap_or(default), arguments.log_json);
+
     let done = match arguments.command {
         Command::Dev(dev) => block_on(dev.run()),
         Command::Server(server) => block_on(server.run()),
@@ -157,6 +158,7 @@ pub fn run() -> ExitCode {
             Ok(())
         }
     };
+
     // Flush the log before printing the final error.
     crate::log_levels::report_suppressed();
     drop(log);

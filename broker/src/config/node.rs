@@ -80,6 +80,7 @@ impl NodeConfig {
             let allowed = "the name of the controller listener is expected";
             return Err(ConfigError::new("controller.listener.names", "", allowed));
         }
+
         let listeners = endpoints("listeners", &config.listeners)?;
         let (controller_listeners, listeners): (Vec<_>, Vec<_>) = listeners
             .into_iter()
@@ -92,11 +93,13 @@ impl NodeConfig {
             let allowed = "a broker needs a listener that is not the controller's";
             return Err(ConfigError::new("listeners", &config.listeners.join(","), allowed));
         }
+
         let served = || listeners.iter().chain(&controller_listeners);
         // A node without the controller role connects through the first controller listener.
         for name in served().map(|endpoint| &endpoint.listener).chain(controller_names.first()) {
             SecurityProtocol::of(config, name)?;
         }
+
         let mut advertised =
             endpoints("advertised.listeners", config.advertised_listeners.as_deref().unwrap_or_default())?;
         for endpoint in &mut advertised {
@@ -105,6 +108,7 @@ impl NodeConfig {
             }
         }
         let inter_broker_listener = inter_broker_listener(config, is_broker.then_some(&listeners))?;
+
         let voters = voters(&config.controller_quorum_voters)?;
         // Skip port 0, which is this node's own controller. Its address is known only once it listens.
         let mut controllers: Vec<String> = voters
@@ -119,6 +123,7 @@ impl NodeConfig {
             let allowed = "a broker needs this or controller.quorum.voters to find its controllers";
             return Err(ConfigError::new("controller.quorum.bootstrap.servers", "", allowed));
         }
+
         Ok(Self {
             is_broker,
             is_controller,

@@ -40,6 +40,7 @@ pub(super) fn pack<M: CoordinatorShard>(
     let count = entries.len();
     let mut packs = Vec::new();
     let mut open = Open::new();
+
     for Entry { content, then } in entries {
         match content {
             Content::Records(None, records) => {
@@ -67,6 +68,7 @@ pub(super) fn pack<M: CoordinatorShard>(
             }
         }
     }
+
     packs.extend(open.close());
     debug_assert_eq!(
         packs.iter().map(|pack| pack.completions.len()).sum::<usize>(),

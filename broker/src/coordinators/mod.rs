@@ -89,6 +89,7 @@ impl Coordinators {
             Arc::new(LiveTopics { metadata: metadata.clone(), me, config: config.protocols.clone() });
         let peers = Arc::new(Peers::new(me, config.inter_broker_listener.clone(), lifecycle));
         let persister = Arc::new(Persister::new(me, Arc::clone(&peers), metadata.clone()));
+
         let for_groups = Arc::clone(&persister);
         let groups = Shards::new(
             OFFSETS_TOPIC,
@@ -97,6 +98,7 @@ impl Coordinators {
             move |now| Groups::new(Arc::clone(&group_config), Arc::clone(&topics) as _, now),
             Box::new(move |led| share_tasks::run(led.shard, Arc::clone(&for_groups)).boxed()),
         );
+
         let for_trimming = metadata.clone();
         let share_states = Shards::new(
             SHARE_STATE_TOPIC,
@@ -105,6 +107,7 @@ impl Coordinators {
             |_| ShareStates::default(),
             Box::new(move |led| share_tasks::trim_log(led.shard, led.replica, for_trimming.clone()).boxed()),
         );
+
         let transaction_config = Arc::new(config.transactions.clone());
         let features = metadata.clone();
         let version = TransactionVersion::new(move || features.borrow().image.feature("transaction.version"));
@@ -121,6 +124,7 @@ impl Coordinators {
                 markers::end_transactions(led.shard, led.epoch, peers, metadata).boxed()
             }),
         );
+
         let tasks = TaskTracker::new();
         let stop = CancellationToken::new();
         tasks.spawn(Arc::clone(&groups).run(stop.clone()));
@@ -128,6 +132,7 @@ impl Coordinators {
         tasks.spawn(Arc::clone(&share_states).run(stop.clone()));
         let forgetting = (Arc::clone(&groups), Arc::clone(&share_states));
         tasks.spawn(forget_deleted_topics(forgetting, metadata.clone(), stop.clone()));
+
         Arc::new(Self {
             groups,
             transactions,

@@ -116,11 +116,13 @@ impl MetadataFetcher {
                 others.extend(self.bootstrap.iter().cloned().chain(stored));
             }
             let Some(address) = next.take().or_else(|| others.pop_first()) else { return };
+
             let before = self.replay.applied();
             let error = self.follow(&address, &mut anchor).await;
             // The next process at this address may have another history, and must not get this broker's
             // requests.
             self.active.send_if_modified(|active| active.take().is_some());
+
             if self.replay.applied() != before {
                 logged.clear();
             }
@@ -141,6 +143,7 @@ impl MetadataFetcher {
                     tracing::info!(controller = %address, %error, "cannot fetch the metadata log; looking for the quorum leader")
                 }
             }
+
             if next.is_none() {
                 tokio::time::sleep(BACKOFF).await;
             }
@@ -181,7 +184,11 @@ impl MetadataFetcher {
             Some(at) => at.offset > anchor.from.offset && at.epoch >= anchor.from.epoch,
             None => anchor.is_first_of(partition.records.as_deref().unwrap_or_default()),
         };
-        is_same.then(|| self.announce(&partition, address)).ok_or(FetchError::OtherHistory)
+        if !is_same {
+            return Err(FetchError::OtherHistory);
+        }
+        self.announce(&partition, address);
+        Ok(())
     }
 
     async fn fetch(

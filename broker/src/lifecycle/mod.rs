@@ -84,6 +84,7 @@ impl Lifecycle {
         let client_id = format!("broker-{}", config.node_id);
         let controllers = Arc::new(Controllers::new(known, client_id.clone(), to_controllers.clone()));
         let identity = Arc::new(Identity::new(config.node_id, logs.lock_identity()));
+
         let fetcher = MetadataFetcher {
             node_id: config.node_id,
             identity: Arc::clone(&identity),
@@ -97,6 +98,7 @@ impl Lifecycle {
             replay: replay::Replay::default(),
             epoch: LeaderEpoch(0),
         };
+
         let stop = CancellationToken::new();
         let registrar = Registrar::new(
             config,
@@ -107,6 +109,7 @@ impl Lifecycle {
             ready,
             status_sender,
         );
+
         Self {
             metadata,
             broker_status,

@@ -322,6 +322,7 @@ impl Registrar {
         };
         let ready = *self.ready.borrow_and_update() && caught_up;
         let can_lead = directories.can_lead && (ready || state == State::Serving);
+
         let epoch = self.broker_status.borrow().epoch.unwrap_or(BrokerEpoch(-1));
         let lost: Vec<Uuid> =
             self.registered.intersection(&directories.impaired).map(|lost| lost.0).collect();
@@ -334,6 +335,7 @@ impl Registrar {
             .with_offline_log_dirs(lost)
             .with_unknown_tagged_field(PROBLEMS_TAG, Bytes::new());
         let request = BrokerHeartbeat::new(request, directories.cordoned.clone());
+
         let BrokerHeartbeatReply(response) = self.controllers.call(request).await?;
         match ResponseError::try_from_code(response.error_code) {
             None => {}
@@ -343,6 +345,7 @@ impl Registrar {
             }
             Some(error) => return Err(RequestError::Refused(error)),
         }
+
         let problems = response.unknown_tagged_fields.get(&PROBLEMS_TAG);
         self.identity.set_controller_problems(
             problems.and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default(),
@@ -351,6 +354,7 @@ impl Registrar {
         self.broker_status.send_if_modified(|broker_status| {
             std::mem::replace(&mut broker_status.is_full, !directories.can_lead) == directories.can_lead
         });
+
         self.step(Event::Answered { fenced: response.is_fenced });
         if response.should_shut_down {
             self.step(Event::Released);

@@ -128,6 +128,7 @@ fn encode_directories(encoder: &mut DescriptorEncoder<'_>, directories: &[Direct
             states.encode_family(&label)?.encode_gauge(&i64::from(current == name))?;
         }
     }
+
     type Measure = (&'static str, &'static str, fn(&DirectoryStatus) -> u64);
     let gauges: [Measure; 5] = [
         ("log_directory_total_bytes", "Size of a log directory's filesystem", |directory| {
@@ -159,6 +160,7 @@ fn encode_directories(encoder: &mut DescriptorEncoder<'_>, directories: &[Direct
                 .encode_gauge(&i64::try_from(value(directory)).unwrap_or(i64::MAX))?;
         }
     }
+
     let counters: [Measure; 2] = [
         ("log_directory_saturated", "Times that a log directory became saturated", |directory| {
             directory.saturated_count

@@ -58,6 +58,7 @@ pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, pressure: &Pressure) -
             family.encode_family(&[path(directory)])?.encode_gauge(&value)?;
         }
     }
+
     let name = "log_directory_topic_growth_bytes_per_second";
     let help = "Growth of the five fastest-growing topics in a log directory, by `path` and `topic`";
     let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -67,6 +68,7 @@ pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, pressure: &Pressure) -
             family.encode_family(&labels)?.encode_gauge(&growing.bytes_per_second.cast_signed())?;
         }
     }
+
     let counters = &pressure.counters;
     for (name, help, value) in [
         (

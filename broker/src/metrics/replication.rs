@@ -35,12 +35,14 @@ pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, broker: &Broker) -> fm
             }
         });
     }
+
     let help = "Partitions led by this broker with fewer in-sync replicas than min.insync.replicas";
     encoder.gauge("under_min_isr_partitions", help, under_min_isr)?;
     let help = "Partitions led by this broker with exactly min.insync.replicas in-sync replicas";
     encoder.gauge("at_min_isr_partitions", help, at_min_isr)?;
     let help = "Partitions led by this broker that refuse producers because a replica's disk is full";
     encoder.gauge("saturated_partitions", help, saturated)?;
+
     encoder.gauges(
         "replica_lag_offsets",
         "Offsets that a `follower` lacks, summed over the partitions that this broker leads",
@@ -51,6 +53,7 @@ pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, broker: &Broker) -> fm
         "Longest time since a `follower` was caught up with a partition that this broker leads",
         lags.iter().map(|(id, lag)| ([("follower", *id)], lag.longest.as_secs_f64())),
     )?;
+
     let metadata = broker.metadata.borrow().clone();
     encoder.gauge(
         "metadata_offset",

@@ -104,10 +104,12 @@ pub(super) async fn serve<S: Service>(
     else {
         return;
     };
+
     let mut sender = Sender::new(writer);
     let backlog = Backlog::new(&server.admission);
     let (in_flight, pending) = mpsc::channel(IN_FLIGHT_MAX);
     let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
+
     // Reading and writing share one task, so that a ready response needs no cross-thread wake-up.
     let both = async {
         tokio::try_join!(
@@ -120,6 +122,7 @@ pub(super) async fn serve<S: Service>(
         // Bound the drain, because some responses depend on other parties, such as the rest of a group.
         () = async { stop.cancelled().await; tokio::time::sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
+
     sender.close();
     let address = peer.address;
     let listener = &peer.listener;
@@ -155,15 +158,18 @@ async fn read_requests<'a, S: Service>(
         };
         let Ok(length) = length else { return Ok(()) };
         let Some(length) = length? else { return Ok(()) };
+
         let Some(()) = stop.run_until_cancelled(throttle.wait()).await else { return Ok(()) };
         if let Some(refusal) = session.refuse_frame(length) {
             respond(refusal).await;
             return Ok(());
         }
+
         let Some(permit) = stop.run_until_cancelled(backlog.admit(length)).await else { return Ok(()) };
         let max_wait = session.max_wait(GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S));
         let frame = timeout(max_wait, read_body(&mut frames, length, &server.admission)).await;
         let (mut frame, mut memory) = frame.map_err(|_| ConnectionError::Stalled { length })??;
+
         let since = Instant::now();
         let header = (!session.expects_bare_token()).then(|| RequestHeader::take(&mut frame)).transpose()?;
         if let Some(client_id) = header.as_ref().and_then(|header| header.client_id.as_deref()) {
@@ -178,6 +184,7 @@ async fn read_requests<'a, S: Service>(
                 return Ok(());
             }
         };
+
         backlog.wait_for_capacity(header.api_key).await;
         if length > SHORT_BYTES {
             let decoded_bytes = count_elements(&header, &frame) * ELEMENT_BYTES;
@@ -186,6 +193,7 @@ async fn read_requests<'a, S: Service>(
             }
             memory.holds(length + decoded_bytes);
         }
+
         let context = RequestContext {
             listener: Arc::clone(&peer.listener),
             principal: session.principal.clone(),
@@ -207,6 +215,7 @@ async fn read_requests<'a, S: Service>(
             Reply::Now(Ok(frame)) => Some(backlog.hold(frame.memory_bytes())),
             _ => None,
         };
+
         let request = InFlightRequest {
             reply,
             api_key: header.api_key,

@@ -148,6 +148,7 @@ impl Listener {
                     continue;
                 }
             };
+
             let delay = server.admission.delay(&self.name);
             if !delay.is_zero() {
                 stop.run_until_cancelled(tokio::time::sleep(delay)).await;
@@ -160,6 +161,7 @@ impl Listener {
                 tracing::debug!(listener = %self.name, peer = %address, "closed a connection: connection_creation_rate exceeded");
                 continue;
             };
+
             if !super::descriptors::may_keep(&stream, server.admission.priority(&self.name)) {
                 tracing::warn!(listener = %self.name, peer = %address, "closed a connection: the limit of open files is near");
                 continue;
@@ -168,6 +170,7 @@ impl Listener {
                 tracing::warn!(listener = %self.name, peer = %address, "closed a connection: connection limit reached");
                 continue;
             };
+
             let peer = Peer {
                 address,
                 listener: Arc::clone(&self.name),
@@ -183,6 +186,7 @@ impl Listener {
                 drop(place);
             });
         }
+
         drop(self.socket);
         connections.close();
         connections.wait().await;

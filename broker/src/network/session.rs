@@ -158,6 +158,7 @@ impl Session {
                 );
             encode_response::<SaslHandshakeRequest>(header.correlation_id, header.api_version, &response)
         };
+
         let server = match (&self.phase, server) {
             (Phase::AwaitingHandshake | Phase::Established { expiry: Some(_) }, Some(server)) => server,
             (phase, _) => {
@@ -171,6 +172,7 @@ impl Session {
                 });
             }
         };
+
         let is_same =
             |exchange: &ServerExchange| self.mechanism.is_none_or(|first| first == exchange.mechanism());
         let offered = self.mechanism.map_or_else(|| server.mechanisms(), |first| vec![first]);
@@ -184,6 +186,7 @@ impl Session {
                 reason,
             });
         };
+
         self.phase = Phase::Exchanging { exchange: Box::new(exchange), is_bare: header.api_version == 0 };
         Ok(Outcome::Respond(respond(None, &offered)?))
     }

@@ -108,6 +108,7 @@ impl RunningController {
         let listeners = bind_all(&node.controller_listeners, config, security, &levels).await?;
         let addresses: Vec<_> =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
+
         let directory = metadata_dir(config);
         let folder = quorum_path(config);
         import_if_sole_voter(config, node)
@@ -121,6 +122,7 @@ impl RunningController {
                 InitialVotersError::Unformatted { directory, cluster_id: cluster_id.to_owned() }.into()
             );
         }
+
         let voters = initial_voters(config, node, &addresses, identity.0, &mut options)?;
         let own = listeners.first().filter(|_| node.voters.is_empty()).map(|listener| {
             let AdvertisedListener { name: listener, host, port, .. } = advertised(node, listener);
@@ -130,6 +132,7 @@ impl RunningController {
             options.bootstrap_servers =
                 other_controllers(&config.controller_quorum_bootstrap_servers, own, &addresses).await;
         }
+
         let is_alone = options.bootstrap_servers.is_empty() && voters.keys().all(|id| id.0 == config.node_id);
         // Fail before creating the directory: an empty one would be in the way of moving the real one back.
         if let Some(evidence) = options.prior_state.as_ref().filter(|_| is_alone && !folder.exists()) {
@@ -144,6 +147,7 @@ impl RunningController {
         if let Err(error) = lock_out_kafka(&folder) {
             tracing::warn!(%error, "cannot create the file that keeps Apache Kafka from starting on this directory");
         }
+
         let settings = ControllerSettings {
             cluster_id: cluster_id.to_owned(),
             folder,
@@ -159,6 +163,7 @@ impl RunningController {
         };
         let controller = ControllerNode::start_with(config, settings, options, services).await?;
         security.controller_credentials.follow(controller.images());
+
         let server = Arc::new(Server {
             metrics: metrics.add_controller(&controller),
             admission: Arc::clone(admission),
@@ -166,6 +171,7 @@ impl RunningController {
         });
         let stop = CancellationToken::new();
         let connections = TaskTracker::new();
+
         // The broker already restores `meta.properties` in its log directories.
         if let Some(found) = found.filter(|_| !(node.is_broker && log_dirs(config).contains(&directory))) {
             connections.spawn(stop.clone().run_until_cancelled_owned(keep_identity(directory, found)));
@@ -176,6 +182,7 @@ impl RunningController {
             let follow = Arc::clone(security).follow(move || controller.levels());
             connections.spawn(stop.clone().run_until_cancelled_owned(follow));
         }
+
         for listener in listeners {
             connections.spawn(listener.serve(Arc::clone(&server), stop.clone()));
         }

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use storage::{LogManager, MetaProperties, MetaPropertiesError};
+use storage::{LogConfig, LogManager, MetaProperties, MetaPropertiesError};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -136,11 +136,13 @@ impl Node {
         let config = BrokerConfig::read(&properties)?;
         config.pressure.check()?;
         let node = NodeConfig::read(&config)?;
+
         let metrics = ServedMetrics::start(&config).await?;
         let cluster_id = cluster_id(&config)?.ok_or(StartError::Unformatted)?;
         if node.is_broker {
             known_directories::check(&log_dirs(&config), &directories(&config), &cluster_id)?;
         }
+
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let security = NodeSecurity::load(&levels, &config, &node).await?;
         tracing::info!(bytes = BUDGET.bytes, limited_by = BUDGET.source, "memory budget");
@@ -151,6 +153,7 @@ impl Node {
         if !node.is_broker {
             metrics.add(AdmissionCollector(Arc::clone(&controller_admission)));
         }
+
         let ballast = SharedBallast::new(if node.is_broker { log_dirs(&config) } else { Vec::new() });
         let mut controller = None;
         if node.is_controller {
@@ -164,23 +167,11 @@ impl Node {
             let started = RunningController::start(&config, &node, &cluster_id, &properties, shared);
             controller = Some(started.await?);
         }
+
         let mut addresses = controller.as_ref().map_or_else(Vec::new, |running| running.addresses().to_vec());
         let mut broker = None;
         if node.is_broker {
-            // Add the node's own controller by its bound address, because its configured port may be 0.
-            let is_plaintext = security.to_controllers().protocol() == SecurityProtocol::Plaintext;
-            let own = addresses.iter().filter_map(|(name, address)| {
-                // With TLS or SASL, use the advertised name, which certificates and Kerberos principals
-                // contain. Only the first listener qualifies, because the others may have other settings.
-                let named = || wire::address::join(&advertised_address(&node, name).0, address.port());
-                let is_first = config
-                    .controller_listener_names
-                    .first()
-                    .is_some_and(|first| first.eq_ignore_ascii_case(name));
-                let is_listed = !is_plaintext && !node.voters.is_empty() && !node.controllers.is_empty();
-                (is_first && !is_listed).then(|| if is_plaintext { address.to_string() } else { named() })
-            });
-            let controllers = node.controllers.iter().cloned().chain(own).collect();
+            let controllers = controller_addresses(&config, &node, &security, &addresses);
             let parts = Parts {
                 config,
                 node,
@@ -194,6 +185,7 @@ impl Node {
             addresses.splice(0..0, listening);
             broker = Some(running);
         }
+
         metrics.started(controller.as_ref(), broker.as_ref());
         tracing::info!(cluster = cluster_id, listeners = ?addresses, took = ?began_at.elapsed(), "started");
         Ok(Self { cluster_id, addresses, controller, broker, metrics })
@@ -252,21 +244,15 @@ impl RunningBroker {
             )
             .into());
         }
+
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let defaults = settings::log_defaults(&config, &levels)?;
         let tiering = Tiering::open(&config, &properties, &cluster_id)?;
         let listeners = listeners::bind_all(&node.listeners, &config, &security, &levels).await?;
+
         metrics.starting("loading the log directories");
-        let storage = settings::storage(&config, &cluster_id, defaults.clone());
-        let with_logs = settings::ballast_failure_with_logs(&properties, &storage);
-        ballast.begin_opening();
-        let logs = LogManager::start_with(storage, with_logs).await?;
-        ballast.opened(&logs);
-        known_directories::record(&directories(&config));
-        logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
-        logs.set_io_threads(settings::io_threads(&config, &levels));
-        logs.set_compaction_memory(settings::compaction_memory_bytes(&config));
-        logs.scale_ballast(settings::ballast_bytes_per_log(&properties));
+        let logs = open_logs(&config, &levels, &cluster_id, defaults.clone(), &ballast).await?;
+
         let (ready, is_ready) = watch::channel(false);
         let lifecycle = LifecycleConfig {
             node_id: BrokerId(config.node_id),
@@ -286,6 +272,7 @@ impl RunningBroker {
         );
         let metadata = lifecycle.metadata();
         security.broker_credentials.follow(move || Arc::clone(&metadata.borrow().image));
+
         let replicas = ReplicaManager::start(
             settings::replica(&config, &node, defaults),
             Arc::clone(&logs),
@@ -294,6 +281,7 @@ impl RunningBroker {
         );
         tiering.iter().for_each(|tiering| tiering.attach(&replicas));
         replicas.set_fetcher_count(settings::replica_fetchers(&config));
+
         let coordinators = Coordinators::start(CoordinatorConfig::new(&config, &node), &replicas, &lifecycle);
         let shares = Shares::new(
             config.clone(),
@@ -304,6 +292,7 @@ impl RunningBroker {
         let listener = node.inter_broker_listener.clone();
         let pressure =
             Pressure::new(listener, &lifecycle, Arc::clone(&logs), Arc::clone(&replicas), tiering.clone());
+
         let running = Self {
             coordinators: Arc::clone(&coordinators),
             shares: Arc::clone(&shares),
@@ -316,6 +305,7 @@ impl RunningBroker {
             connections: TaskTracker::new(),
         };
         metrics.add_problems(health::problems(&running));
+
         let sessions = usize::try_from(config.max_incremental_fetch_session_cache_slots).unwrap_or_default();
         let metadata = running.lifecycle.metadata();
         let broker = Arc::new(Broker {
@@ -342,6 +332,7 @@ impl RunningBroker {
             tiering: tiering.clone(),
             follower_sessions: FollowerSessions::default(),
         });
+
         let follow = settings_watch::follow(Arc::clone(&broker));
         running.connections.spawn(running.stop.clone().run_until_cancelled_owned(follow));
         running.connections.spawn(running.stop.clone().run_until_cancelled_owned(pressure.run()));
@@ -349,6 +340,7 @@ impl RunningBroker {
             let run = tiering.run(Arc::clone(&running.replicas), running.lifecycle.metadata());
             running.connections.spawn(running.stop.clone().run_until_cancelled_owned(run));
         }
+
         metrics.starting("waiting for the controller to unfence the broker");
         let server =
             Arc::new(Server { metrics: metrics.add_broker(&broker, &admission), admission, service: broker });
@@ -356,6 +348,7 @@ impl RunningBroker {
         let mut broker_status = running.lifecycle.broker_status();
         let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
         server.service.await_acls().await;
+
         metrics.follow_broker(&server.service);
         let addresses =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
@@ -384,6 +377,60 @@ impl RunningBroker {
     }
 }
 
+/// The `host:port` addresses at which a broker looks for controllers.
+///
+/// `own_listeners` are those of the node's own controller, whose configured port may be 0.
+fn controller_addresses(
+    config: &BrokerConfig,
+    node: &NodeConfig,
+    security: &NodeSecurity,
+    own_listeners: &[(String, SocketAddr)],
+) -> Vec<String> {
+    let is_plaintext = security.to_controllers().protocol() == SecurityProtocol::Plaintext;
+    let mut addresses = node.controllers.clone();
+    if !is_plaintext && !node.voters.is_empty() && !node.controllers.is_empty() {
+        // The static voters already name this node's controller.
+        return addresses;
+    }
+
+    // Brokers use only the first controller listener. The others may have other security settings.
+    let first = config.controller_listener_names.first();
+    for (name, address) in own_listeners {
+        if !first.is_some_and(|first| first.eq_ignore_ascii_case(name)) {
+            continue;
+        }
+        addresses.push(if is_plaintext {
+            address.to_string()
+        } else {
+            // Certificates and Kerberos principals contain the advertised host.
+            wire::address::join(&advertised_address(node, name).0, address.port())
+        });
+    }
+    addresses
+}
+
+/// Opens the log directories, and applies the static settings to them.
+async fn open_logs(
+    config: &BrokerConfig,
+    levels: &Levels,
+    cluster_id: &str,
+    defaults: LogConfig,
+    ballast: &SharedBallast,
+) -> Result<Arc<LogManager>, StartError> {
+    let storage = settings::storage(config, cluster_id, defaults);
+    let with_logs = settings::ballast_failure_with_logs(&levels.file, &storage);
+    ballast.begin_opening();
+    let logs = LogManager::start_with(storage, with_logs).await?;
+    ballast.opened(&logs);
+    known_directories::record(&directories(config));
+
+    logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
+    logs.set_io_threads(settings::io_threads(config, levels));
+    logs.set_compaction_memory(settings::compaction_memory_bytes(config));
+    logs.scale_ballast(settings::ballast_bytes_per_log(&levels.file));
+    Ok(logs)
+}
+
 /// Every directory that a node needs: for logs, and for a controller's metadata.
 #[must_use]
 pub fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
@@ -407,7 +454,10 @@ fn cluster_id(config: &BrokerConfig) -> Result<Option<String>, MetaPropertiesErr
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    first_error.filter(|_| cluster_id.is_none()).map_or(Ok(cluster_id), Err)
+    match first_error {
+        Some(error) if cluster_id.is_none() => Err(error),
+        _ => Ok(cluster_id),
+    }
 }
 
 /// A listener's advertised endpoint. A configured port of 0 is replaced by the bound one.

@@ -88,11 +88,13 @@ impl History {
         let DirectoryStatus { total_bytes, usable_bytes, ballast_bytes, .. } = status;
         let now = Instant::now();
         let is_saturated = status.state == State::Saturated;
+
         // The ratios are those that `df` shows.
         let privileged_bytes = logs.privileged_bytes(id);
         let watermarks = Watermarks::new(config, total_bytes.saturating_sub(privileged_bytes));
         // The space of a released ballast is not available for records.
         let level = watermarks.level(self.level, if is_saturated { 0 } else { usable_bytes });
+
         // Releasing and rewriting the ballast is not growth.
         let used_bytes = total_bytes.saturating_sub(usable_bytes).saturating_sub(ballast_bytes);
         let window = Duration::from_millis(config.fill_window_ms.unsigned_abs());
@@ -101,16 +103,19 @@ impl History {
         if is_saturated {
             forecast.seconds_to_full = Some(0);
         }
+
         let warning = Duration::from_millis(config.fill_warning_ms.unsigned_abs());
         let inodes = logs.inodes(id).map(|inodes| self.inodes.observe(config, inodes, is_saturated, now));
         let is_soon = |left: Option<u64>| left.is_some_and(|left| Duration::from_secs(left) < warning);
         let are_bytes_full_soon = is_soon(forecast.seconds_to_full);
+
         let exit_bytes = if level >= Level::High { watermarks.exit_bytes(Level::High) } else { 0 };
         let wanted_bytes = if is_saturated { exit_bytes + logs.return_bytes(id) } else { exit_bytes };
         // A directory that is returning has written its ballast again.
         let has_room_to_return = is_saturated
             && usable_bytes.saturating_add(ballast_bytes) >= logs.return_bytes(id)
             && logs.inodes(id).is_none_or(|it| it.free.saturating_add(it.ballast) >= it.needed_to_return);
+
         let directory = DirectoryPressure {
             path: status.path,
             id,
@@ -128,6 +133,7 @@ impl History {
             is_full_soon: are_bytes_full_soon || is_soon(inodes.and_then(|inodes| inodes.seconds_to_full)),
             ..DirectoryPressure::default()
         };
+
         // The storage logs saturation itself.
         if !is_saturated {
             log_level_change(self.level, level, &directory);

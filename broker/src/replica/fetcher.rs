@@ -211,6 +211,7 @@ impl Fetcher {
                 self.reschedule(fetch_state, is_applied);
             }
         }
+
         let now = Instant::now();
         if now > self.swept + SWEEP {
             self.sweep();
@@ -220,6 +221,7 @@ impl Fetcher {
         if self.session.is_empty() {
             return self.wait_for_work(resume_at).await;
         }
+
         let client = match self.client.take() {
             Some(client) => client,
             None => {
@@ -228,6 +230,7 @@ impl Fetcher {
                 client
             }
         };
+
         let is_busy = now < self.busy_until;
         let wait = if is_busy { BUSY_WAIT } else { self.config.wait_max };
         let wait = resume_at.map_or(wait, |until| wait.min(until.saturating_duration_since(now)));
@@ -244,6 +247,7 @@ impl Fetcher {
                 return Ok(());
             }
         };
+
         match ResponseError::try_from_code(response.error_code) {
             None => {
                 self.session.advance(response.session_id);

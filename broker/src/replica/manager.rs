@@ -94,9 +94,11 @@ impl ReplicaManager {
         let me = config.node_id;
         let tasks = TaskTracker::new();
         let broker_status = lifecycle.broker_status();
+
         let isr_changer = isr_changer::run(me, lifecycle.controllers(), broker_status.clone(), proposed);
         let directory_reporter =
             directories::report(me, lifecycle.controllers(), broker_status.clone(), unreported);
+
         let throttles = Arc::<Throttles>::default();
         let manager = Arc::new(Self {
             fetchers: Fetchers::new(FetcherContext {
@@ -123,6 +125,7 @@ impl ReplicaManager {
             tasks,
             stop: CancellationToken::new(),
         });
+
         manager.spawn(isr_changer);
         manager.spawn(directory_reporter);
         let reporter = LogReporter {

@@ -265,7 +265,10 @@ impl Partition {
         let duplicate = self.log.find_duplicate(batches).await;
         let is_committed =
             |it: &Appended| self.leading(|leader| leader.high_watermark() > it.last_offset) == Some(true);
-        duplicate.filter(is_committed).map(|appended| std::future::ready(Ok(appended)).boxed()).ok_or(refusal)
+        match duplicate {
+            Some(appended) if is_committed(&appended) => Ok(std::future::ready(Ok(appended)).boxed()),
+            _ => Err(refusal),
+        }
     }
 
     /// Whether this replica leads, and refuses producers because of a full disk.
@@ -332,16 +335,23 @@ impl Partition {
             Role::Impaired(why, _) => return Err(why.clone().into()),
             Role::Idle | Role::Follower(_) => return Err(ReplicaError::NotLeader),
         };
+
         let is_producer = origin == Origin::Client;
-        let too_few = (matches!(acks, Acks::All(_)) && !leader.has_min_isr()).then(|| leader.isr().len());
-        let Some(in_sync) = is_producer.then(|| leader.too_few_with_space()).flatten().or(too_few) else {
+        let in_sync = if is_producer && let Some(with_space) = leader.too_few_with_space() {
+            with_space
+        } else if matches!(acks, Acks::All(_)) && !leader.has_min_isr() {
+            leader.isr().len()
+        } else {
             return Ok(leader.epoch());
         };
         let needed = leader.min_isr();
         drop(role);
+
         // Report a full directory in preference, because that is the cause that the user can act on.
-        let full = self.log.unavailable().filter(|_| is_producer);
-        Err(full.map_or(ReplicaError::TooFewInSync { in_sync, needed }, ReplicaError::from))
+        if is_producer && let Some(unavailable) = self.log.unavailable() {
+            return Err(unavailable.into());
+        }
+        Err(ReplicaError::TooFewInSync { in_sync, needed })
     }
 
     /// Waits until the record at `last` is committed.

@@ -154,12 +154,14 @@ impl SharePartition {
                 deliveries.trim(log.start_offset());
                 deliveries.next()
             });
+
             let reached = self.replica.reached();
             let upto = if settings.committed_only { reached.last_stable } else { reached.high_watermark };
             let Some(from) = next?.filter(|from| *from < upto) else { return Ok(None) };
             let Some(found) = self.read(from, upto, wanted.bytes_max, settings.committed_only).await? else {
                 return Ok(None);
             };
+
             let offsets = found.offsets();
             let size = wanted.size();
             let (acquired, next) = self.with(|deliveries| {
@@ -177,6 +179,7 @@ impl SharePartition {
                 self.replica.traffic.add_consumed(records.len());
                 return Ok(Some(AcquiredBatches { acquired, records }));
             }
+
             // No progress means that the limit on in-flight records is reached. Otherwise the read had
             // nothing deliverable, such as only markers, so read on.
             if next == Some(from) {
@@ -253,6 +256,7 @@ impl SharePartition {
                 (change, deliveries.deadline(), deliveries.is_idle())
             });
             let Ok((change, deadline, is_idle)) = looked else { return };
+
             if let Some((complete_count, change)) = change {
                 let epochs = (self.state_epoch, self.epoch);
                 let written = shares.persister.write(&self.key, epochs, change, complete_count).await;
@@ -271,11 +275,13 @@ impl SharePartition {
                 self.persisted.notify_one();
                 continue;
             }
+
             let is_led = self.replica.leading(|leader| leader.epoch()) == Some(self.epoch);
             let idle_ms = Millis::try_from(IDLE_MAX.as_millis()).unwrap_or(Millis::MAX);
             if !is_led || (is_idle && now - used_at >= idle_ms) {
                 return self.close();
             }
+
             let pause_ms = deadline.map_or(idle_ms, |at| (at - now).clamp(0, idle_ms));
             let pause = Duration::from_millis(u64::try_from(pause_ms).unwrap_or_default());
             tokio::select! {

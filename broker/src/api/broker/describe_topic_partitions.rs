@@ -35,6 +35,7 @@ pub(super) async fn handle(
     } else {
         request.topics.iter().map(|topic| topic.name.to_string()).filter(|name| *name >= first).collect()
     };
+
     if request.cursor.is_some()
         && (first_partition < 0 || !request.topics.is_empty() && !names.contains(&first))
     {
@@ -43,8 +44,10 @@ pub(super) async fn handle(
         let topics = request.topics.into_iter().map(|topic| refused.clone().with_name(Some(topic.name)));
         return DescribeTopicPartitionsResponse::default().with_topics(topics.collect());
     }
+
     let access = broker.authorization.access(context);
     let refused = remove_denied(&access, &mut names, request.topics.is_empty());
+
     let limit = request.response_partition_limit.clamp(1, broker.config.max_request_partition_size_limit);
     let mut room = usize::try_from(limit).unwrap_or(1);
     let mut response = DescribeTopicPartitionsResponse::default();
@@ -64,6 +67,7 @@ pub(super) async fn handle(
             break;
         }
     }
+
     response.topics.extend(refused);
     response
 }

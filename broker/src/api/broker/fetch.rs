@@ -44,6 +44,7 @@ pub(super) async fn handle(
     if let Reader::Follower(follower) = fetch.reader {
         return follow(broker, context, fetch, follower, request);
     }
+
     let request_time = context.request_time();
     if let Some(account) = context.account(Quota::Fetch) {
         context.charge(Quota::Fetch, 0);
@@ -55,10 +56,12 @@ pub(super) async fn handle(
         fetch.bytes_max = fetch.bytes_max.min(account.per_second() as usize);
         fetch.bytes_min = fetch.bytes_min.min(fetch.bytes_max);
     }
+
     let mut session = match broker.fetch_sessions.begin(request, fetch.uses_topic_ids, now) {
         Ok(session) => session,
         Err(error) => return FetchResponse::default().with_error_code(error.code()).into(),
     };
+
     let broker = Arc::clone(broker);
     let context = context.clone();
     let frame = async move {
@@ -67,6 +70,7 @@ pub(super) async fn handle(
         let mut responses = fetch.run(&broker.replicas, &session.wanted).await;
         responses.extend(refused);
         broker.fetch_sessions.responses(&session, &mut responses);
+
         let leaders = name_leaders(&broker, context.api_version, &mut responses);
         let (topics, records) = by_topic(responses);
         context.charge(Quota::Fetch, records.iter().map(StoredRecords::size_bytes).sum());
@@ -78,6 +82,7 @@ pub(super) async fn handle(
         broker.request_errors.record(&context, &response);
         Frame::spliced::<FetchRequest>(&context, &response, records)
     };
+
     // Start the fetch only when it is next to be sent. If it were suspended behind a response that a slow
     // client does not read, it would hold a place in the directory's read queue.
     Answer::Encoded(Reply::Later(timed(request_time, frame).boxed()))

@@ -72,6 +72,7 @@ async fn forward<R: Request>(
         .with_request_data(encode(&header, request)?.slice(4..))
         .with_request_principal(Some(serialize(&context.principal, context.authentication.by_token)?))
         .with_client_host_address(address(context.peer.ip()));
+
     let deadline = Instant::now() + WAIT_TIMEOUT;
     let mut backoff = Backoff::default();
     loop {

@@ -43,6 +43,7 @@ pub(super) async fn handle(
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|requested| (&topic.name, requested.partition_index)));
     let repeated = duplicates(named);
+
     let mut answered = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
@@ -81,6 +82,7 @@ pub(super) async fn handle(
             topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
         }
     }
+
     ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }
 }
 
@@ -108,6 +110,7 @@ async fn find(
     let partition = partition.map_err(|error| error.response_error())?;
     let checked = partition.check_epoch(requested.current_leader_epoch, request.replica_id != ANY_REPLICA);
     checked.map_err(|error| error.response_error())?;
+
     let log = partition.log();
     let reached = partition.reached();
     let end = match (consumer, committed) {
@@ -118,6 +121,7 @@ async fn find(
     // A new leader's high watermark may be behind its predecessor's. Returning it would make the end offset
     // go backwards (KIP-207).
     let end_is_known = !consumer || partition.knows_committed();
+
     let at = |offset: Offset| (-1, offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE));
     let nothing = (-1, Offset(-1), LeaderEpoch::NONE);
     let timeout = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
@@ -138,6 +142,7 @@ async fn find(
         MAX_TIMESTAMP => partition.max_timestamp(timeout).await?,
         timestamp_ms => partition.offset_for_timestamp(timestamp_ms, timeout).await?,
     };
+
     match found {
         Some(found) if found.offset < end => {
             // The record with the largest timestamp may lie before the first epoch that the log still knows.

@@ -35,11 +35,13 @@ pub(super) async fn handle(
         return refused(requested);
     }
     let requested = requested.map(distinct);
+
     let access = broker.authorization.access(context);
     let mut missing = Missing::default();
     if request.allow_auto_topic_creation && broker.config.auto_create_topics_enable {
         missing = auto_create(broker, context, &access, requested.as_deref().unwrap_or_default()).await;
     }
+
     let image = broker.image();
     let view = View {
         image: &image,
@@ -53,6 +55,7 @@ pub(super) async fn handle(
         None => view.all(),
         Some(requested) => requested.into_iter().map(|requested| view.requested(requested)).collect(),
     };
+
     let brokers: Vec<_> = topics::reachable(&image, &context.listener, broker.node_id)
         .into_iter()
         .map(|(broker, endpoint)| {
@@ -67,6 +70,7 @@ pub(super) async fn handle(
     // reachable.
     let controller = brokers.iter().find(|other| other.node_id.0 == broker.node_id.0).or(brokers.first());
     let controller_id = controller.map_or(BrokerId(-1), |broker| broker.node_id);
+
     let include_operations = request.include_cluster_authorized_operations;
     MetadataResponse::default()
         .with_cluster_id(Some(StrBytes::from_string(broker.cluster_id.clone())))

@@ -100,6 +100,7 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
             (own("num.partitions", config.num_partitions), replicas, None)
         }
     };
+
     let mut configs = Vec::new();
     if let Some(bytes) = segment_bytes {
         configs.extend([
@@ -123,6 +124,7 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
         ]),
         _ => {}
     }
+
     let topic = CreatableTopic::default()
         .with_name(TopicName(StrBytes::from_string(name.to_owned())))
         .with_configs(configs);

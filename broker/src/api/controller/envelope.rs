@@ -37,6 +37,7 @@ async fn open(
     if !node.member.leadership().borrow().active {
         return Err(ResponseError::NotController);
     }
+
     let (principal, by_token) = principal(envelope.request_principal)?;
     let host = address(&envelope.client_host_address).ok_or(ResponseError::InvalidRequest)?;
     let mut request = envelope.request_data;
@@ -54,6 +55,7 @@ async fn open(
         // A client's throttle must not pause the connection of the broker that forwards for it.
         throttle: Throttle::default(),
     };
+
     if ApiKey::try_from(header.api_key).is_ok() && !FORWARDABLE.contains(&header.api_key) {
         return Err(ResponseError::InvalidRequest);
     }
@@ -64,6 +66,7 @@ async fn open(
     if !is_served || !FORWARDABLE.contains(&header.api_key) {
         return Err(ResponseError::UnsupportedVersion);
     }
+
     let reply = call(node, inner, request).await.map_err(|_| ResponseError::UnsupportedVersion)?;
     let frame = match reply {
         Reply::Now(frame) => frame,
@@ -72,6 +75,7 @@ async fn open(
         Reply::None | Reply::Disconnect(_) => return Err(ResponseError::NotController),
     }
     .map_err(|_| ResponseError::UnknownServerError)?;
+
     // An envelope holds a message without its length.
     match frame {
         Frame::Whole(mut message) if message.len() >= 4 => Ok(message.split_off(4)),

@@ -205,10 +205,12 @@ impl ControllerNode {
     ) -> Result<Arc<Self>, StartError> {
         let NodeServices { security, release_ballast, addresses, static_voter } = services;
         let connector = security.as_ref().map(|security| security.to_controllers()).unwrap_or_default();
+
         let checkpoint = Checkpoint::beside(&settings.folder);
         options.applied_index = checkpoint.read();
         options.stall_timeout = Some(milliseconds(config.log_dir_stall_timeout_ms));
         let is_forced = options.first_producer_id.is_some();
+
         let election = milliseconds(config.controller_quorum_election_timeout_ms.into());
         let folder = Folder::new(&settings.folder);
         let disk = ReclaimingDisk::new(folder.clone(), &settings.folder, release_ballast);
@@ -219,6 +221,7 @@ impl ControllerNode {
             heartbeat: (election / HEARTBEATS).max(Duration::from_millis(10)),
             seed: rand::random(),
         };
+
         let replica_key = ReplicaKey::new(quorum.id, settings.own.clone().unwrap_or_default());
         let incarnation = uuid::Uuid::new_v4();
         let own = settings.own.clone().or(static_voter);
@@ -230,6 +233,7 @@ impl ControllerNode {
             address: own.as_ref().map(address_of).unwrap_or_default(),
             is_withdrawn: false,
         };
+
         let peers = Peers::new(process, connector.clone(), addresses);
         let network = Network::new(&settings.cluster_id, Arc::clone(&peers));
         let contacts = Arc::clone(&network.contacts);
@@ -237,6 +241,7 @@ impl ControllerNode {
         let filled = disk.clone();
         // The task does not panic, so its result can be ignored.
         let _ = tokio::task::spawn_blocking(move || filled.fill_reserve()).await;
+
         let balance = milliseconds(config.leader_imbalance_check_interval_seconds.saturating_mul(1000));
         let controller = ControllerConfig {
             session_timeout: milliseconds(config.broker_session_timeout_ms.into()),
@@ -244,6 +249,7 @@ impl ControllerNode {
         };
         let rules = ConfigRules::new(config, settings.properties.clone());
         let images = Arc::new(member.newest_images().await);
+
         // `CredentialStore::open` has refused a damaged file.
         let first_users = bootstrap::read(&metadata_dir(config)).unwrap_or_default();
         let first_levels = bootstrap::read_features(&metadata_dir(config)).unwrap_or_default();
@@ -251,6 +257,7 @@ impl ControllerNode {
             first_levels.into_iter().map(Into::into).chain(first_users.into_iter().map(Into::into)).collect();
         let controller =
             Controller::start_with(Arc::clone(&member), Arc::new(rules), controller, first_records);
+
         let cluster_id = settings.cluster_id;
         let observers = Mutex::default();
         let stop = CancellationToken::new();
@@ -264,6 +271,7 @@ impl ControllerNode {
             let finish = checkpoint::finish_forced(Arc::clone(&member), settings.folder);
             tokio::spawn(stop.clone().run_until_cancelled_owned(finish));
         }
+
         let committed = member.log().committed();
         let node = Arc::new(Self {
             request_errors: RequestErrors::new(Self::APIS, move || Arc::clone(&committed.borrow().image)),
@@ -286,6 +294,7 @@ impl ControllerNode {
             observers,
             stop: stop.clone(),
         });
+
         let listener = config.controller_listener_names.first().cloned().unwrap_or_default();
         let register = own_registration::register(Arc::clone(&node), incarnation, listener, own.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(register));
@@ -297,6 +306,7 @@ impl ControllerNode {
             let announce = own_address::announce(Arc::clone(&node), NodeId(config.node_id), own);
             tokio::spawn(stop.clone().run_until_cancelled_owned(announce));
         }
+
         tokio::spawn(stop.clone().run_until_cancelled_owned(identify::repeat_claims(Arc::clone(&node))));
         tokio::spawn(stop.clone().run_until_cancelled_owned(tokens::sweep(Arc::clone(&node))));
         tokio::spawn(stop.run_until_cancelled_owned(failure_detector::watch(Arc::clone(&node))));

@@ -44,10 +44,12 @@ impl Mover<'_> {
         let Some((topic, partition)) = topic.zip(image.partition(planned.topic_id, planned.partition)) else {
             return pressure.publish(PlannedMove::KEY, None).await;
         };
+
         let name = TopicPartition { topic: topic.name.clone(), partition: planned.partition };
         let current = self.current.take().filter(|current| current.planned == planned);
         let current = self.current.insert(current.unwrap_or_else(|| Supervised::new(planned)));
         let conditions = current.observe(pressure, config, &name, partition).await;
+
         let broker = planned.broker;
         let directory = planned.directory;
         match conditions.next_step() {
@@ -105,6 +107,7 @@ impl Supervised {
         if is_reserved == Some(true) {
             self.confirmed_at = Instant::now();
         }
+
         let holds = Holds::of(&pressure.image());
         let now = SystemTime::now();
         let is_paused = holds.has(Movement::Reassignment, now);
@@ -113,6 +116,7 @@ impl Supervised {
         } else {
             partition.adding == [target] && partition.removing == [me]
         };
+
         let log = pressure.logs.get(name).filter(|log| log.directory() != self.planned.directory);
         let has_left = if target == me { log.is_none() } else { !partition.replicas.contains(&me) };
         if let Some(log) = log {
@@ -120,6 +124,7 @@ impl Supervised {
             self.source =
                 Some((log.directory(), log.size_bytes(), Duration::from_millis(delay_ms.unsigned_abs())));
         }
+
         self.has_begun |= is_running;
         let is_superseded =
             partition.is_reassigning() || (target != me && partition.replicas.contains(&target));
@@ -129,6 +134,7 @@ impl Supervised {
             (false, false) if self.has_begun || is_superseded => Progress::Ended,
             (false, false) => Progress::NotBegun,
         };
+
         Conditions {
             progress,
             is_enabled: config.move_scope == "cluster" || (config.move_scope == "broker" && target == me),

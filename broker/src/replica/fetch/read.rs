@@ -193,6 +193,7 @@ impl Fetch {
                 .map_err(|error| error.response_error())?;
         }
         self.check_reader(partition, requested)?;
+
         let reached = partition.reached();
         let log = partition.log();
         let response = PartitionData::default()
@@ -207,6 +208,7 @@ impl Fetch {
         if !from_follower && let Some(nearer) = replicas.nearer_replica(partition, &self.rack) {
             return Ok((response.with_preferred_read_replica(nearer.0.into()), StoredRecords::default()));
         }
+
         let from = Offset(requested.fetch_offset);
         let upto = match self.reader {
             Reader::Follower(..) | Reader::Debugging => reached.end,
@@ -219,6 +221,7 @@ impl Fetch {
         if from_follower && from < log.local_start_offset() {
             return Err(ResponseError::OffsetMovedToTieredStorage);
         }
+
         let bytes_max = usize::try_from(requested.partition_max_bytes).unwrap_or_default();
         let bytes_max = bytes_max.min(self.bytes_max.saturating_sub(total));
         // The first batch of a response is sent whatever its size, so that the reader makes progress
@@ -234,6 +237,7 @@ impl Fetch {
                 Ok((response, StoredRecords::default()))
             };
         };
+
         let aborted = Some(aborted).filter(|_| self.reader == Reader::Committed);
         let aborted = aborted.map(|aborted| {
             let transaction = |aborted: storage::AbortedTransaction| {

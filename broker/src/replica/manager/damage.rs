@@ -43,6 +43,7 @@ impl ReplicaManager {
         {
             tracing::warn!(partition = %partition.name(), %error, "cannot truncate the log after a power loss");
         }
+
         let is_tail = |damage: &Damage| is_idle && damage.offsets.end == log.end_offset();
         if log.damage().last().is_some_and(is_tail)
             && wanted.leader.is_some()
@@ -53,9 +54,11 @@ impl ReplicaManager {
                 tracing::warn!(partition = %partition.name(), %error, "cannot truncate the damaged end of the log");
             }
         }
+
         if self.needs_repair(partition) {
             self.start_repair(partition);
         }
+
         let Some(damage) = log.damage().into_iter().rfind(|damage| !damage.is_unrepairable) else {
             return Fitness::Any;
         };

@@ -158,8 +158,10 @@ impl ReplicaManager {
                 None => return,
             },
         };
+
         let fitness = self.handle_damage(&partition, wanted, image).await;
         partition.throttled().configure(image, name, me);
+
         let view =
             ReplicaView { image, partition: wanted, me, min_isr, is_internal: name.topic.is_internal() };
         let log = partition.log();
@@ -170,6 +172,7 @@ impl ReplicaManager {
         };
         self.assign_directory(&id, wanted.directory_of(me), directory);
         partition.use_reserve(directory.is_reserve());
+
         let withdrawn = || log.unavailable().filter(|_| is_saturated && !view.has_role(directory));
         if let Some(why) = log.unreadable().or_else(withdrawn) {
             partition.step(Event::Impaired(why));
@@ -180,6 +183,7 @@ impl ReplicaManager {
             // LOST directory assignment.
             return;
         }
+
         if partition.assign(assignment(&view)).await {
             self.fetchers.follow(&partition, |fetcher| self.spawn(fetcher));
         }

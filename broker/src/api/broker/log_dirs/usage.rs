@@ -133,6 +133,7 @@ async fn measure(
     let name = log.topic_partition();
     let config = log.config()?;
     let usage = log.usage().await.ok()?;
+
     let mut positions = Vec::new();
     for offset in query
         .offsets
@@ -143,6 +144,7 @@ async fn measure(
     {
         positions.extend(log.position_of(Offset(offset)).await.ok().map(|position| (offset, position)));
     }
+
     let segments = usage.segments.iter().map(|segment| SegmentUsage {
         next_offset: segment.offsets.end.0,
         size_bytes: segment.size_bytes,
@@ -155,6 +157,7 @@ async fn measure(
         end_offset: damage.offsets.end.0,
         is_unrepairable: damage.is_unrepairable,
     });
+
     let is_tiered = is_tiered(&broker.image(), &name.topic);
     Some(ReplicaUsage {
         broker: broker.node_id.0,

@@ -77,6 +77,7 @@ async fn fetch(
             .with_error_code(ResponseError::InvalidRequest.code())
             .with_error_message(Some(message.into()));
     }
+
     let now = Instant::now();
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or_default());
     let wanted = Wanted {
@@ -85,15 +86,18 @@ async fn fetch(
         is_limit_strict: request.share_acquire_mode == RECORD_LIMIT,
         batch_size: request.batch_size.max(1).into(),
     };
+
     let requested = requested(peer, version, access, request);
     let turn = match requested.begin(broker, true) {
         Ok(turn) => turn,
         Err(error) => return Response::default().with_error_code(error.code()),
     };
+
     let mut outcomes = BTreeMap::<Shared, Outcome>::new();
     for (partition, acknowledged) in requested.acknowledge(broker).await {
         outcomes.entry(partition).or_default().acknowledged = Some(acknowledged);
     }
+
     match turn {
         SessionAction::End(partitions) => abandon(broker, &requested.member, &partitions).await,
         SessionAction::Read(mut partitions) => {
@@ -113,6 +117,7 @@ async fn fetch(
             }
         }
     }
+
     let topic = |topic: TopicId| ShareFetchableTopicResponse::default().with_topic_id(topic.0);
     let topics = by_topic(outcomes.into_iter().collect(), topic, |topic, index, outcome| {
         topic.partitions.push(partition_data(index, outcome));

@@ -62,6 +62,7 @@ async fn add(
         topic.partitions.iter().map(move |index| TopicPartition { topic: name.clone(), partition: *index })
     });
     let partitions: BTreeSet<_> = names.collect();
+
     let image = broker.image();
     let fault = |name: &TopicPartition| {
         if version < BATCHED && is_internal(name.topic.as_str()) {
@@ -77,11 +78,13 @@ async fn add(
             Some(fault(name).unwrap_or(ResponseError::OperationNotAttempted))
         });
     }
+
     if transaction.verify_only {
         let verify =
             |name: &_| with_coordinator(broker, id, |known| known.verify(id, sender, name)).flatten().err();
         return results(&partitions, version, verify);
     }
+
     let added = call_coordinator(broker, id, |known, reply, now| {
         known.add_partitions(id, sender, &partitions, reply, now)
     })
