@@ -51,8 +51,8 @@ impl AddressBook {
     /// Whether a stored address may be dialled.
     ///
     /// A bootstrap list that contains this controller's address is assumed to list the others too. A stored
-    /// address that is not in it is then dialled only if every entry is known to belong to another
-    /// controller.
+    /// address that is not in it is then dialled only if an operator added it, or every entry is known to
+    /// belong to another controller.
     fn trusts(&self, id: BrokerId, stored: &str) -> bool {
         let is_another = |server: &String| self.owners.get(server).is_some_and(|owner| *owner != id);
         let is_unlisted = !self.bootstrap.contains(&self.own) || self.bootstrap.iter().all(is_another);

@@ -102,7 +102,8 @@ impl ControllerClaims {
     }
 }
 
-/// Probes all addresses concurrently. The most trusted one that does not refuse the connection decides.
+/// Probes all addresses concurrently. The result is that of the most trusted one which has a process with
+/// this id, or may have one.
 async fn find_holder(peers: &Peers, claimant: &Process, stored: Option<&Voter>) -> Holder {
     let probe = async |address: String| {
         let verdict = async { claim(&peers.connect(&address).await?, None).await };
