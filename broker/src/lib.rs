@@ -9,6 +9,7 @@ pub mod cli;
 pub mod config;
 pub mod coordinators;
 mod credentials;
+mod deprecated;
 mod join;
 pub mod lifecycle;
 pub mod log_levels;
@@ -25,20 +26,4 @@ pub mod share;
 mod telemetry;
 mod tiering;
 
-/// The former location of [`api::broker::Broker`].
-#[deprecated(note = "moved to `api::broker`")]
-pub mod broker {
-    pub use crate::api::broker::Broker;
-}
-
-/// The former location of [`api::broker::topic_creation`] and [`coordinators::internal_topics`].
-#[deprecated(note = "moved to `api::broker::topic_creation` and `coordinators::internal_topics`")]
-pub mod topic_creation {
-    pub use crate::api::broker::topic_creation::create_missing;
-    pub use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
-}
-
-#[deprecated(note = "moved to `api::controller`")]
-pub use api::controller;
-#[deprecated(note = "renamed to `network`")]
-pub use network as server;
+pub use deprecated::root::*;

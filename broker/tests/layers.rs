@@ -44,12 +44,13 @@ fn no_module_uses_a_higher_layer() {
     for file in sources(&root) {
         let relative = file.strip_prefix(&root).unwrap().with_extension("");
         let module = relative.iter().next().unwrap().to_str().unwrap();
-        if ["lib", "main"].contains(&module) {
+        if ["lib", "main", "deprecated"].contains(&module) {
             continue;
         }
         let source = std::fs::read_to_string(&file).unwrap();
         for (_, [names]) in import.captures_iter(&source).map(|found| found.extract()) {
-            for used in names.split(", ") {
+            // Every layer re-exports its own former names from `deprecated`.
+            for used in names.split(", ").filter(|used| *used != "deprecated") {
                 assert!(rank(used) >= rank(module), "{} uses {used}", file.display());
             }
         }

@@ -11,7 +11,4 @@ pub(crate) mod policy;
 mod tokens;
 mod versions;
 
-#[deprecated(note = "moved to `api::broker`")]
-pub use self::broker::log_dirs;
-#[deprecated(note = "moved to `replica`")]
-pub use crate::replica::{FollowerSessions, Sessions};
+pub use crate::deprecated::api::*;

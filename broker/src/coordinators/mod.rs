@@ -39,6 +39,7 @@ use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRA
 use crate::lifecycle::{Lifecycle, Metadata};
 use crate::replica::ReplicaManager;
 
+pub use crate::deprecated::coordinators::*;
 pub use config::CoordinatorConfig;
 pub(crate) use persister::{Persister, WRITE_TOKEN_TAG};
 pub use verification::{VerificationGuard, VerificationRequest, VerificationResults};
@@ -353,15 +354,3 @@ async fn forget_deleted_topics(
         known = image;
     }
 }
-
-/// The former name of [`VerificationRequest`].
-#[deprecated(note = "renamed to `VerificationRequest`")]
-pub type Applicant = VerificationRequest;
-
-/// The former name of [`VerificationGuard`].
-#[deprecated(note = "renamed to `VerificationGuard`")]
-pub type Pass = VerificationGuard;
-
-/// The former name of [`VerificationResults`].
-#[deprecated(note = "renamed to `VerificationResults`")]
-pub type Admissions = VerificationResults;

@@ -20,6 +20,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
+pub use crate::deprecated::lifecycle::*;
 pub use controllers::{ControllerError, Controllers};
 pub use metadata_fetcher::Metadata;
 pub use registration::{AdvertisedListener, BrokerStatus};
@@ -134,12 +135,6 @@ impl Lifecycle {
         self.broker_status.clone()
     }
 
-    /// The former name of [`broker_status`](Self::broker_status).
-    #[deprecated(note = "renamed to `broker_status`")]
-    pub fn standing(&self) -> watch::Receiver<BrokerStatus> {
-        self.broker_status()
-    }
-
     /// The client of the active controller.
     #[must_use]
     pub fn controllers(&self) -> Arc<Controllers> {
@@ -165,7 +160,3 @@ impl Lifecycle {
         self.fetcher.abort();
     }
 }
-
-/// The former name of [`BrokerStatus`].
-#[deprecated(note = "renamed to `BrokerStatus`")]
-pub type Standing = BrokerStatus;

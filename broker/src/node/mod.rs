@@ -28,6 +28,7 @@ use crate::config::{
     metadata_dir, not_a_directory,
 };
 use crate::coordinators::{CoordinatorConfig, Coordinators};
+pub use crate::deprecated::node::*;
 use crate::lifecycle::{AdvertisedListener, BrokerStatus, Lifecycle, LifecycleConfig};
 use crate::memory::BUDGET;
 use crate::metrics::AdmissionCollector;
@@ -485,6 +486,3 @@ fn host_name() -> String {
     let name = rustix::system::uname();
     name.nodename().to_string_lossy().into_owned()
 }
-
-#[deprecated(note = "renamed to `InitialVotersError`")]
-pub use self::InitialVotersError as FoundersError;

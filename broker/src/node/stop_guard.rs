@@ -46,10 +46,4 @@ impl Node {
             tokio::time::sleep(INTERVAL.min(max_wait)).await;
         }
     }
-
-    /// The former name of [`until_safe_to_stop`](Self::until_safe_to_stop).
-    #[deprecated(note = "renamed to `until_safe_to_stop`")]
-    pub async fn until_dispensable(&self) {
-        self.until_safe_to_stop().await
-    }
 }
