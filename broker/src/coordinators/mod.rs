@@ -342,12 +342,12 @@ async fn forget_deleted_topics(
             id(&known, name).is_some_and(|former| id(&image, name) != Some(former))
         };
         for topic in image.changed_topics(&known).filter(is_gone) {
-            // While any coordinator is loading, `all` fails and this step is skipped.
-            for shard in groups.all().unwrap_or_default() {
+            // A coordinator that is still loading recognizes stale state by its topic id.
+            for shard in groups.serving() {
                 shard.step(|groups, _| groups.forget_topic(topic));
             }
             let former = id(&known, topic.as_str());
-            for shard in share_states.all().unwrap_or_default() {
+            for shard in share_states.serving() {
                 shard.step(|states, now| former.into_iter().for_each(|id| states.forget_topic(id, now)));
             }
         }

@@ -113,6 +113,15 @@ impl<M: CoordinatorShard> Shards<M> {
         states.values().map(serving).collect()
     }
 
+    /// The coordinators on this broker that have been loaded.
+    pub(super) fn serving(&self) -> Vec<Arc<Shard<M>>> {
+        let serving = |state: &ShardState<M>| match state {
+            ShardState::Serving(shard) => Some(Arc::clone(shard)),
+            ShardState::Loading | ShardState::Unloadable(_) => None,
+        };
+        self.states.read().values().filter_map(serving).collect()
+    }
+
     /// Runs `step` on the coordinator of `id`, and awaits its reply.
     pub(super) async fn call<T>(
         &self,

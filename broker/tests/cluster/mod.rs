@@ -184,10 +184,16 @@ impl Cluster {
 
     /// Creates a topic on these brokers, led by the first.
     pub(crate) async fn create_topic_on(&self, name: &str, replicas: &[i32]) {
-        let replicas = replicas.iter().map(|id| (*id).into()).collect();
-        let assignment = CreatableReplicaAssignment::default().with_broker_ids(replicas);
+        self.create_partitions_on(name, &[replicas]).await;
+    }
+
+    pub(crate) async fn create_partitions_on(&self, name: &str, partitions: &[&[i32]]) {
+        let assignments = partitions.iter().zip(0..).map(|(replicas, index)| {
+            let replicas = replicas.iter().map(|id| (*id).into()).collect();
+            CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(replicas)
+        });
         let topic = CreatableTopic::default().with_num_partitions(-1).with_replication_factor(-1);
-        self.create(topic.with_name(topic_name(name)).with_assignments(vec![assignment])).await;
+        self.create(topic.with_name(topic_name(name)).with_assignments(assignments.collect())).await;
     }
 
     async fn create(&self, topic: CreatableTopic) {
