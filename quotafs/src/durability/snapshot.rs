@@ -84,13 +84,18 @@ impl Record {
             snapshot.changes.add_names(&group, path)?;
         }
 
+        // A descriptor keeps the name that it was opened by, even if the file has only another link by now.
+        let names = snapshot.walk(&vec![false; snapshot.changes.len()]);
+        let names: HashMap<_, _> = names.into_iter().map(|(path, number, _)| (number, path)).collect();
+        let path = |inode: &OwnedFd, number| names.get(&number).cloned().unwrap_or_else(|| path(inode));
+
         // By path, so that a repeated run has the same order. A file that no state has is left out.
         let mut changed = BTreeMap::<(PathBuf, Number), bool>::new();
         for (inode, durable) in self.attributes.take_all() {
             let inode = inode.get()?;
             let number = number(&inode)?;
             if let Some(node) = snapshot.nodes.get(&number) {
-                changed.insert((path(&inode), number), !node.attributes.is_like(&durable));
+                changed.insert((path(&inode, number), number), !node.attributes.is_like(&durable));
                 snapshot.durable_attributes.insert(number, durable);
             }
         }
@@ -98,7 +103,7 @@ impl Record {
             let inode = unsynced.file.get()?;
             let number = number(&inode)?;
             if snapshot.nodes.contains_key(&number) {
-                changed.entry((path(&inode), number)).or_default();
+                changed.entry((path(&inode, number), number)).or_default();
                 snapshot.unsynced.insert(number, unsynced);
             }
         }

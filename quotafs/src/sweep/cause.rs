@@ -9,6 +9,8 @@ use super::{Fault, Point};
 use crate::fault::Operation;
 use crate::trace::Traced;
 
+const TRUNCATED: &str = "truncated in place before its new content was written";
+
 /// A file, and what went wrong with it. Failures with the same text and similar paths have one cause.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Cause {
@@ -44,6 +46,12 @@ pub(super) fn of(point: Point, trial: &Trial) -> Cause {
                     || call.operation == Operation::Write && call.bytes < Some(call.length)
             };
             let refused = after.iter().map(|call| &call.traced).find(is_refused).unwrap_or(hit);
+            let last_change = before.iter().map(|call| &call.traced).rfind(|call| call.operation.changes());
+            let is_emptied =
+                last_change.is_some_and(|it| it.operation == Operation::Truncate && it.path == refused.path);
+            if is_emptied && trial.workload != Exit::SUCCESS {
+                return cause(&refused.path, TRUNCATED);
+            }
             error(if refused.error.is_some() { "ENOSPC" } else { "a short count" }, refused, trial)
         }
         (Fault::Eio | Fault::Close, Some(hit)) => error("EIO", hit, trial),
@@ -100,7 +108,7 @@ fn not_atomic(before: &[Observed], next: Option<&Observed>) -> Cause {
         return cause("", "the check fails before any change");
     };
     let text = match last.operation {
-        Operation::Truncate => "truncated in place before its new content was written".to_owned(),
+        Operation::Truncate => TRUNCATED.to_owned(),
         Operation::Unlink => "removed before its replacement was in place".to_owned(),
         Operation::Create => "created under its final name before its content was written".to_owned(),
         operation => format!("the update is not atomic: the state after this {operation} fails the check"),
@@ -127,6 +135,10 @@ fn history_of(done: &[&Traced], path: &Path) -> (bool, u64) {
         if let (Operation::Rename, Some(inside)) = (call.operation, inside) {
             (path, has_moved) = (Path::new(&call.path).join(inside), true);
         } else if path == Path::new(&call.path) {
+            if let (Operation::Link, Some(source)) = (call.operation, &call.other_path) {
+                (path, has_moved) = (source.into(), true);
+                continue;
+            }
             if call.operation.is_sync() || call.operation == Operation::Create {
                 break;
             }

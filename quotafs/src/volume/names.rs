@@ -137,6 +137,8 @@ impl Volume {
     fn lost_a_name(&self, named: &Named) {
         let is_directory = FileType::from_raw_mode(named.stat.st_mode) == FileType::Directory;
         if !is_directory && named.stat.st_nlink > 1 {
+            // The cached path may be the lost name.
+            self.paths.forget(named.id);
             return;
         }
         if let Some(account) = self.accounts.get(named.id) {

@@ -77,3 +77,16 @@ fn a_recovery_that_is_not_crash_safe_is_caught() {
     assert_caught(sweep(unsynced).interrupt_recovery(), "/data: in the recovery, its data was not synced");
     assert_passes(sweep("cat journal > data; sync data; rm journal").interrupt_recovery());
 }
+
+#[test]
+fn a_file_that_got_its_name_by_a_link_is_blamed_by_that_name() {
+    let workload = "echo new > tmp; ln tmp final; rm tmp; sync .";
+    let sweep = power_loss("true", workload, "[ ! -e final ] || [ -e tmp ] || grep -q new final");
+    assert_caught(sweep, "/final: renamed before its data was synced");
+}
+
+#[test]
+fn a_rewrite_in_place_is_named_on_a_full_disk() {
+    let sweep = power_loss("echo old > file", "echo new > file", "test -s file").faults([Fault::Full]);
+    assert_caught(sweep, "/file: truncated in place before its new content was written");
+}
